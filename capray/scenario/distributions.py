@@ -22,7 +22,7 @@ import numpy as np
 
 from capray.errors import InputError, note, wrong
 from capray.scenario.measured import is_number, read_column, read_lines, unit_us
-from capray.scenario.tables import BINS, LEVELS, Table  # noqa: F401  (LEVELS: its place once)
+from capray.scenario.tables import BINS, Table
 from capray.text import unit_in
 
 CEILING_US = 1 << 50  # about 36 years: no draw is longer

@@ -33,7 +33,7 @@ from capray.scenario.members import outsiders, unknown_change
 from capray.scenario.settings import fields_of, settings_of
 from capray.scenario.triggers import unknown_messages
 from capray.scenario.workload import FOR_THE_NAMED, OF_LOGS, Ask, Workload
-from capray.scenario.written import read_toml, with_units  # noqa: F401 (one for its old place)
+from capray.scenario.written import with_units
 
 DEFAULT_AFTER_US = 20_000_000
 DEFAULT_LOAD_US = 30_000_000

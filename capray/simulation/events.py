@@ -16,7 +16,6 @@ from zlib import crc32
 
 from mypy_extensions import i64
 
-from capray.replica.clocks import NEVER_US  # noqa: F401  where it was defined
 from capray.replica.messages import RESPONSE
 
 Entry = tuple[Any, ...]  # (time, node, class, source, counter, ...): these five are unique

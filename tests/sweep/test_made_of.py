@@ -6,7 +6,7 @@ import pytest
 
 from capray.commands.reproduce import reproduce_directory
 from capray.errors import InputError
-from capray.scenario.scenario import read_toml
+from capray.scenario.written import read_toml
 from capray.sweep import made_of
 from capray.sweep.grid import sweep_from_dict
 from capray.sweep.made_of import changed_sources, code_digest, sources_of

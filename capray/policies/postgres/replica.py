@@ -35,7 +35,6 @@ from capray.policies.postgres.repmgr import (
     Register,
     look_of,
 )
-from capray.policies.postgres.senders import look_again  # noqa: F401 (an old import path)
 from capray.policies.postgres.server import MESSAGES, PRIMARY, STANDBY, Server
 from capray.policies.postgres.settings import PostgresSettings
 from capray.policies.threads import Thread, Threads, sleep

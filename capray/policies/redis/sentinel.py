@@ -416,6 +416,3 @@ class Sentinel:
         """A connection was reset, or its dial refused."""
         for each in (self.redis[peer], self.sentinel_of[peer]):
             each.disconnected_from(name)
-
-
-Known = Sentinel  # the part of it that its failover asked
