@@ -18,6 +18,7 @@ from typer import Argument, Option
 
 from capray.commands import options
 from capray.errors import wrong
+from capray.files import replace_file
 
 if TYPE_CHECKING:
     from rich.text import Text
@@ -295,5 +296,5 @@ def _write_page(answer: Answer, whole: Answer, trials: Trials, out: Path) -> Pat
 
     out.mkdir(parents=True, exist_ok=True)
     page = out / PAGE
-    page.write_text(choice_page(answer, whole, trials), encoding="utf-8")
+    replace_file(page, choice_page(answer, whole, trials))
     return page

@@ -11,6 +11,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from pathlib import Path
 
+from capray import files
 from capray.errors import InputError, duration_us, wrong
 from capray.record.history import write_history
 from capray.record.record import Record
@@ -40,10 +41,7 @@ def trace_window(text: str | None, scenario: Scenario) -> tuple[int, int]:
 
 def write_file(path: Path, text: str) -> None:
     """A file, or an InputError in one line."""
-    try:
-        path.write_text(text, encoding="utf-8")
-    except OSError as error:
-        raise wrong("file", str(path), f"a file that can be written ({error.strerror})") from None
+    files.write_file("file", path, text)
 
 
 def save_history(path: Path, record: Record) -> None:
@@ -51,8 +49,7 @@ def save_history(path: Path, record: Record) -> None:
     try:
         write_history(path, record.history)
     except OSError as error:
-        accepts = f"a file that can be written ({error.strerror})"
-        raise wrong("history", str(path), accepts) from None
+        raise files.not_written("history", error) from None
 
 
 def export_trial(

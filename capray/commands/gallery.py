@@ -19,6 +19,7 @@ import typer
 
 from capray.commands.terminal_line import show_line
 from capray.errors import InputError, wrong
+from capray.files import replace_file
 
 if TYPE_CHECKING:
     from capray.play.gallery import Measured
@@ -69,7 +70,7 @@ def build(out: Path, results: Path | None, url: str) -> Path:
     if url:
         write_previews(out, list(drawn))
     page = out / "index.html"
-    page.write_text(index_page(drawn, lesson, measured), encoding="utf-8")
+    replace_file(page, index_page(drawn, lesson, measured))
     return page
 
 
@@ -89,9 +90,9 @@ def write_incident(job: Job) -> str:
     from capray.play.told import telling_of
 
     told, out = telling_of(file_of(job.name)), Path(job.out)
-    (out / f"{job.name}.svg").write_text(card(told), encoding="utf-8")
+    replace_file(out / f"{job.name}.svg", card(told))
     page = incident_page(told, job.url, f"{job.name}.png")
-    (out / f"{job.name}.html").write_text(page, encoding="utf-8")
+    replace_file(out / f"{job.name}.html", page)
     return incident_card(told)
 
 
@@ -126,7 +127,7 @@ def write_lesson(out: Path) -> dict[str, str]:
     from capray.report.figures.svg import four_looks
 
     shown = stage_of(None, [], [], {}).show()
-    (out / "lesson.html").write_text(page(shown, AFTER_LESSON), encoding="utf-8")
+    replace_file(out / "lesson.html", page(shown, AFTER_LESSON))
     plain = msgspec.to_builtins(shown)
     return four_looks("lesson", lambda *look: draw_lesson(plain, *look))
 
@@ -143,7 +144,7 @@ def write_measured(out: Path, results: Path | None) -> Measured:
 
     with _sweep(results) as directory:
         page = draw(directory)
-        (out / "report.html").write_bytes(page.read_bytes())
+        replace_file(out / "report.html", page.read_bytes())
         found = Results(directory)
         cut = shown_cut(found.ordered(), found.manifest())
     wide, narrow = (draw_cut(cut, one, PAGE, titled=False, clicks=False) for one in (True, False))

@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 
 from capray.errors import refuse_unwritable
+from capray.files import replace_file
 
 if TYPE_CHECKING:
     from capray.play.stage import Stage
@@ -68,7 +69,7 @@ def play(
     if page is None:
         _serve(stage, port, browser)
     else:
-        page.write_text(page_of(shown), encoding="utf-8")
+        replace_file(page, page_of(shown))
         print(page)
 
 

@@ -17,6 +17,7 @@ from msgspec.structs import asdict
 
 from capray.commands.fault_notes import asked_of, fault_notes
 from capray.errors import InputError, wrong
+from capray.files import replace_file
 from capray.look import database_name
 from capray.record.record import Record
 from capray.report.cut import opens_with
@@ -117,7 +118,7 @@ def save_figures(
     wanted = {folder / f"{name}.{one}": figure for name, figure in drawn.items() for one in formats}
     folder.mkdir(exist_ok=True)
     for name, text in numbers.items():
-        (folder / f"{name}.csv").write_text(text, encoding="utf-8")
+        replace_file(folder / f"{name}.csv", text)
     why = write_pictures(wanted, Look(width, font))
     if why:
         raise InputError(why)
@@ -148,7 +149,7 @@ def _figures(results: Results, width: float) -> tuple[dict[str, Any], dict[str, 
 def keep_lesson(directory: Path) -> None:
     """Leave the lesson of `capray play` beside the page, which leads to it."""
     if not (directory / LESSON).exists():
-        (directory / LESSON).write_text(_lesson(), encoding="utf-8")
+        replace_file(directory / LESSON, _lesson())
 
 
 @cache
@@ -181,7 +182,7 @@ def keep_figures(directory: Path, **drawn: Any) -> None:
     (directory / "figures").mkdir(parents=True, exist_ok=True)
     for name, figure in drawn.items():
         file = directory / "figures" / f"{name}.figure.json"
-        file.write_text(figure.to_json(), encoding="utf-8")
+        replace_file(file, figure.to_json())
 
 
 def kept_figures(directory: Path) -> list[tuple[str, str]]:

@@ -20,6 +20,7 @@ import msgspec
 from msgspec import UNSET
 
 from capray.errors import InputError, note
+from capray.files import replace_file
 from capray.record.foreign.events import (
     ASK_NOTHING,
     events_of,
@@ -132,7 +133,7 @@ def write_history(path: str | Path, ops: Sequence[Operation]) -> None:
     else:
         data = msgspec.json.Encoder().encode_lines([_json_row(op) for op in ops])
     packed = path.suffix.lower() == ".gz"
-    path.write_bytes(gzip.compress(data, mtime=0) if packed else data)
+    replace_file(path, gzip.compress(data, mtime=0) if packed else data)
 
 
 def validate(ops: Sequence[Operation], where: Where) -> None:

@@ -26,7 +26,7 @@ from string import Template
 from typing import Any, NamedTuple
 
 from capray import look
-from capray.sweep.results import replace_file
+from capray.files import replace_file
 
 LESSON = "lesson.html"  # that of `capray play`, beside a sweep's page
 INSIDE = {  # of a section, in half a line: beside its folded heading, and below links to it

@@ -16,6 +16,7 @@ from typing import Any
 import msgspec
 
 from capray.errors import InputError, wrong
+from capray.files import write_file
 from capray.scenario.clients import MOST
 from capray.scenario.scenario import MAX_NODES, Scenario, from_dict
 from capray.scenario.shapes import REST, SHAPES, WHO_LEADS, shape_problems
@@ -347,7 +348,4 @@ def story_toml(story: Story, lines: Sequence[str] = ()) -> str:
 
 def write_story(path: str | Path, story: Story) -> None:
     """Write a story's file.  Raises InputError where it cannot be written."""
-    try:
-        Path(path).write_text(story_toml(story), encoding="utf-8")
-    except OSError as error:
-        raise wrong("story", str(path), f"a file that can be written ({error.strerror})") from None
+    write_file("story", path, story_toml(story))

@@ -13,6 +13,7 @@ from pathlib import Path
 import msgspec
 
 from capray.errors import InputError, Note, show_us
+from capray.files import replace_file
 from capray.measures import expectations
 from capray.record.record import Record
 from capray.scenario.scenario import Scenario, from_dict
@@ -141,7 +142,7 @@ def write(find: Find, folder: Path) -> Find:
     file, figure = folder / f"{name}.toml", folder / f"{name}.html"
     try:
         folder.mkdir(parents=True, exist_ok=True)
-        file.write_text(text or _plain(find, said), encoding="utf-8")
+        replace_file(file, text or _plain(find, said))
     except OSError as error:
         raise InputError(f"out: {str(file)!r} cannot be written ({error.strerror})") from None
     drawn = ended is not None and _draw(find, scenario, _decisive(find.claim, ended), figure)

@@ -17,6 +17,7 @@ from typing import TYPE_CHECKING, Any
 
 import msgspec
 
+from capray.files import replace_file
 from capray.sweep.made_of import code_digest
 
 if TYPE_CHECKING:
@@ -67,7 +68,7 @@ def begin_with_fewer(manifest: Mapping[str, Any], directory: Path) -> Path | Non
     there.update(name=manifest["name"], digest="", trials=0)
     there["spec"]["name"] = manifest["spec"]["name"]
     there["spec"].pop("until", None)
-    (new / "manifest.json").write_text(json.dumps(there, indent=1) + "\n", encoding="utf-8")
+    replace_file(new / "manifest.json", json.dumps(there, indent=1) + "\n")
     if (source / "trials.jsonl").exists():
         shutil.copyfile(source / "trials.jsonl", new / "trials.jsonl")
     os.replace(new, directory)

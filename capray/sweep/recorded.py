@@ -26,7 +26,6 @@ from __future__ import annotations
 
 import json
 import re
-import shutil
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Any
@@ -34,6 +33,7 @@ from typing import Any
 import msgspec
 
 from capray.errors import InputError, duration_us, note_bare, show_us, wrong
+from capray.files import replace_file
 from capray.measures.allowed import Placement
 from capray.measures.measure import count_nodes, measure
 from capray.measures.phases import Groups
@@ -95,7 +95,7 @@ def import_runs(
             results.refuse_changed(old, new)
         (out / FOLDER).mkdir(exist_ok=True)
         for name, file in files.items():
-            shutil.copyfile(file, out / FOLDER / name)
+            replace_file(out / FOLDER / name, Path(file).read_bytes())
         for row in rows[len(there) :]:
             results.append(row)
         return results.finish(manifest, rows), len(rows)

@@ -37,6 +37,7 @@ from typing import TYPE_CHECKING, Any, overload
 import msgspec
 
 from capray.errors import UNWRITABLE, InputError, wrong
+from capray.files import replace_file
 from capray.measures.measure import as_known_to, as_named_today, current_name
 from capray.scenario.links import inlined
 from capray.sweep.earlier import as_of_today, deciding
@@ -562,22 +563,6 @@ def first_difference(a: Any, b: Any, where: str) -> str:
         )
         return next(filter(None, differences), "")
     return "" if a == b else f"{where} there is {a!r}, not {b!r}"
-
-
-def replace_file(path: Path, text: str) -> None:
-    """Write a file so that a reader sees the old one or the new one, never a part; also after a
-    power cut."""
-    temporary = path.with_name(path.name + ".part")
-    try:
-        with temporary.open("w", encoding="utf-8") as file:
-            file.write(text)
-            file.flush()
-            os.fsync(file.fileno())
-        os.replace(temporary, path)
-    except OSError as error:
-        raise OSError(error.errno, error.strerror, str(path)) from None
-    finally:
-        temporary.unlink(missing_ok=True)
 
 
 def _short(error: Exception) -> str:

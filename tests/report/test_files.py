@@ -54,9 +54,12 @@ def test_a_picture_is_a_still_without_menus_and_fetches_nothing(
 ) -> None:
     kaleido = pytest.importorskip("kaleido", reason="pictures need the extra `png`")
     asked: list[Any] = []
-    monkeypatch.setattr(
-        kaleido, "write_fig_from_object_sync", lambda figures, kopts: asked.extend([figures, kopts])
-    )
+
+    def write(figures, kopts):
+        asked.extend([figures, kopts])
+        figures[0]["path"].write_bytes(b"%PDF")
+
+    monkeypatch.setattr(kaleido, "write_fig_from_object_sync", write)
     figure.update_layout(height=400, margin={"t": 90})
     assert write_pictures({tmp_path / "a.pdf": figure}, Look(252, "Palatino")) == ""
     [[one], options] = asked

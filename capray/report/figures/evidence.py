@@ -28,7 +28,8 @@ from capray.checkers.evidence import (
 from capray.checkers.linearizable import linearizable
 from capray.checkers.models import MODELS
 from capray.checkers.verdict import Evidence, end_of
-from capray.errors import InputError, wrong
+from capray.errors import InputError
+from capray.files import write_file
 from capray.look import LIGHT, css
 from capray.record.record import Operation, Record
 from capray.report.figures.files import write_pictures
@@ -65,10 +66,7 @@ def write_told(told: Told, file: str, count: int, path: Path) -> None:
     if path.suffix.lower() != ".svg":
         wide, narrow = (draw_told(told, file, count, is_wide, PAGE) for is_wide in (True, False))
         text = _PAGE.format(title=escape(told.problem), css=css(), wide=wide, narrow=narrow)
-    try:
-        path.write_text(text, encoding="utf-8")
-    except OSError as error:
-        raise wrong("figure", str(path), f"a file that can be written ({error.strerror})") from None
+    write_file("figure", path, text)
 
 
 _PAGE = """<!doctype html>
