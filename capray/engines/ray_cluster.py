@@ -190,6 +190,25 @@ def machines() -> list[dict[str, Any]]:
     )
 
 
+class Roll:
+    """The machines of a cluster that were alive when it was last asked."""
+
+    def __init__(self) -> None:
+        self.alive: dict[str, str] = {}  # Ray's id -> address
+        self.due = 0.0
+
+    def call(self) -> None:
+        """Say which machines have died since; it asks once in LOOK_EVERY_S."""
+        if time.monotonic() < self.due or not _joined or not _is_in(_joined):
+            return
+        self.due = time.monotonic() + LOOK_EVERY_S
+        alive = {one["NodeID"]: one["NodeManagerAddress"] for one in machines()}
+        for gone in self.alive.keys() - alive.keys():
+            said = f"the machine {self.alive[gone]} has died; its trials run again"
+            print(f"capray: note: {said}", file=sys.stderr, flush=True)
+        self.alive = alive
+
+
 def machine_for(placement: str, number: int) -> Any:
     """Where Ray should start the node actor of that number: on this process's machine (`pack`), or
     on the machines in turn, this one last (`spread`)."""
