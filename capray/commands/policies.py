@@ -6,9 +6,7 @@ from __future__ import annotations
 import inspect
 import json
 import re
-import shutil
 import sys
-import textwrap
 import typing
 from collections.abc import Sequence
 from typing import Any
@@ -70,18 +68,15 @@ def show_policies(name: str | None, as_json: bool) -> None:
 
 
 def show(name: str, policy: type[Replica]) -> None:
-    """One policy for a reader; wrapped in a terminal, a line a setting elsewhere."""
-    width = shutil.get_terminal_size().columns if sys.stdout.isatty() else 100_000
-    print(name)
-    for text in (policy.claims, source(policy)):
-        print(textwrap.fill(text, width, initial_indent="  ", subsequent_indent="  "))
+    """One policy for a reader, a line a setting."""
+    print(name, f"  {policy.claims}", f"  {source(policy)}", sep="\n")
     rows = settings_table(policy)
     if not rows:
         print("    (no settings)")
-    wrapped = textwrap.TextWrapper(width, " " * 4, " " * 8, break_on_hyphens=False)
     for row in rows:
-        head = f"{row['setting']} = {typed(row['default'])}   ({row['accepts']})  "
-        print(wrapped.fill(head + meaning(row)))
+        print(
+            f"    {row['setting']} = {typed(row['default'])}   ({row['accepts']})  {meaning(row)}"
+        )
     print()
 
 

@@ -320,7 +320,8 @@ def test_policies_lists_claims_and_settings_with_their_meaning(monkeypatch, caps
         (["run", "missing.toml"], "missing.toml"),
         (["run", "--nodes", "many"], "nodes: 'many' is not accepted; it takes a whole number"),
         (["run", "--rate=fast"], "rate: 'fast' is not accepted; it takes a number"),
-        (["chek", "h.edn"], "No such command 'chek'; it takes one of play, run, why, sweep, check"),
+        (["chek", "h.edn"], "No such command 'chek'. Did you mean check?"),
+        (["rep"], "No such command 'rep'. Did you mean report or reproduce?"),
         (["check", "--modl", "kv", "h.edn"], "No such option: --modl"),
         (["check"], "Missing argument 'histories'; "),
         (

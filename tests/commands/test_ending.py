@@ -9,8 +9,9 @@ import time
 
 import pytest
 from test_cli import call
+from typer.main import get_command
 
-from capray.commands.cli import main
+from capray.commands.cli import app, main
 
 CAPRAY = [sys.executable, "-m", "capray"]
 WRITE = {"process": 0, "f": "write", "key": "x", "value": 1, "invoke": 1, "complete": 2}
@@ -51,7 +52,11 @@ def test_an_interrupt_is_said_and_has_its_own_status(tmp_path):
 
 def test_capray_alone_says_what_there_is(monkeypatch, capsys):
     status, said, complaint = call(monkeypatch, capsys)
-    assert status == 0 and "reproduce" in said and complaint == ""
+    assert status == 0 and complaint == "" and max(map(len, said.splitlines())) <= 60
+    new, commands, _ = said.split("\n\n")
+    assert [line.count("? ") for line in new.splitlines()] == [1, 1, 1]
+    listed = [name for line in commands.splitlines() for name in line[19:].split(", ")]
+    assert sorted(listed) == sorted(get_command(app).commands)
 
 
 def test_what_an_extra_installs_is_asked_for_by_its_name(monkeypatch, capsys):

@@ -7,6 +7,7 @@ import subprocess
 import sys
 
 from capray.commands.sweep import Progress, point_table, spanned
+from capray.commands.terminal_line import WIPE
 
 ROWS = [
     (0, 8, 0, None, 0),
@@ -28,15 +29,14 @@ def test_plain_lines_say_how_far_how_fast_how_long_and_what_failed(monkeypatch, 
     assert (
         out == ""
         and lines[0].startswith("0/8 trials")
-        and lines[-1].startswith("7/8 trials, 9.50 M messages, ")
+        and lines[-1].startswith("7/8 trials, 1 FAILED, ")
     )
     assert [" left" in line for line in lines] == [False, False, True, True], (
         "one of eight says nothing of the others"
     )
     assert (
-        "/s" in lines[-1]
-        and " left" in lines[-1]
-        and lines[-1].endswith("1 FAILED")
+        lines[-1].endswith("/s")
+        and " left, 9.50 M messages, " in lines[-1]
         and "FAILED" not in lines[0]
     )
 
@@ -69,13 +69,12 @@ def test_in_a_terminal_it_is_a_bar_that_is_gone_when_it_is_closed():
     )
     os.close(slave)
     shown = os.read(master, 100_000).decode()
-    # the cursor is back
     assert (
         done.stdout == b""
         and "7/8" in shown
         and "9.50 M messages" in shown
         and "1 FAILED" in shown
-        and "\x1b[?25h" in shown
+        and shown.endswith(WIPE)
     )
 
 
