@@ -9,7 +9,6 @@ May not know: stories' steps, what a page shows.
 from __future__ import annotations
 
 import sys
-from collections.abc import Callable
 from http import HTTPStatus
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from threading import Lock
@@ -17,19 +16,13 @@ from typing import Any
 
 import msgspec
 
-from capray.errors import Failed, InputError, wrong
+from capray.errors import wrong
+from capray.play.answers import answer
 from capray.play.page import page
 from capray.play.stage import Stage
 
 HOME = "127.0.0.1"
 MOST_BYTES = 1_000_000  # of a request
-
-
-class Wanted(msgspec.Struct, forbid_unknown_fields=True):
-    """What a page asks for: the films of these steps, at least to `until`."""
-
-    steps: list[str]
-    until: int = 0
 
 
 class Server(ThreadingHTTPServer):
@@ -79,25 +72,17 @@ class Handler(BaseHTTPRequestHandler):
         """What a page asks for: films, a story's file, or the page to keep."""
         if self._refused():
             return
-        answer = ANSWERS.get(self.path)
         size = self.headers.get("Content-Length", "")
-        if answer is None or not size.isdecimal() or int(size) > MOST_BYTES:
+        if not size.isdecimal() or int(size) > MOST_BYTES:
             self._say(HTTPStatus.BAD_REQUEST, "text/plain", b"no such question")
             return
-        try:
-            wanted = msgspec.json.decode(self.rfile.read(int(size)), type=Wanted)
-            with self.server.busy:
-                kind, body = answer(self.server.stage, wanted)
-        except (InputError, msgspec.DecodeError) as error:
-            self._say(HTTPStatus.BAD_REQUEST, "text/plain", str(error).encode())
-            return
-        except Failed as error:  # the whole of it is for who wrote the policy
-            print(error, file=sys.stderr)
-            first, *_, last = str(error).strip().split("\n")
-            said = f"{first} {last} (the terminal says where)"
-            self._say(HTTPStatus.INTERNAL_SERVER_ERROR, "text/plain", said.encode())
-            return
-        self._say(HTTPStatus.OK, kind, body)
+        question = self.rfile.read(int(size))
+        with self.server.busy:
+            status, kind, body, failure = answer(self.server.stage, self.path, question)
+        if failure:
+            print(failure, file=sys.stderr)
+            body += b" (the terminal says where)"
+        self._say(HTTPStatus(status), kind, body)
 
     def _refused(self) -> bool:
         """Whether the request was for another host's name, or comes from another site's page."""
@@ -129,23 +114,3 @@ class Handler(BaseHTTPRequestHandler):
 
     def log_message(self, format: str, *args: object) -> None:
         """Nothing: the terminal is the person's."""
-
-
-def _films(stage: Stage, wanted: Wanted) -> tuple[str, bytes]:
-    shown = stage.show(wanted.steps, wanted.until)
-    return "application/json", msgspec.json.encode(msgspec.structs.replace(shown, live=True))
-
-
-def _story(stage: Stage, wanted: Wanted) -> tuple[str, bytes]:
-    return "application/json", msgspec.json.encode(stage.save(wanted.steps))
-
-
-def _page(stage: Stage, wanted: Wanted) -> tuple[str, bytes]:
-    return "text/html", page(stage.show(wanted.steps, wanted.until)).encode()
-
-
-ANSWERS: dict[str, Callable[[Stage, Wanted], tuple[str, bytes]]] = {
-    "/films": _films,
-    "/story": _story,
-    "/page": _page,
-}

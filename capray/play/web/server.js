@@ -1,5 +1,8 @@
 // What the page asks of the server that gave it, and of no other.
 
+/** Carries a question as fetch does. A page around this one may do so in place of a server. */
+const carry = (path, question) => (/** @type {any} */ (globalThis.frameElement)?.carry ?? fetch)(path, question);
+
 export class Server {
   /** `complain`: is told, in a line, what went wrong. */
   constructor(complain) {
@@ -10,7 +13,7 @@ export class Server {
     const steps = [...(opening ? [`# ${opening}`] : []),
       ...scenes.map(({line, remark}) => (remark ? `${line}  # ${remark}` : line))];
     try {
-      const answer = await fetch(path, {method: "POST", headers: {"Content-Type": "application/json"},
+      const answer = await carry(path, {method: "POST", headers: {"Content-Type": "application/json"},
         body: JSON.stringify({steps, until: Math.round(until)})});
       if (answer.ok) return answer;
       this.complain(await answer.text());
