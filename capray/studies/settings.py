@@ -13,6 +13,7 @@ ETCD_SERIALIZABLE: Settings = {**ETCD_3_5, "read_consistency": "serializable"}
 ETCD_LEASE_READS: Settings = {**ETCD_3_5, "read_only_option": "lease"}
 SENTINEL: Settings = {"down_after": "2s", "failover_timeout": "10s"}
 PROMOTED: Settings = {"promotion": "automatic", "failover_timeout": "4s"}  # PostgreSQL's standby
+SYNCHRONOUS: Settings = {"synchronous": True, "after_promotion": "alone"}  # as pg_auto_failover
 # name -> policy, settings
 STORES: dict[str, tuple[str, Settings]] = {
     "one server": ("rdbms", {}),
@@ -28,7 +29,7 @@ STORES: dict[str, tuple[str, Settings]] = {
     "dynamo, last write wins": ("dynamo", {"client": "last-write-wins"}),
     "redis": ("redis", SENTINEL),
     "postgres, asynchronous standby": ("postgres", {"standby": 3, **PROMOTED}),
-    "postgres, synchronous standby": ("postgres", {"standby": 3, "synchronous": True, **PROMOTED}),
+    "postgres, synchronous standby": ("postgres", {"standby": 3, **SYNCHRONOUS, **PROMOTED}),
     "crdt": ("crdt", {}),
     "abd": ("abd", {}),
     "write-all": ("write-all", {}),

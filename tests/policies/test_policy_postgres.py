@@ -345,7 +345,7 @@ def test_a_synchronous_standby_loses_nothing_that_was_acknowledged() -> None:
     acknowledgment of the successful commit of a transaction until the WAL data is known to be
     safely received by all the synchronous standbys.\"
     """
-    link = cluster(promotion="automatic", synchronous=True)
+    link = cluster(promotion="automatic", synchronous=True, after_promotion="alone")
     split(link)
     assert all(
         link.replies[id].outcome != "ok"
@@ -363,6 +363,23 @@ def test_a_synchronous_standby_loses_nothing_that_was_acknowledged() -> None:
     assert {
         link.requests[id][1].value for id, reply in link.replies.items() if reply.outcome == "ok"
     } - {None} <= kept
+
+
+@pytest.mark.parametrize(("after_promotion", "outcome"), [("wait", "info"), ("alone", "ok")])
+def test_a_promoted_server_goes_on_waiting_for_a_standby(
+    after_promotion: str, outcome: str
+) -> None:
+    """27.2.8.4: "Such transaction commits may never be completed if any one of the synchronous
+    standbys should crash." On 15.18 an INSERT hung at a server that pg_ctl had promoted."""
+    link = cluster(synchronous=True, promote_at_us=2 * S, after_promotion=after_promotion)
+    link.run_for(S)
+    link.cut([[0]])
+    link.run_for(5 * S)
+    assert any(ask(link, 2, "read")[0] == "ok" for _ in range(9)), "its driver finds the new one"
+    assert link.roles[1] == "leader" and ask(link, 2, "write", value="a")[0] == outcome
+    link.heal()
+    link.run_for(30 * S)
+    assert link.roles[0] == "follower" and ask(link, 2, "write", value="b")[0] == "ok"
 
 
 def test_without_a_rewind_two_primaries_stay() -> None:

@@ -66,7 +66,7 @@ class Server:
         self.settings = settings
         self.state = ""
         self.upstream = -1  # whom it follows, as a standby
-        # promoted, and no standby has joined since: commits wait for none
+        # promoted, and no standby has joined since
         self.alone = False
         self.names: Names | None = settings.names  # synchronous_standby_names as it is configured
         self.log = Log()
@@ -107,7 +107,8 @@ class Server:
 
     def _serve(self) -> None:
         """Take writes, and send the log to whoever asks for it."""
-        self.senders.require(None if self.alone else self.names)
+        excused = self.alone and not self.settings.keeps_names
+        self.senders.require(None if excused else self.names)
         until_vacuum = self.settings.vacuum_at_us - self.owner.elapsed
         if until_vacuum > 0:
             self.owner.later(until_vacuum, self._vacuum)

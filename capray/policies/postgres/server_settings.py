@@ -89,6 +89,11 @@ class ServerSettings(Settings, frozen=True):
         """synchronous_standby_names at first."""
         return None
 
+    @property
+    def keeps_names(self) -> bool:
+        """Whether a server that was promoted waits for them before any standby has joined it."""
+        return True
+
     def problems(self, nodes: int) -> list[str]:
         return [
             f"{name}: {getattr(self, name)!r} is not accepted; it takes {accepts}"

@@ -20,6 +20,9 @@ class PostgresSettings(ServerSettings, frozen=True):
     synchronous_standby_names: which standbys they wait for: FIRST 1 (1, 2), ANY 1 (1, 2), 1, 2 or
         *, with nodes' numbers for names; manual 20.6.2: empty, none
     promotion: who promotes the standby; manual 27.3: nobody by itself
+    after_promotion: whether the new primary's commits go on waiting for the synchronous standbys
+        (wait: a standby has its primary's synchronous_standby_names, and no promotion resets
+        them), or for none until one has joined (alone: pg_auto_failover's wait_primary); wait
     promote_at: when an operator promotes it; microseconds on its clock, 0: never; by choice: never
     rejoin: what becomes of an old primary that meets a newer timeline: an operator has it follow
         (pg_rewind), or nobody does, as with repmgr alone; by choice: rewind
@@ -54,6 +57,7 @@ class PostgresSettings(ServerSettings, frozen=True):
     priorities: tuple[int, ...] = ()
     locations: tuple[str, ...] = ()
     failover_timeout_us: int = 0
+    after_promotion: Literal["wait", "alone"] = "wait"
 
     def priority(self, node: int) -> int:
         """The node's own, where they are set."""
@@ -72,6 +76,10 @@ class PostgresSettings(ServerSettings, frozen=True):
     def names(self) -> Names | None:
         """synchronous_standby_names, parsed."""
         return parse(self.synchronous_standby_names or ("*" if self.synchronous else ""))
+
+    @property
+    def keeps_names(self) -> bool:
+        return self.after_promotion == "wait"
 
     def checks(self, nodes: int) -> Iterator[Check]:
         yield from super().checks(nodes)

@@ -56,10 +56,12 @@ def _system(label: str, policy: str, **settings: Any) -> Variant:
     return Variant(label=label, policy=policy, settings=settings, shape=CUT)
 
 
+ALONE = {"synchronous": True, "after_promotion": "alone"}
 QUICK = {"ttl": "20s", "loop_wait": "5s", "retry_timeout": "5s"}
 SYSTEMS = (
     _system("repmgr", "postgres", **REPMGR),
     _system("repmgr, synchronous standby", "postgres", **REPMGR, synchronous=True),
+    _system("repmgr, synchronous standby, then alone", "postgres", **REPMGR, **ALONE),
     _system("Patroni", "patroni", **REWIND),
     _system("Patroni, ttl 20 s", "patroni", **REWIND, **QUICK),
     _system("Patroni, failsafe_mode", "patroni", **REWIND, failsafe_mode=True),
