@@ -64,7 +64,8 @@ class Request(msgspec.Struct, frozen=True, array_like=True, gc=False):
     grpc-timeout header is relative); 0: it does not say. Most stores are never told, and go on; one
     whose protocol tells its server (etcd) may stop by it.
     level: the consistency asked for; "": the store's own setting.
-    to: the server that a client beside no node has named; -1: its library chooses."""
+    to: the server that a client beside no node has named; -1: its library chooses.
+    once: one person asks, once (a story's step, a request by hand), and no application at work."""
 
     id: int
     f: str
@@ -74,6 +75,7 @@ class Request(msgspec.Struct, frozen=True, array_like=True, gc=False):
     timeout_us: int = 0
     level: str = ""
     to: int = -1
+    once: bool = False
 
 
 class Settings(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):

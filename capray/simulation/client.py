@@ -63,8 +63,8 @@ class Client:
         self.free: list[int] = []  # processes without an operation under way, the newest freed last
         self.slots = 0
         self.open: dict[int, Operation] = {}  # those under way, by request id, the oldest first
-        # requests not yet handed over that ask for a consistency level, or for one server
-        self.wishes: dict[int, tuple[str, int]] = {}
+        # requests not yet handed over that say more: `level`, `to` and `once` of a Request
+        self.wishes: dict[int, tuple[str, int, bool]] = {}
         self.history: list[Operation] = []
         self.late_answers = 0
 

@@ -240,13 +240,14 @@ class Node(Process):
         final: bool = False,
         level: str = "",
         to: int = -1,
+        once: bool = False,
     ) -> int:
         client = self.client
         request = client.begin(t, f, key, value, final)
         if not self.deadline_at:
             self._arm_deadline()
-        if level or to >= 0:
-            client.wishes[request] = level, to
+        if level or once:
+            client.wishes[request] = level, to, once
         self._ask(t, request, may_wait=True)
         return request
 
@@ -266,16 +267,16 @@ class Node(Process):
             one = client.open[request]
             key: Any = one.key
             left = (one.deadline or 0) - t
-            level, to = client.wishes.pop(request, ("", -1))
+            level, to, once = client.wishes.pop(request, ("", -1, False))
             replica.on_request(
-                Request(request, one.f, key, one.value, one.process, left, level, to)
+                Request(request, one.f, key, one.value, one.process, left, level, to, once)
             )
             if replica.effects:
                 self.carry_out(t, replica.effects)
 
     def call(self, t: int, f: str, key: str, value: Any) -> int:
         """Ask by hand, now (the interactive cluster).  Returns the request's id."""
-        return self._begin(t, f, key, value)
+        return self._begin(t, f, key, value, once=True)
 
     def peek(self, key: str) -> Any:
         """What the replica holds for `key`, for a human's eye; None while its process is down. Of a
@@ -332,7 +333,7 @@ class Node(Process):
 
     def _ask_later(self, t: int, f: str, key: str, value: Any, level: str, to: int) -> None:
         """The schedule's own request: after all else of this instant, as requests are."""
-        self._push(t, REQUEST, SCHEDULED, (f, key, value, False, level, to))
+        self._push(t, REQUEST, SCHEDULED, (f, key, value, False, level, to, True))
 
     def _go_down(self, t: int, host: bool, index: int) -> None:
         if self.up and (not host or not self.clients_outside):
