@@ -88,6 +88,8 @@ class Watchdog:
                     )
 
 
+# Where there are no threads, as in a browser, this is told what to watch in place of a Watchdog.
+without_threads: Callable[[Callable[[], object]], None] | None = None
 _idle: list[Watchdog] = []  # a thread takes as long to start as a short trial does to run
 if hasattr(os, "register_at_fork"):
     os.register_at_fork(after_in_child=_idle.clear)  # threads do not go along
@@ -96,6 +98,10 @@ if hasattr(os, "register_at_fork"):
 @contextmanager
 def watched(progress: Callable[[], object]) -> Iterator[None]:
     """What is done within is watched (see Watchdog)."""
+    if without_threads is not None:
+        without_threads(progress)
+        yield
+        return
     dog = _idle.pop() if _idle else Watchdog()
     dog.limit_s, dog.progress = LIMIT_S, progress
     dog.begin()
