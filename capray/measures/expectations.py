@@ -37,6 +37,7 @@ COMPARED = {
 }
 NOTHING = "nothing"
 DOWN = ("connection refused", "host down")  # what a client is told beside a node that is down
+UNREACHED = "could not connect"  # hosts were silent: it did not happen, and nobody answered
 # what answers with values -> those of its result; a log's come with their offsets
 READS: dict[str, Callable[[Any], Any]] = {
     "read": lambda found: found,
@@ -101,6 +102,7 @@ def judge_answer(expect: str, operation: Operation) -> Judged:
         found = show_held(READS[operation.f](operation.result))
     if expect in ("ok", "refused", "no answer", "not ok"):
         holds = word == expect or (expect == "not ok" and word != "ok")
+        holds = holds or (expect == "no answer" and operation.error == UNREACHED)
     elif operation.f in READS:
         holds = word == "ok" and found == _tidy(expect)
     else:

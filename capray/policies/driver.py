@@ -16,6 +16,10 @@ May not know: what the server does.
   of life, as HikariCP's does (its README: `keepaliveTime`, `validationTimeout`).
 - A host that refuses a connection, or takes no writes, is followed by the next. Later requests begin
   at the one that took the last, or after the one that was silent.
+- One person who asks once (a story's step) and has several hosts does as psql: she opens a
+  connection of her own, and closes it after the answer. A silent host is followed by the next, too:
+  `connect_timeout` holds for each (34.1.2), as far as her deadline leaves time to ask. Only a
+  connection within her node, which cannot fall silent, is the pool's.
 
 So a cut leaves as many queries of unknown outcome as there were connections, and after that nothing
 is sent: the clients of the measured run (docs/measured-servers.md) had 1 such write, and 288
@@ -122,13 +126,16 @@ class PendingQuery(msgspec.Struct):
     """A query that waits for its answer from `server`, or for its connection to be open.
 
     `at`: when its client asked, by `Replica.elapsed`, as all times here; `sent`: whether it has
-    gone out; `refused`: by how many hosts."""
+    gone out; `refused`: by how many hosts. `until`: the deadline of one person who asks once, 0 for
+    an application; her `at` is when she turned to `server`, and `silent` says that a host was."""
 
     query: Select | Update
     server: int
     at: int
     sent: bool
     refused: int = 0
+    until: int = 0
+    silent: bool = False
 
     @property
     def connection(self) -> str:
@@ -206,11 +213,14 @@ class Pool:
     # ---- asking ----------------------------------------------------------------------------------
     def ask(self, request: Request, server: int) -> None:
         """Send a client's request to a server, on an idle connection or a new one."""
+        self._begin(request, server, self._take_idle(server))
+
+    def _begin(self, request: Request, server: int, found: str | None, until: int = 0) -> None:
+        """Send a request on the connection that was `found`; None: on a new one."""
         now, about = self.owner.elapsed, (request.id, request.key)
-        found = self._take_idle(server)
         name = self._new_name(server) if found is None else found
         query = Select(*about, name) if request.f == "read" else Update(*about, request.value, name)
-        pending = PendingQuery(query, server, now, found is not None)
+        pending = PendingQuery(query, server, now, found is not None, until=until)
         self.pending[request.id] = pending
         self._send(pending, query if pending.sent else Startup(request.id, name))
         self.alarm.watch(pending)
@@ -266,7 +276,7 @@ class Pool:
             return
         del self.pending[result.id]
         self.heard = self.owner.elapsed
-        if result.outcome == "ok":
+        if result.outcome == "ok" and (not pending.until or src == self.owner.node):
             self.idle.append((src, pending.connection))
         else:
             self._close(src, pending.connection)
@@ -302,7 +312,11 @@ class Pool:
 
     def _due(self, pending: PendingQuery) -> int:
         """When a query's time is up."""
-        return pending.at + (self.query_timeout_us if pending.sent else self.connect_timeout_us)
+        if pending.sent:
+            return pending.at + self.query_timeout_us
+        if pending.until:  # half of her time is left for the hosts that follow
+            return pending.at + min(self.connect_timeout_us, (pending.until - pending.at) // 2)
+        return pending.at + self.connect_timeout_us
 
     def _give_up(self, pending: PendingQuery, why: str) -> None:
         """Tell its client that there will be no answer: a write that was sent may have happened,
@@ -338,6 +352,10 @@ class Driver(Pool):
         """Send a client's request to a server: by choice that of an idle connection."""
         if server is None:
             server = self.idle[-1][0] if self.idle else self.server
+            is_near = bool(self.idle) and server == self.owner.node
+            if request.once and len(self.hosts) > 1 and not is_near:
+                self._begin(request, server, None, self.owner.elapsed + request.timeout_us)
+                return
         super().ask(request, server)
 
     def ready(self, src: int, message: Ready) -> None:
@@ -359,17 +377,25 @@ class Driver(Pool):
         """The next host, unless all have refused it."""
         pending.refused += 1
         if pending.refused >= len(self.hosts):
-            self._give_up(pending, why)
+            self._give_up(pending, UNREACHED if pending.silent else why)
             return
         pending.server = self._after(pending.server)
         name = self._new_name(pending.server)
         pending.query = msgspec.structs.replace(pending.query, connection=name)
         self._send(pending, Startup(pending.query.id, name))
+        if pending.until:
+            pending.at = self.owner.elapsed
+            self.alarm.watch(pending)
 
     def _after(self, server: int) -> int:
         return self.hosts[(self.hosts.index(server) + 1) % len(self.hosts)]
 
     def _time_out(self, pending: PendingQuery) -> None:
+        if pending.until and not pending.sent:
+            self._close(pending.server, pending.connection)
+            pending.silent = True
+            self._refused(pending, UNREACHED)
+            return
         super()._time_out(pending)
         if pending.sent:
             name = self._new_name(pending.server)

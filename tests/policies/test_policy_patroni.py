@@ -189,7 +189,7 @@ def test_who_was_away_for_longer_than_ttl_has_no_replication_slot(
 def test_three_machines_each_cut_off_accept_no_write() -> None:
     """A manager that needs a quorum: nobody may write, and nobody is promoted."""
     it = cluster().partition("0|1|2").advance("95s")
-    assert [it.write(node, "x", node).type for node in range(3)] == ["fail", "info", "info"]
+    assert [it.write(node, "x", node).type for node in range(3)] == ["fail", "fail", "fail"]
     assert [it.write(node, "x", node).type for node in range(3)] == ["fail"] * 3
 
 
