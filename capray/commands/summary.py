@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING, Any
 import msgspec
 
 from capray.commands.fault_notes import asked_of, fault_notes, never_begun, note_of
+from capray.commands.terminal_line import columns
 from capray.commands.trial_table import NO_PAGE, page_of
 from capray.errors import show_us
 from capray.look import database_name, mark
@@ -69,8 +70,8 @@ def describe(
     notes = [] if scenario is None else fault_notes(scenario, record)
     ascii = not encodes(console.encoding, mark("stale"))
     measurement = answer["measurement"]
-    page = NO_PAGE if out is None else f"Page: {out / 'report.html'}"
-    for line in page_of(trial, name, record, measurement, notes, console.width, ascii, page):
+    page = NO_PAGE if out is None else f"Open it: {out / 'report.html'}"
+    for line in page_of(trial, name, record, measurement, notes, columns(), ascii, page):
         console.print(line)
 
 

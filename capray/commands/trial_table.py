@@ -6,32 +6,28 @@ May not know: how anything is counted (capray.report.told_rows), what a sentence
 
 from __future__ import annotations
 
-import textwrap
 from collections.abc import Mapping, Sequence
-from itertools import pairwise
 from typing import Any
 
 from rich.text import Text
 
-from capray.look import TERMINAL, bound, dots, mark, percent, took
-from capray.measures.phases import kind_of
-from capray.measures.reigns import reigns_of
+from capray.commands.terminal_line import wrapped
+from capray.look import TERMINAL, dots, mark, percent, took
 from capray.record.record import Record
 from capray.report.told_rows import Row
 from capray.report.told_trial import Trial, in_words
+from capray.report.unserved import unserved
 
 LINES, WIDTH = 12, 80
-DOTS = 10
+DOTS = (10, 5, 0)  # for writes, and for reads: the first for which there is room
 SLOWER = 2  # times as long as before is worth a word
 MUCH_SLOWER = 10  # the same of the slowest requests
 LONG_US = 1_000_000  # without service
 SEEN = 0.01  # a smaller share of old answers, before anything broke, is not told
 AT_ONCE_US = 50  # a shorter wait is none
-MORE = "{page}  All: --all"
-NO_PAGE = "A page: --out DIR"
-NO_BREAK = "\u00a0"
+NO_PAGE = "Add --out DIR for a page, --all for every number."
 KINDS = ("write", "read")
-WITHOUT = str.maketrans({"–": "-", NO_BREAK: " "})  # in a terminal that has only ASCII
+WITHOUT = str.maketrans({"–": "-"})  # in a terminal that has only ASCII
 
 
 def page_of(
@@ -45,23 +41,22 @@ def page_of(
     page: str = NO_PAGE,
 ) -> list[Text]:
     """The lines. `name`: the database's; `notes`: what must be known of the trial's faults; `page`:
-    where more of it is."""
-    width = min(width, WIDTH) - 4
-    words = bound(f"{name}. {in_words(trial)}")
-    answer = [Text(line, TERMINAL["answer"]) for line in _wrapped(words, width)]
+    where more of it is. A narrow terminal has the same rows, in more lines."""
+    width, words = min(width, WIDTH), f"{name}. {in_words(trial)}"
     rows = _rows(trial)
-    remark = _remark(trial, rows, record, measurement)
-    ends = [line for note in notes or filter(None, [remark]) for line in _wrapped(note, width)]
-    room = LINES - len(answer) - len(ends) - 4  # two empty lines, the table's head, the legend
-    table = _table(_fitting(trial, rows, room), trial.rows.sides, ascii) if rows else []
-    lines = [*answer, Text(), *table, *[Text()] * bool(table), *map(Text, ends)]
-    lines.append(Text(_legend(rows, ascii, MORE.format(page=page)), TERMINAL["faint"]))
+    ends = notes or list(filter(None, [_remark(trial, rows, record, measurement)]))
+    said = sum(len(wrapped(one, WIDTH)) for one in (words, *ends, page))
+    rows = _fitting(trial, rows, LINES - said - 3)  # an empty line, the table's head, its legend
+    lines = [*(Text(line, TERMINAL["answer"]) for line in wrapped(words, width)), Text()]
+    if rows:
+        for count in DOTS:
+            table = _table(rows, trial.rows.sides, ascii, count)
+            if len(table[0]) <= width:
+                break
+        lines += [*table, Text(_legend(rows, ascii) if count else "", TERMINAL["faint"])]
+    lines += [Text(line) for one in ends for line in wrapped(one, width)]
+    lines += [Text(line, TERMINAL["faint"]) for line in wrapped(page, width)]
     return [_in_ascii(line) for line in lines] if ascii else lines
-
-
-def _wrapped(words: str, width: int) -> list[str]:
-    lines = textwrap.wrap(words, width, break_long_words=False, break_on_hyphens=False)
-    return [line.replace(NO_BREAK, " ") for line in lines]
 
 
 def _in_ascii(line: Text) -> Text:
@@ -100,24 +95,26 @@ def _fitting(trial: Trial, rows: list[Row], room: int) -> list[Row]:
 
 
 # ---- the table -----------------------------------------------------------------------------------
-def _table(rows: Sequence[Row], sides: Sequence[Row], ascii: bool) -> list[Text]:
-    """Answered; writes and reads as dots; then what was wrong, or how long an answer took."""
-    kinds = [kind for kind in KINDS if any(row.by_kind[kind][0] for row in rows)]
+def _table(rows: Sequence[Row], sides: Sequence[Row], ascii: bool, count: int) -> list[Text]:
+    """Answered; writes and reads as `count` dots; then what was wrong, or how long an answer
+    took."""
     labels = [f"  {row.label}" if row in sides else row.label for row in rows]
-    wide = max(map(len, labels)) + 2
-    columns = _columns(rows)
-    head = f"{'':{wide}}answered   " + "  ".join(f"{kind + 's':{DOTS}}" for kind in kinds)
-    out = [Text(f"{head}  {'   '.join(columns)}", TERMINAL["faint"])]
-    for number, (label, row) in enumerate(zip(labels, rows)):
-        line = Text(f"{label:{wide}}{percent(row.share):>8}   ")
-        line.append_text(Text("  ").join(_dots(row, kind, ascii) for kind in kinds))
-        gap = "  "
-        for title, cells in columns.items():
-            wrong = title in WRONG and cells[number] not in ("0", "0%", "–")
-            line.append(f"{gap}{cells[number]:>{len(title)}}", TERMINAL["stale"] if wrong else None)
-            gap = "   "
-        out.append(line)
-    return out
+    wide = max(map(len, labels))
+    head = Text(f"{'':{wide}}  answered", TERMINAL["faint"])
+    out = [Text(f"{label:{wide}}{percent(row.share):>10}") for label, row in zip(labels, rows)]
+    for kind in KINDS:
+        if count and any(row.by_kind[kind][0] for row in rows):
+            head.append(f"  {kind + 's':{count}}")
+            for line, row in zip(out, rows):
+                line.append("  ").append_text(_dots(row, kind, ascii, count))
+                line.pad_right(len(head) - len(line))
+    for title, cells in _columns(rows).items():
+        wide = max(map(len, (title, *cells))) + 2
+        head.append(f"{title:>{wide}}")
+        for line, cell in zip(out, cells):
+            wrong = title in WRONG and cell not in ("0", "0%", "–")
+            line.append(f"{cell:>{wide}}", TERMINAL["stale"] if wrong else None)
+    return [head, *out]
 
 
 WRONG = {
@@ -148,28 +145,28 @@ def _wait(us: int | None) -> str:
     return took(us) if us >= AT_ONCE_US else "at once"
 
 
-def _dots(row: Row, kind: str, ascii: bool) -> Text:
+def _dots(row: Row, kind: str, ascii: bool, count: int) -> Text:
     asked, answered, wrong = row.by_kind[kind]
     if not asked:
-        return Text(" " * DOTS)
-    counts = dots(DOTS, answered / asked, wrong / asked)
+        return Text()
+    counts = dots(count, answered / asked, wrong / asked)
     text = Text(mark("answered", ascii) * counts.answered)
     text.append(mark("stale", ascii) * counts.stale, TERMINAL["stale"])
     return text.append(mark("missing", ascii) * counts.missing)
 
 
-def _legend(rows: Sequence[Row], ascii: bool, more: str) -> str:
-    """What the marks mean that stand in the table, and how to see `more`."""
+def _legend(rows: Sequence[Row], ascii: bool) -> str:
+    """What the marks mean that stand in the table; nothing where all are alike."""
     old = any(row.stale for row in rows)
     lost = any(row.lost or row.unread for row in rows)
     unanswered = any(row.share != 1 for row in rows)
     if not (old or lost or unanswered):
-        return more
+        return ""
     wrong = " or ".join(["out of date"] * old + ["lost"] * lost)
     said = [f"{mark('answered', ascii)} answered"]
     said += [f"{mark('stale', ascii)} {wrong}"] if wrong else []
     said += [f"{mark('missing', ascii)} no answer"] if unanswered else []
-    return "  ".join(said) + f"   {more}"
+    return "  " + "  ".join(said)
 
 
 # ---- one remark ----------------------------------------------------------------------------------
@@ -180,21 +177,6 @@ def _of_logs(record: Record, measurement: Mapping[str, Any]) -> str:
     said = [f"for {took(gap_us)} no write{to} lasted"] * (gap_us >= LONG_US)
     said += [f"a reader was up to {took(late_us)} late"] * (late_us >= LONG_US)
     return f"{', and '.join(said)}.".capitalize() if said else ""
-
-
-def _ended_by_leader(record: Record, kind: str) -> bool:
-    """Whether the longest time without an answer of this kind ended since somebody new led: whose
-    reign began in its second half."""
-    answered = sorted(
-        op.complete
-        for op in record.history
-        if op.type == "ok" and op.complete and not op.final and kind_of(op) == kind
-    )
-    since, until = max(pairwise(answered), key=lambda gap: gap[1] - gap[0], default=(0, 0))
-    first, *others = sorted(reigns_of(record)) or [(0, 0, 0)]
-    return any(
-        node != first[2] and (since + until) // 2 <= begins <= until for begins, _, node in others
-    )
 
 
 def _remark(
@@ -211,8 +193,7 @@ def _remark(
     gaps = {kind: measurement.get(f"gap_{kind}_us") or 0 for kind in KINDS if kind in waited}
     kind = next((kind for kind, gap in gaps.items() if gap >= LONG_US), "")
     if kind:
-        until = ", until another machine led" if _ended_by_leader(record, kind) else ""
-        return f"For {took(gaps[kind])} nobody could {kind}{until}."
+        return unserved(record, kind, gaps[kind])
     unread = sum(request.unread for request in trial.requests)
     if unread:
         return f"Of all updates {unread:,} were written over by clients that had not read them."

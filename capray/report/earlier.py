@@ -13,6 +13,7 @@ from typing import Any
 
 import plotly.graph_objects as go
 
+from capray.record.record import Record
 from capray.report.definitions import Measured
 from capray.report.figures.against import measures_against
 from capray.report.figures.files import SCALE, still, write_pictures
@@ -33,7 +34,9 @@ from capray.report.figures.style import (
     show_value,
 )
 from capray.report.figures.sweep import length_axis
+from capray.report.figures.trial import timeline
 from capray.report.figures.triangle import triangle
+from capray.report.story import Told
 
 __all__ = ["SCALE", "still", "triangle"]
 Plain = dict[str, Any]
@@ -187,3 +190,13 @@ def write_pngs(
     }
     why = write_pictures(files)
     return ([], f"no PNG files: {why}") if why else (list(files), "")
+
+
+def story_figure(told: Told, record: Record, names: Sequence[str], title: str = "") -> go.Figure:
+    """What each node of a story answered, over time."""
+    return timeline(record, title, names=names)
+
+
+def narrow_story(wide: go.Figure) -> go.Figure:
+    """The same for a telephone."""
+    return wide

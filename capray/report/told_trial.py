@@ -254,6 +254,11 @@ def _what_people_met(trial: Trial) -> str:
     if not main.asked:
         return "nobody asked anything"
     got, nothing = _got(main), _nothing(trial, main)
+    if main.lost:  # the loss comes first
+        confirmed = main.by_kind["write"][1]
+        lost, *others = _lost(main)
+        share = f"{lost}, {percent(main.lost / confirmed)} of the {confirmed:,} that it confirmed"
+        return f"{share}; {', and '.join([*others, *_old(main), got])}"
     if main.wrong:
         *first, last = [got, *_wrong(main)]
         joined = "but" if len(first) == 1 and (main.share or 0) >= WELL else "and"
@@ -277,7 +282,11 @@ def _got(row: Row) -> str:
 
 def _wrong(row: Row) -> list[str]:
     """What was wrong with the answers of a row."""
-    return [f"{percent(row.old)} of reads were out of date"] * bool(row.stale) + _lost(row)
+    return _old(row) + _lost(row)
+
+
+def _old(row: Row) -> list[str]:
+    return [f"{percent(row.old)} of reads were out of date"] * bool(row.stale)
 
 
 def _lost(row: Row) -> list[str]:

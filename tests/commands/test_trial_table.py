@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import io
+import re
 from typing import Any
 
 import pytest
@@ -80,7 +81,7 @@ def test_a_trial_is_told_in_twelve_lines(
     lines = text.splitlines()
     assert said in " ".join(lines) and "--out DIR" in lines[-1]
     assert len(lines) <= LINES and max(map(len, lines)) <= WIDTH
-    table = [line for line in lines if "%   " in line]
+    table = [line for line in lines if "%  " in line]
     assert [line[: len(row)] for line, row in zip(table, rows, strict=True)] == rows
 
 
@@ -103,3 +104,39 @@ def test_a_fault_that_never_began_is_noted(monkeypatch: pytest.MonkeyPatch) -> N
     assert "never began; no node took the role 'king'" in " ".join(
         printed(monkeypatch, faults=[waits]).split()
     )
+
+
+LEADER_CUT = {"shape": "leader-minority", "at": "3s", "for": "6s"}
+
+
+@pytest.mark.parametrize(
+    ("given", "said"),
+    [
+        ({"policy": "rdbms"}, "the side with 3 machines could not write."),
+        (
+            {"policy": "redis", "settings": {"down_after": "2s"}},
+            "the side with 3 machines could not write, until another machine led.",
+        ),
+        (
+            {"policy": "rdbms", "nodes": 5, "faults": [{"shape": "0|1,2|3,4", **WINDOW}]},
+            "machines 1, 2, 3, 4 could not write.",
+        ),
+        ({"policy": "etcd"}, "nobody could write, until another machine led."),
+    ],
+)
+def test_an_outage_is_said_of_those_who_had_it(
+    monkeypatch: pytest.MonkeyPatch, given: dict[str, Any], said: str
+) -> None:
+    text = printed(monkeypatch, **{"faults": [LEADER_CUT], **given})
+    assert f" s {said}" in text
+
+
+@pytest.mark.parametrize("policy", ["redis", "etcd"])
+def test_a_narrow_terminal_has_the_same_rows(monkeypatch: pytest.MonkeyPatch, policy: str) -> None:
+    given = {"policy": policy, "faults": [LEADER_CUT]}
+    given |= {"settings": {"down_after": "2s"}} if policy == "redis" else {}
+    usual = printed(monkeypatch, **given)
+    monkeypatch.setattr("capray.commands.summary.columns", lambda: 60)
+    narrow = printed(monkeypatch, **given)
+    assert max(map(len, narrow.splitlines())) <= 60 < max(map(len, usual.splitlines()))
+    assert re.findall(r"[\d.,]+", narrow) == re.findall(r"[\d.,]+", usual)

@@ -6,6 +6,11 @@ from pathlib import Path
 import pytest
 
 from capray import Results
+from capray.commands.story import tell
+from capray.measures.measure import measure
+from capray.report.earlier import narrow_story, story_figure
+from capray.scenario.story import story_from_dict
+from capray.simulation.trial import simulate
 
 RESULTS = Path(__file__).parents[2] / "results" / "ci-partition-sweep"
 
@@ -64,3 +69,11 @@ def test_the_command_still_draws_pictures_of_a_directory(tmp_path, monkeypatch):
     monkeypatch.setattr("capray.report.figures.files.write_pictures", lambda *_: "")
     files, why = draw_pngs(kept)
     assert not why and "headline.png" in [file.name for file in files]
+
+
+def test_a_story_is_still_drawn_by_its_earlier_name() -> None:
+    story = story_from_dict({"policy": "abd", "nodes": 3, "steps": "1s write x = 1 at A"})
+    record = simulate(story.scenario(), 0)
+    told = tell(story, record, measure(record))
+    figure = narrow_story(story_figure(told, record, story.node_names(), "One write"))
+    assert "One write" in figure.layout.title.text and figure.data
