@@ -25,7 +25,8 @@ AT_ONCE_US = 100
 class Count(NamedTuple):
     """`head`: its two lines above a column, none for what has none; `column`: where its value
     stands; `better`: 1 where more is better, -1 where less is. Differences up to `slack`, or up to
-    the `part` of the larger value, are none. `gains`: what the best setting does; `gives_up`: what
+    the `part` of the larger value, are none. `gains`: what a good setting does, without a
+    superlative, for another may be better by less than the slack; `gives_up`: what
     another one lacks, from its value and its other columns."""
 
     head: tuple[str, str]
@@ -61,6 +62,10 @@ def _number(value: float) -> str:
     return f"{value:,.0f}" if value == int(value) or value >= 10 else f"{value:.1f}"
 
 
+def _writes(count: float) -> str:
+    return f"{_number(count)} write{'s' * (count != 1)}"
+
+
 def _missing(row: Row, side: str) -> list[str]:
     """Which of writes and reads nobody had an answer to on a side."""
     return [
@@ -92,16 +97,16 @@ def _old(share: float, row: Row) -> str:
 
 
 def _answers(share: float) -> str:
-    return "answers everybody" if share >= ALL else f"answers most, {percent(share)}"
+    return "answers everybody" if share > 0.99 else f"answers {percent(share)}"
 
 
 def _answers_there(share: float) -> str:
-    whom = "all" if share >= ALL else percent(share)
+    whom = "all" if share > 0.99 else percent(share)
     return f"answers {whom} where the network is cut off"
 
 
 def _truth(share: float) -> str:
-    return "tells one truth" if not share else f"is out of date least, in {percent(share)} of reads"
+    return f"is out of date in only {percent(share)} of reads" if share else "is never out of date"
 
 
 CUT_OFF = Count(
@@ -126,6 +131,13 @@ ANSWERED = CUT_OFF._replace(
     gains=_answers,
     gives_up=lambda share, _: f"{percent(1 - share)} of answers",
 )
+# where clusters differ: a machine that is down answers nothing, and is more of a small cluster
+AT_WORST = ANSWERED._replace(
+    head=("answered", "at worst"),
+    column="availability_worst_node",
+    gains=lambda share: f"{_answers(share)} at each machine that is up",
+    gives_up=lambda share, _: f"{percent(1 - share)} of answers at a machine that is up",
+)
 OLD = Count(("out of", "date"), "stale_share_ordered", -1, SAME, 0, percent, _truth, _old)
 OLD_WHILE_CUT = OLD._replace(column="stale_share_ordered_during")
 LOST = Count(
@@ -135,8 +147,8 @@ LOST = Count(
     0,
     0.1,
     _number,
-    lambda count: "loses no write" if not count else f"loses fewest writes, {_number(count)}",
-    lambda count, _: f"{_number(count)} write{'s' * (count != 1)} told ok",
+    lambda count: f"loses only {_writes(count)}" if count else "loses no write",
+    lambda count, _: f"{_writes(count)} told ok",
 )
 TRUTH = Count(
     ("", ""),
@@ -159,7 +171,7 @@ NO_WRITE = Count(
     500_000,
     0.1,
     took,
-    lambda us: f"takes writes again soonest, after {took(us)}",
+    lambda us: f"takes writes again after {took(us)}",
     lambda us, _: f"writes for {took(us)}",
 )
 LEADERS = Count(
@@ -169,7 +181,11 @@ LEADERS = Count(
     1,
     0,
     _number,
-    lambda count: "keeps its leader" if not count else "votes least",
+    lambda count: (
+        "keeps its leader"
+        if not count
+        else f"has only {_number(count)} new leader{'s' * (count != 1)}"
+    ),
     lambda count, _: f"{_number(count)} changes of the leader",
 )
 WRITE = Count(
@@ -179,13 +195,13 @@ WRITE = Count(
     1_000,
     0.1,
     _wait,
-    lambda us: f"writes soonest, in {took(us)}",
+    lambda us: f"writes in {took(us)}",
     lambda us, _: f"{took(us)} a write",
 )
 READ = WRITE._replace(
     head=("a read", "takes"),
     column="latency_p50_before_read_us",
-    gains=lambda us: f"reads soonest, in {took(us)}",
+    gains=lambda us: f"reads in {took(us)}",
     gives_up=lambda us, _: f"{took(us)} a read",
 )
 COPIES = Count(
@@ -198,6 +214,11 @@ COPIES = Count(
     lambda count: f"keeps only {_number(count)} copies",
     lambda count, _: f"room for {_number(count)} copies",
 )
+MACHINES = COPIES._replace(  # a column only where clusters differ
+    column="machines",
+    gains=lambda count: f"needs only {_number(count)}",
+    gives_up=lambda count, _: f"the price of {_number(count)} machines",
+)
 A_YEAR = Count(
     ("no answer", "a year"),
     "no_answer_a_year_us",
@@ -205,7 +226,7 @@ A_YEAR = Count(
     1_000_000,
     0.1,
     took,
-    lambda us: f"turns people away least, for {took(us)} a year",
+    lambda us: f"turns people away for only {took(us)} a year",
     lambda us, _: f"answers for {took(us)} a year",
 )
 WEIGHED = "right_a_year"  # a column: the share that was right, by how often each trouble comes
@@ -228,7 +249,9 @@ WHOLE = (A_YEAR, ANSWERED, LOST, OLD, TRUTH, NO_WRITE, LEADERS, WRITE, READ, COP
 def counts_of(rows: Sequence[Row]) -> tuple[Count, ...]:
     """The counts that say something of these trials, of several settings."""
     led = all(row.get(LEADERS.column) is not None for row in rows)
-    every = WHILE_CUT if all(map(is_cut, rows)) else WHOLE
+    every: Sequence[Count] = WHILE_CUT if all(map(is_cut, rows)) else WHOLE
+    if MACHINES.column in rows[0]:
+        every = [{ANSWERED: AT_WORST, COPIES: MACHINES}.get(one, one) for one in every]
     return tuple(
         one
         for one in every
@@ -255,4 +278,5 @@ def right(row: Row) -> float:
     """Of all requests those that were answered, and right."""
     if WEIGHED in row:
         return float(row[WEIGHED])
-    return float(row["availability_during" if is_cut(row) else "availability"]) - wrong(row)
+    whole = AT_WORST if MACHINES.column in row else ANSWERED
+    return float(row["availability_during" if is_cut(row) else whole.column] or 0) - wrong(row)

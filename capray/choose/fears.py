@@ -11,7 +11,7 @@ May not know: settings, measures.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from typing import Any, NamedTuple
 
 import msgspec
@@ -49,6 +49,16 @@ KINDS: dict[str, Kind] = {
         lambda us: {"kind": "partition", "shape": "isolate-leader"},
     ),
     "crash": Kind("{who} loses power for {long}", MINUTE, lambda us: {"kind": "crash-host"}),
+    "two-crashes": Kind(
+        "two machines lose power for {long}",
+        MINUTE,
+        lambda us: {"kind": "crash-host", "nodes": [0, 1]},
+    ),
+    "region-crash": Kind(  # nodes are dealt round, so no region has more than the first
+        "the largest region loses power for {long}",
+        MINUTE,
+        lambda us: {"kind": "crash-host", "nodes": ["dc:0"]},
+    ),
     "pause": Kind("{who} stands still for {long}", 3 * SECOND, lambda us: {"kind": "pause"}),
     "slow-disk": Kind("every disk stalls for {long} now and then", 3 * SECOND, lambda us: {}),
     "clock": Kind(
@@ -92,8 +102,13 @@ def parse_fear(text: str) -> Fear:
     return Fear(name, us, OFTEN.get(often, 0.0))
 
 
-def usual_fears(regions: bool) -> list[Fear]:
-    """Where nobody names any: a cut, a crash, a pause."""
+def usual_fears(regions: bool, places: bool = False, sizes: Collection[int] = ()) -> list[Fear]:
+    """Where nobody names any: a cut, a crash, a pause. Of clusters that differ in their `places` or
+    `sizes` what these are for: the loss of a region, of two machines, of one."""
+    if places and regions:
+        return [parse_fear("region-crash")]
+    if len(sizes) > 1:
+        return [parse_fear("two-crashes" if min(sizes) > 1 and max(sizes) > 4 else "crash")]
     return [
         parse_fear(one) for one in ("region-cut" if regions else "leader-cut", "crash", "pause")
     ]

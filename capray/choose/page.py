@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from html import escape
 
-from capray.choose.answer import Answer
+from capray.choose.answer import Answer, ToCopy
 from capray.choose.counts import LOST, OLD, OLD_WHILE_CUT, Row, is_cut
 from capray.choose.trials import Trials
 from capray.errors import show_us
@@ -26,12 +26,15 @@ STYLE = """
 .phone{display:none}@media(max-width:760px){.desk{display:none}.phone{display:block}}
 table{border-collapse:collapse;font-size:14px}td,th{padding:6px 14px 6px 0;text-align:left;vertical-align:top;border-bottom:1px solid var(--rule)}
 th{color:var(--faint);font-weight:400}td small{display:block;color:var(--faint)}.scroll{overflow-x:auto}
+@media(max-width:760px){table,tbody{display:block}tr:first-child,td:empty{display:none}
+tr{display:flex;flex-wrap:wrap;border-bottom:1px solid var(--rule);padding:4px 0}td{border:0}
+td:first-child{width:100%;font-weight:700}td::before{content:attr(data-is);display:block;color:var(--faint);font-size:12px;font-weight:400}}
 .no{border-top:2px solid var(--ink);padding-top:12px;margin-top:10px}summary{font-weight:700;cursor:pointer;margin:18px 0 8px}
 pre{white-space:pre-wrap;overflow-wrap:anywhere}
 """
 BODY = """
-<p class="faint">{about}</p><h1>{said}</h1><p>{remark}</p>
-{figure}{no}
+<p class="faint">{about}</p><h1>{said}</h1><p>{remark}</p>{to_copy}
+{figure}<p>{shared}</p>{no}<p>{jitter}</p>
 <details open><summary>All {count} settings</summary><div class="scroll"><table><tr><th>{head}</tr>{rows}</table></div>
 <p class="faint">Large: the run with seed {seed}, the most typical. Small: the range that holds the mean of all
 runs with 95% certainty.</p></details>
@@ -55,11 +58,14 @@ def choice_page(answer: Answer, whole: Answer, trials: Trials) -> str:
         about=escape(bound(f"{answer.about}.")),
         said=escape(bound(answer.said)),
         remark=escape(bound(answer.remark)),
+        to_copy="".join(map(_to_copy, answer.to_copy)),
+        shared=escape(answer.shared),
+        jitter=escape(bound(answer.jitter)),
         figure=for_any_window(lambda wide: draw_choice(drawn, wide, PAGE)),
         no=no if answer.wish else "",
         count=len(rows),
         head="<th>".join(map(escape, heads)),
-        rows="".join(f"<tr><td>{'<td>'.join(row)}</tr>" for row in rows),
+        rows="".join(f"<tr>{''.join(map(_cell, heads, row))}</tr>" for row in rows),
         seed=answer.seed,
         commands="".join(
             f"<p><b>{escape(line.name)}</b></p><pre>{escape(line.command)}</pre>"
@@ -67,6 +73,16 @@ def choice_page(answer: Answer, whole: Answer, trials: Trials) -> str:
         ),
     )
     return static_page("Which settings?", body, STYLE)
+
+
+def _to_copy(one: ToCopy) -> str:
+    lines = [line for file, own in one.files.items() for line in (f"# {file}", *own)]
+    return f'<p class="faint">{escape(one.title)}</p><pre>{escape(chr(10).join(lines))}</pre>'
+
+
+def _cell(head: str, cell: str) -> str:
+    """On a phone a row's cells stand below its name, each with its column's head."""
+    return f'<td data-is="{escape(head)}">{cell}'
 
 
 def _two(large: str, small: str) -> str:

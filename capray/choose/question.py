@@ -6,6 +6,7 @@ May not know: how trials are run, which setting is best.
 
 from __future__ import annotations
 
+import re
 import shlex
 import warnings
 from collections.abc import Iterator, Mapping, Sequence
@@ -27,11 +28,16 @@ Moves = Mapping[str, tuple[str, ...]]  # settings that go together -> their valu
 REQUESTS = 4_000  # of a trial, where nobody says how many: enough to tell shares apart
 MOST_A_SECOND = 20  # of each client: what a scenario has by default
 MOST = 60  # settings: more would take hours
+OF_THE_CLUSTER = ("nodes", "link", "disk")  # what may move beside a store's settings
+CLUSTER = "cluster"  # what several files are values of
+# a value: commas are its own within brackets or quotes
+VALUE = re.compile(r"""(?:\([^()]*\)|"[^"]*"|'[^']*'|[^,()"'])*""")
 
 
 class Question(NamedTuple):
     """`raw`: the cluster, without a policy's own settings; `typed`: what stands in every plain run
-    that shows a line of the answer; `fears`: none where the cluster's file has faults of its own."""
+    that shows a line of the answer; `fears`: none where the cluster's file has faults of its own;
+    `beside`: the same question of other clusters' files; `file`: its own, where there are such."""
 
     stores: tuple[str, ...]
     raw: Raw
@@ -40,39 +46,63 @@ class Question(NamedTuple):
     moves: Moves = MappingProxyType({})
     typed: tuple[str, ...] = ()
     seed: int = 0
+    beside: tuple[Question, ...] = ()
+    file: str = ""
 
 
 class Setting(NamedTuple):
     """One that is tried. `moved`: those of its values that others have otherwise; `typed`: all that
-    is set, as NAME=VALUE."""
+    is set, as NAME=VALUE; `asked`: the question of its own cluster."""
 
     policy: str
     moved: Mapping[str, str]
     typed: tuple[str, ...]
     scenario: Scenario
+    asked: Question | None = None
+
+
+def clusters_of(asked: Question) -> list[tuple[dict[str, str], Question]]:
+    """The question of each single cluster, after the values that tell that from the others."""
+    files = [asked._replace(beside=()), *asked.beside]
+    moved = {name: values for name, values in asked.moves.items() if name in OF_THE_CLUSTER}
+    if bare := next((name for name, values in moved.items() if not values), ""):
+        raise wrong("move", bare, f"{bare}=VALUE,VALUE,...")
+    moves = {names: values for names, values in asked.moves.items() if names not in moved}
+    found = []
+    for one, values in product(files, product(*moved.values())):
+        own = dict(zip(moved, values))
+        fields = {name: int(it) if it.isdecimal() else it for name, it in own.items()}
+        typed = (*one.typed, *(word for name, it in own.items() for word in (f"--{name}", it)))
+        single = one._replace(raw={**one.raw, **fields}, typed=typed, moves=moves)
+        found.append(({CLUSTER: one.file, **own} if asked.beside else own, single))
+    return found
 
 
 def with_usual(asked: Question) -> Question:
     """The question with what nobody said: what is feared, and how much clients ask."""
-    raw, fears = asked.raw, asked.fears
-    refuse_some(fears)
-    regions = _plain(asked._replace(fears=()), asked.stores[0]).regions
-    if not fears and not raw.get("faults"):
-        fears = tuple(usual_fears(bool(regions)))
-    if not regions and any(fear.name == "region-cut" for fear in fears):
-        raise wrong("fear", "region-cut", "a cluster with regions: --link wan-3dc, or your own")
-    asked = asked._replace(fears=fears)
-    if "rate" in raw.get("workload", {}):
-        return asked
-    plain = _plain(asked, asked.stores[0])
-    rate = REQUESTS * 1e6 / (plain.nodes * plain.load_us)
-    if rate >= MOST_A_SECOND:
+    refuse_some(asked.fears)
+    singles = [one for _, one in clusters_of(asked)]
+    calm = [_plain(one._replace(fears=()), one.stores[0]) for one in singles]
+    fears, regions = asked.fears, all(one.regions for one in calm)
+    if not fears and not any(one.raw.get("faults") for one in singles):
+        sizes = {one.nodes for one in calm}
+        fears = tuple(usual_fears(regions, bool(asked.beside), sizes))
+    if not regions and (fear := next((it for it in fears if it.name.startswith("region")), None)):
+        raise wrong("fear", fear.name, "a cluster with regions: --link wan-3dc, or your own")
+    plain = [_plain(one._replace(fears=fears), one.stores[0]) for one in singles]
+    rate = REQUESTS * 1e6 / max(one.nodes * one.load_us for one in plain)
+    first, *beside = (_at_rate(one._replace(fears=fears), rate) for one in (asked, *asked.beside))
+    return first._replace(beside=tuple(beside))
+
+
+def _at_rate(asked: Question, rate: float) -> Question:
+    """The question with fewer requests a second, unless it says how many."""
+    load = asked.raw.get("workload", {})
+    if "rate" in load or rate >= MOST_A_SECOND:
         return asked
     rate = float(f"{rate:.1g}")
-    load = {**raw.get("workload", {}), "rate": rate}
-    return asked._replace(
-        raw={**raw, "workload": load}, typed=(*asked.typed, "--rate", f"{rate:g}")
-    )
+    raw = {**asked.raw, "workload": {**load, "rate": rate}}
+    return asked._replace(raw=raw, typed=(*asked.typed, "--rate", f"{rate:g}"))
 
 
 def _scenario(asked: Question, policy: str, settings: Mapping[str, str]) -> Scenario:
@@ -92,7 +122,13 @@ def _plain(asked: Question, policy: str) -> Scenario:
 # ---- which settings ------------------------------------------------------------------------------
 def settings_of(asked: Question) -> list[Setting]:
     """All that are tried. Raises InputError where there are none to choose among."""
-    found = [one for policy in asked.stores for one in _of_store(asked, policy)]
+    clusters = clusters_of(asked)
+    found = [
+        one._replace(moved={**own, **one.moved})
+        for own, single in clusters
+        for policy in single.stores
+        for one in _of_store(single, policy, by_itself=len(clusters) == 1)
+    ]
     if len(found) < 2:
         takes = "NAME=VALUE,VALUE,... of a setting: there is nothing to choose among"
         raise wrong("move", ", ".join(asked.moves) or "nothing", takes)
@@ -101,9 +137,11 @@ def settings_of(asked: Question) -> list[Setting]:
     return found
 
 
-def _of_store(asked: Question, policy: str) -> Iterator[Setting]:
-    """Those of one store that its cluster can have."""
-    fixed, moves = _fixed(asked, policy), _moves(asked, policy)
+def _of_store(asked: Question, policy: str, by_itself: bool) -> Iterator[Setting]:
+    """Those of one store that its cluster can have. `by_itself`: what the store names moves where
+    nobody names anything."""
+    fixed = _fixed(asked, policy)
+    moves = _moves(asked, policy) if by_itself or asked.moves else {}
     refused: list[InputError] = []
     moved = {
         names: _accepted(asked, policy, fixed, names, moves[names], refused) for names in moves
@@ -118,7 +156,7 @@ def _of_store(asked: Question, policy: str) -> Iterator[Setting]:
         own = {
             name: value
             for names, joined in zip(moved, values)
-            for name, value in zip(names.split(), joined.split())
+            for name, value in _apart(names, joined).items()
         }
         try:
             scenario = _scenario(asked, policy, fixed | own)
@@ -126,7 +164,7 @@ def _of_store(asked: Question, policy: str) -> Iterator[Setting]:
             refused.append(error)
             continue
         typed = tuple(f"{name}={value}" for name, value in (fixed | own).items())
-        yield Setting(policy, {name: own[name] for name in many}, typed, scenario)
+        yield Setting(policy, {name: own[name] for name in many}, typed, scenario, asked)
         count += 1
     if refused and not count:
         raise refused[0]
@@ -144,13 +182,19 @@ def _accepted(
     found = []
     for value in values:
         try:
-            _scenario(asked, policy, {**fixed, **dict(zip(names.split(), value.split()))})
+            _scenario(asked, policy, {**fixed, **_apart(names, value)})
             found.append(value)
         except InputError as error:
             refused.append(error)
             if names in asked.moves:  # somebody asked for it
                 raise
     return tuple(found)
+
+
+def _apart(names: str, joined: str) -> dict[str, str]:
+    """`w r` and `1 3` as a value for each name; one name has all that stands there."""
+    several = " " in names
+    return dict(zip(names.split(), shlex.split(joined) if several else [joined]))
 
 
 def usual_of(policy: str) -> Moves:
@@ -203,33 +247,64 @@ def names_of(settings: Sequence[Setting], among: Sequence[Setting] = ()) -> tupl
     if len({one.policy for one in (*settings, *among)}) > 1:
         stores = [policy_name(one.policy, one.scenario.nodes) for one in settings]
         values = [" / ".join(one.moved.values()) for one in settings]
-        return "database", [" ".join(pair) for pair in zip(stores, values)]
-    names = list(settings[0].moved)
-    apart = [name for name in names if len({one.moved[name] for one in settings}) > 1] or names
-    head = apart
+        return "database", [" ".join(pair).strip() for pair in zip(stores, values)]
+    head = apart = differing(settings) or list(settings[0].moved)
     if len(apart) > 1 and len({name.rpartition("_")[2] for name in apart}) == 1:
         head = [name.rpartition("_")[0] or name for name in apart]
-    found = [" / ".join(one.moved[name] for name in apart) for one in settings]
+    found = [" / ".join(one.moved.get(name, "-") for name in apart) for one in settings]
     return " / ".join(head), found
 
 
+def differing(settings: Sequence[Setting]) -> list[str]:
+    """The names of what these have otherwise than one another."""
+    names = dict.fromkeys(name for one in settings for name in one.moved)
+    return [name for name in names if len({one.moved.get(name) for one in settings}) > 1]
+
+
 def parse_moves(texts: Sequence[str]) -> dict[str, tuple[str, ...]]:
-    """From `election_timeout`, `down_after=1s,5s`, `r w=1 1,2 2`.  Raises InputError."""
+    """From `election_timeout`, `down_after=1s,5s`, `r w=1 1,2 2`, `names=ANY 1 (1, 2),*` and
+    `standbys="1,2","1,2,3"`.  Raises InputError."""
     found: dict[str, tuple[str, ...]] = {}
     for text in texts:
         names, equals, values = text.partition("=")
         names = " ".join(names.replace("-", "_").split())
-        several = tuple(" ".join(one.split()) for one in values.split(",")) if equals else ()
-        fits = all(len(one.split()) == len(names.split()) for one in several)
-        if not names or names in found or not fits:
-            raise wrong("move", text, "NAME, or NAME=VALUE,VALUE,..., each name once")
+        several = _values(values, len(names.split())) if equals else ()
+        mixed = " " in names and not {*names.split()}.isdisjoint(OF_THE_CLUSTER)
+        if not names or names in found or several is None or mixed:
+            takes = "NAME, or NAME=VALUE,VALUE,..., each name once; a value with a comma in quotes"
+            raise wrong("move", text, takes)
         found[names] = several
     return found
+
+
+def _values(text: str, names: int) -> tuple[str, ...] | None:
+    """What stands between a text's commas, each once; None where a bracket or a quote is open, or
+    a value is missing for one of so many `names`."""
+    values, at = [], 0
+    while at <= len(text) and (found := VALUE.match(text, at)):
+        value, at = found[0].strip(), found.end() + 1
+        if text[at - 1 : at] not in ("", ",") or not value:
+            return None
+        if names == 1:
+            values.append(value[1:-1] if value[0] == value[-1] in "'\"" else value)
+        elif len(words := _words(value)) == names:
+            values.append(shlex.join(words))
+        else:
+            return None
+    return tuple(dict.fromkeys(values))
+
+
+def _words(value: str) -> list[str]:
+    try:
+        return shlex.split(value)
+    except ValueError:
+        return []
 
 
 # ---- the plain run -------------------------------------------------------------------------------
 def command(asked: Question, setting: Setting, seed: int) -> str:
     """The `capray run` that gives a line's numbers."""
+    asked = setting.asked or asked
     words = ["capray", "run", *asked.typed]
     words += ["--policy", setting.policy] if setting.policy != asked.raw.get("policy") else []
     words += [word for pair in setting.typed for word in ("--set", pair)]

@@ -15,7 +15,8 @@ from functools import cached_property
 from itertools import combinations
 from typing import Any
 
-from capray.choose.counts import Count, Row, counts_of
+from capray.choose.advice import safest_first
+from capray.choose.counts import MACHINES, Count, Row, counts_of
 from capray.choose.question import Question, Setting, command
 from capray.choose.race import Standing, race
 from capray.choose.years import with_year
@@ -59,10 +60,12 @@ def spread(jobs: Sequence[Job]) -> Iterator[Ending]:
 
 
 class Trials:
-    """The settings of a question with all that was run of them; `rows`: by setting and seed."""
+    """The settings of a question with all that was run of them; `rows`: by setting and seed.
+    Of settings that do the same the one before the others stays, so the safer ones come first."""
 
     def __init__(self, asked: Question, settings: Sequence[Setting]) -> None:
-        self.asked, self.settings = asked, settings
+        self.asked, self.settings = asked, safest_first(settings)
+        self.several = len({id(one.asked) for one in settings}) > 1  # clusters
         self.rows: dict[int, dict[int, Row]] = {number: {} for number in range(len(settings))}
         self.messages = 0
 
@@ -97,6 +100,8 @@ class Trials:
             if isinstance(outcome, Failure):
                 typed = command(self.asked, self.settings[setting], seed)
                 raise Failed(f"a trial failed, {outcome.reason}: {typed}")
+            if self.several:
+                outcome = {**outcome, MACHINES.column: self.settings[setting].scenario.nodes}
             self.rows[setting][seed] = with_year(outcome, self.asked.fears)
             self.messages += outcome["messages"]
             done += 1

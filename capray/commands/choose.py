@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import json
 import sys
-import textwrap
 import time
 from collections.abc import Sequence
 from pathlib import Path
@@ -17,6 +16,7 @@ from typing import TYPE_CHECKING, Annotated, Any
 from typer import Argument, Option
 
 from capray.commands import options
+from capray.commands.terminal_line import columns, wrapped
 from capray.errors import wrong
 from capray.files import replace_file
 
@@ -27,14 +27,15 @@ if TYPE_CHECKING:
     from capray.choose.question import Question
     from capray.choose.race import Standing
     from capray.choose.trials import Trials
-    from capray.engines.engine import Where
+    from capray.engines.engine import Engine, Where
 
 WIDTH = 78
 PAGE = "choose.html"
 Asked = Annotated[
     list[str],
     Argument(
-        metavar="STORE... [CLUSTER.toml]", help="Stores, and a cluster as a scenario in TOML."
+        metavar="POLICY... [CLUSTER.toml...]",
+        help="Policies, and a cluster as a scenario in TOML; of several clusters the best is named.",
     ),
 ]
 Fears = Annotated[
@@ -52,7 +53,8 @@ Require = Annotated[
 Move = Annotated[
     list[str],
     Option(
-        help="A setting that may move, NAME or NAME=VALUE,VALUE; default: those that matter most."
+        help="A setting that may move, NAME or NAME=VALUE,VALUE, also nodes=3,5; default: "
+        "those that matter most."
     ),
 ]
 Seed = Annotated[int, Option(help="Of the first run of each setting.")]
@@ -94,15 +96,20 @@ def find_out(
 ) -> None:
     """Run the settings, and print what came of it."""
     from capray.choose.answer import answer_of
-    from capray.choose.question import settings_of, with_usual
-    from capray.choose.trials import Trials
+    from capray.choose.findings import Findings
+    from capray.choose.jitter import jitter_us, what_changes, with_jitter
+    from capray.choose.question import with_usual
     from capray.engines.engine import Engine
 
-    question = with_usual(question)
-    trials, told = Trials(question, settings_of(question)), _Told()
+    question, jitter = with_usual(question), ""
     with Engine(where, "choose") as opened:
-        standing = trials.race(opened, told.bar, lambda now: told.look(trials, now))
-    answer, whole = (answer_of(trials, standing, also) for also in (False, True))
+        trials, standing = _raced(question, opened)
+        if mean_us := jitter_us(trials.settings):
+            rough = _raced(with_jitter(question, mean_us), opened, "with jitter, ")
+            jitter = what_changes(Findings(trials, standing), Findings(*rough), mean_us)
+    answer, whole = (
+        answer_of(trials, standing, also)._replace(jitter=jitter) for also in (False, True)
+    )
     page = None if out is None else _write_page(answer, whole, trials, out)
     if as_json:
         _print_json(whole, trials)
@@ -120,36 +127,59 @@ def question_of(
 ) -> Question:
     """The question of a command line: options stand above what the cluster's file says. Raises
     InputError."""
+    files = list(dict.fromkeys(one for one in asked if one.endswith(".toml")))
+    stores = [one for one in asked if one not in files]
+    first, *beside = (
+        _question(stores, file, cluster, settings, own, seed) for file in files or [""]
+    )
+    for other in beside:
+        for name in ("fears", "wishes", "moves"):
+            if getattr(other, name) != getattr(first, name):
+                raise wrong("choose", other.file, f"the same {name} as in {first.file}")
+    if len({Path(file).stem for file in files}) == len(files):
+        first, *beside = (one._replace(file=Path(one.file).stem) for one in (first, *beside))
+    return first._replace(beside=tuple(beside))
+
+
+def _question(
+    stores: Sequence[str],
+    file: str,
+    cluster: dict[str, Any],
+    settings: Sequence[str],
+    own: dict[str, list[str]],
+    seed: int,
+) -> Question:
+    """The question of one cluster, with its file or without."""
     from capray.choose.fears import parse_fear
     from capray.choose.question import Question, parse_moves
     from capray.choose.wishes import parse_wish
     from capray.commands.named_trial import parse_settings
     from capray.scenario.written import read_toml
 
-    files = [one for one in asked if one.endswith(".toml")]
-    if len(files) > 1:
-        raise wrong("cluster", ", ".join(files), "one file")
-    raw = read_toml(files[0]) if files else {}
+    raw = read_toml(file) if file else {}
     said = _said_in(raw.pop("choose", {}), own)
-    stores = tuple(one for one in asked if one not in files)
     if not stores and "policy" not in raw:
         raise wrong(
-            "store", "nothing", "a policy's name (see `capray policies`), or policy in the file"
+            "policy", "nothing", "a policy's name (see `capray policies`), or policy in the file"
         )
     given = {name: value for name, value in cluster.items() if value is not None}
-    typed = [*files, *(word for name, one in given.items() for word in (f"--{name}", f"{one}"))]
+    typed = [
+        *filter(None, [file]),
+        *(word for name, one in given.items() for word in (f"--{name}", f"{one}")),
+    ]
     if "rate" in given:
         raw["workload"] = {**raw.get("workload", {}), "rate": given.pop("rate")}
     pairs = parse_settings(list(settings))
     typed += [word for name, value in pairs.items() for word in ("--set", f"{name}={value}")]
     return Question(
-        stores=stores or (raw["policy"],),
+        stores=tuple(stores) or (raw["policy"],),
         raw={**raw, **given, "settings": {**raw.get("settings", {}), **pairs}},
         fears=tuple(map(parse_fear, said["fear"])),
         wishes=tuple(map(parse_wish, said["require"])),
         moves=parse_moves(said["move"]),
         typed=tuple(typed),
         seed=seed,
+        file=file,
     )
 
 
@@ -167,13 +197,22 @@ def _said_in(table: object, own: dict[str, list[str]]) -> dict[str, list[str]]:
 
 
 # ---- while it runs -------------------------------------------------------------------------------
+def _raced(question: Question, engine: Engine, what: str = "") -> tuple[Trials, Standing]:
+    """Run the settings of a question."""
+    from capray.choose.question import settings_of
+    from capray.choose.trials import Trials
+
+    trials, told = Trials(question, settings_of(question)), _Told(what)
+    return trials, trials.race(engine, told.bar, lambda now: told.look(trials, now))
+
+
 class _Told:
     """What is told on standard error: trials done, and who leads after each look."""
 
-    def __init__(self) -> None:
+    def __init__(self, what: str) -> None:
         from capray.commands.sweep import Progress
 
-        self.bar, self.began = Progress(), time.monotonic()
+        self.bar, self.began, self.what = Progress(), time.monotonic(), what
 
     def look(self, trials: Trials, standing: Standing) -> None:
         """All settings have had as many runs."""
@@ -184,7 +223,7 @@ class _Told:
         runs = f"{standing.runs} run{'s' * (standing.runs > 1)} of each"
         first = f"{', '.join(names[:3])}{' ...' if len(names) > 3 else ''}"
         spent = time.monotonic() - self.began
-        print(f"after {spent:.0f} s, {runs}: {first}", file=sys.stderr, flush=True)
+        print(f"{self.what}after {spent:.0f} s, {runs}: {first}", file=sys.stderr, flush=True)
 
 
 # ---- the answer ----------------------------------------------------------------------------------
@@ -199,23 +238,28 @@ def print_answer(answer: Answer, page: Path | None = None) -> None:
 
     console = Console(file=sys.stdout, highlight=False, soft_wrap=True, markup=False)
     bold, faint = TERMINAL["answer"], TERMINAL["faint"]
-    lines = [Text(line, bold) for line in _wrapped(f"{answer.about}: {answer.said}", WIDTH)]
-    lines += map(Text, _wrapped(answer.remark, WIDTH))
-    lines += [Text(), *_table(answer)]
+    lines = [*_text(f"{answer.about}."), *_text(answer.said, bold), *_text(answer.remark)]
+    for title, files in answer.to_copy:
+        lines += [Text(), Text(title, faint)]
+        for file, own in files.items():
+            lines += [Text(f"  # {file}", faint), *(Text(f"  {line}") for line in own)]
+    lines += [Text(), *_table(answer), *_text(answer.shared)]
     if answer.wish:
-        lines += [Text(), Text(answer.wish, bold), *map(Text, _wrapped(answer.why, WIDTH))]
-    lines += [Text(), *(Text(line, faint) for line in _wrapped(_foot(answer, page), WIDTH))]
+        lines += [Text(), *_text(answer.wish, bold), *_text(answer.why)]
+    if answer.jitter:
+        lines += [Text(), *_text(answer.jitter)]
+    lines += [Text(), *_text(_foot(answer, page), faint)]
     for line in lines:
         if not encodes(console.encoding, DASH):
             line.plain = line.plain.replace(DASH, "-")
         console.print(line)
 
 
-def _wrapped(text: str, width: int) -> list[str]:
-    """Lines that never end between a number and its unit."""
-    from capray.look import bound
+def _text(said: str, style: str = "") -> list[Text]:
+    """A paragraph as lines, also in a file; none of nothing."""
+    from rich.text import Text
 
-    return [line.replace("\u00a0", " ") for line in textwrap.wrap(bound(text), width)]
+    return [Text(line, style) for line in wrapped(said, min(WIDTH, columns())) if line]
 
 
 def _table(answer: Answer) -> list[Text]:
@@ -224,7 +268,7 @@ def _table(answer: Answer) -> list[Text]:
 
     from capray.look import TERMINAL
 
-    faint, every = TERMINAL["faint"], any(line.than for line in answer.lines)
+    faint, every = TERMINAL["faint"], answer.every
     cells = [
         [*head, *(line.cells[at] for line in answer.lines)] for at, head in enumerate(answer.heads)
     ]
@@ -232,10 +276,10 @@ def _table(answer: Answer) -> list[Text]:
         cells = [
             [*own, *(line.ranges[at] for line in answer.lines)] for at, own in enumerate(cells)
         ]
-    widths = [max(map(len, column)) + 3 - every for column in cells]
+    widths = [max(map(len, column)) + 3 - (every or columns() < WIDTH) for column in cells]
     longest = max(answer.named.split(" / "), key=len)
     wide = max(len(longest) + 2, *(len(line.name) for line in answer.lines))
-    named = textwrap.wrap(answer.named, wide)
+    named = wrapped(answer.named, wide)
 
     def row(name: str, cells: Sequence[str], style: str = "") -> Text:
         said = "".join(f"{cell:>{width}}" for cell, width in zip(cells, widths))
@@ -247,15 +291,14 @@ def _table(answer: Answer) -> list[Text]:
     for line in answer.lines:
         out.append(row(line.name, line.cells))
         out += [row("  95% sure", line.ranges, faint)] if every else []
-        out += [Text(f"  {said}", faint) for said in _wrapped(_gives_up(line), WIDTH - 2)]
+        out += _text(f"  {_gives_up(line)}", faint) if line.than or line.gives_up else []
         out.append(Text(f"  {line.command}", faint))
     return out
 
 
 def _gives_up(line: Line) -> str:
-    if line.than:
-        return f"no better than {line.than}"
-    return f"gives up {line.gives_up}" if line.gives_up else "gives up nothing that another one has"
+    said = [f"no better than {line.than}"] if line.than else []
+    return "; ".join([*said, f"gives up {line.gives_up}"] if line.gives_up else said)
 
 
 def _foot(answer: Answer, page: Path | None) -> str:
@@ -266,8 +309,8 @@ def _foot(answer: Answer, page: Path | None) -> str:
         said += " More runs might change the order."
     if answer.left_out:
         are = "is" if answer.left_out == 1 else "are"
-        said += f" {answer.left_out} more {are} no better: --all."
-    return f"{said} {'A page: --out DIR' if page is None else f'Page: {page}'}"
+        said += f" {answer.left_out} more {are} not clearly better: --all shows every one."
+    return f"{said} {'Add --out DIR for a page.' if page is None else f'Page: {page}'}"
 
 
 def _print_json(answer: Answer, trials: Trials) -> None:
@@ -288,7 +331,8 @@ def _print_json(answer: Answer, trials: Trials) -> None:
         print(json.dumps({**said, **{name: one._asdict() for name, one in found.items()}}))
     whole = {"said": f"{answer.about}: {answer.said}", "remark": answer.remark}
     more = {"wish": answer.wish, "why": answer.why, "certain": answer.certain}
-    print(json.dumps(whole | more))
+    lines = {"configuration": [one.files for one in answer.to_copy], "jitter": answer.jitter}
+    print(json.dumps(whole | more | lines))
 
 
 def _write_page(answer: Answer, whole: Answer, trials: Trials, out: Path) -> Path:

@@ -1,14 +1,19 @@
-"""`capray choose` from its command line to the plain run that shows a line."""
+"""`capray choose` from its command line to the plain run that shows a line.
+
+`PYTHONPATH=tests:tests/commands python tests/choose/test_choose.py` writes today's answers into
+docs/choosing.md.
+"""
 
 from __future__ import annotations
 
 import json
-import os
 import re
 import shlex
+import subprocess
+import sys
 
 import pytest
-from pages import ROOT, blocks
+from pages import ROOT
 from test_cli import call
 
 from capray.choose.answer import Answer, Findings, answer_of
@@ -42,7 +47,9 @@ def answer(paused) -> Answer:
 def test_it_finds_what_nobody_guesses(answer):
     """A patient Sentinel loses nothing, a quick one little; what lies between loses most."""
     assert [line.name for line in answer.lines] == ["5s", "500ms"] and answer.left_out == 1
-    assert answer.said.startswith("down_after 5s loses no write, down_after 500ms takes writes")
+    assert answer.said.startswith(
+        "Wait 5 s for a silent leader: then Redis loses no write. Or wait"
+    )
     assert "2s gives up" in answer.remark and answer.wish.startswith("Never wait")
     assert answer.heads == (LOST.head, NO_WRITE.head) and answer.lines[0].cells[0] == "0"
 
@@ -60,7 +67,7 @@ def test_the_plain_run_of_each_line_gives_its_numbers(answer, monkeypatch, capsy
 def test_it_is_printed_with_what_each_gives_up(answer, paused, capsys):
     print_answer(answer)
     said = capsys.readouterr().out
-    assert said.startswith("Redis with Sentinel, 3 machines, and the leader stands still for 3 s:")
+    assert said.startswith("Redis with Sentinel, 3 machines, and the leader stands still for 3 s.")
     assert "\n  gives up writes for 3 s\n  capray run --nodes 3 --rate 8" in said
     print_answer(answer_of(*paused, every=True))
     assert "95% sure" in (said := capsys.readouterr().out) and "no better than 5" in said
@@ -73,7 +80,7 @@ def test_wishes_that_exclude_each_other_are_named_and_what_comes_nearest(paused)
     trials.rows = paused[0].rows
     said = answer_of(trials, standing).said
     assert said.startswith("lost_writes=0 and gap_write<=2.7s exclude each other")
-    assert "down_after 5s comes nearest, with lost_writes 0 and gap_write_us 3 s" in said
+    assert "wait 5 s for a silent leader: then you have lost_writes 0 and gap_write_us 3 s" in said
     trials.asked = trials.asked._replace(wishes=wishes[:1])
     granted = Findings(trials, standing)
     assert [trials.settings[one].moved["down_after"] for one in granted.best] == ["5s"]
@@ -82,6 +89,7 @@ def test_wishes_that_exclude_each_other_are_named_and_what_comes_nearest(paused)
 def test_the_page_has_the_figure_every_setting_and_its_run(answer, paused):
     page = choice_page(answer, answer_of(*paused, every=True), paused[0])
     assert page.count("<svg") == 2 and page.count("<pre>capray run") == 3
+    assert "down-after-milliseconds mymaster 5000</pre>" in page
     assert "writes lost" in page and "<script" not in page
 
 
@@ -114,17 +122,32 @@ def test_what_cannot_be_asked_is_one_line(words, said, monkeypatch, capsys):
     assert status == 2 and said in err and not out and err.count("\n") == 1
 
 
-ANSWERS = re.findall(
-    r"```sh\n(capray choose .*?)\n```.*?<!-- \w+ -->\n```\n(.*?)```", PAGE.read_text(), re.DOTALL
+SHOWN = re.compile(
+    r"(```sh\n(capray choose [^\n]*)\n```\n\n<!-- answer -->\n```\n)(.*?)```", re.DOTALL
 )
+ANSWERS = [found[1:] for found in SHOWN.findall(PAGE.read_text())]
+PAUSED = "capray choose redis --nodes 3 --rate 8 --fear pause=3s --move down_after=500ms,2s,5s"
 
 
-@pytest.mark.skipif("CAPRAY_FULL" not in os.environ, reason="minutes: CAPRAY_FULL=1")
-@pytest.mark.parametrize(("asked", "shown"), ANSWERS)
-def test_the_page_shows_what_is_answered(asked, shown, tmp_path, monkeypatch, capsys):
-    monkeypatch.chdir(tmp_path)
-    [cluster] = [one.text for one in blocks(PAGE) if one.file]
-    (tmp_path / "cluster.toml").write_text(cluster)
-    status, out, _ = call(monkeypatch, capsys, *shlex.split(asked)[1:], "--engine", "local")
-    lines = [line for line in out.splitlines() if not line.startswith("  capray run ")]
-    assert status == 0 and lines == shown.splitlines()
+def _as_shown(out: str) -> str:
+    return "".join(line for line in out.splitlines(True) if not line.startswith("  capray run "))
+
+
+@pytest.mark.parametrize(("asked", "shown"), ANSWERS, ids=[one.split()[2] for one, _ in ANSWERS])
+def test_the_page_shows_what_is_answered(asked, shown, request, monkeypatch, capsys):
+    if asked == PAUSED:  # which has run already
+        print_answer(request.getfixturevalue("answer"))
+        out = capsys.readouterr().out
+    else:
+        _, out, _ = call(monkeypatch, capsys, *shlex.split(asked)[1:])
+    assert len(ANSWERS) == PAGE.read_text().count("<!-- answer -->") > 2
+    assert _as_shown(out) == shown, "see this file's first lines"
+
+
+if __name__ == "__main__":
+
+    def _today(found: re.Match[str]) -> str:
+        words = [sys.executable, "-m", *shlex.split(found[2])]
+        return f"{found[1]}{_as_shown(subprocess.check_output(words, text=True))}```"
+
+    PAGE.write_text(SHOWN.sub(_today, PAGE.read_text()))

@@ -2,7 +2,11 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
+
 import pytest
+from hypothesis import given, settings
+from hypothesis import strategies as st
 
 from capray.choose.fears import KINDS, feared, parse_fear
 from capray.choose.question import (
@@ -87,6 +91,44 @@ def test_only_what_is_named_moves():
     assert names_of(usual)[0] == "write / read"
 
 
+@pytest.mark.parametrize(
+    ("text", "values"),
+    [
+        ("a=FIRST 1 (1, 2), ANY 2 (1,2,3),*", ("FIRST 1 (1, 2)", "ANY 2 (1,2,3)", "*")),
+        ("a='1,2',\"1,2,3\",''", ("1,2", "1,2,3", "")),
+        ("a b=1 'ANY 1 (1, 2)',2 x", ("1 'ANY 1 (1, 2)'", "2 x")),
+    ],
+)
+def test_a_comma_in_brackets_or_quotes_belongs_to_its_value(text, values):
+    assert list(parse_moves([text]).values()) == [values]
+
+
+@settings(max_examples=60, derandomize=True, database=None)
+@given(st.text("ab=,() '\"\\", max_size=12))
+def test_any_move_is_read_or_refused(text):
+    with suppress(InputError):
+        assert all(parse_moves([text]))
+
+
+def test_a_value_with_blanks_reaches_the_store_and_the_command():
+    moves = parse_moves(["synchronous_standby_names=ANY 2 (1, 2),FIRST 1 (2, 1)"])
+    question = asked("postgres", settings={"standbys": "1,2"})._replace(moves=moves)
+    first, _ = settings_of(question)
+    assert first.scenario.policy_settings.synchronous_standby_names == "ANY 2 (1, 2)"
+    assert "--set 'synchronous_standby_names=ANY 2 (1, 2)'" in command(question, first, 0)
+
+
+def test_the_cluster_may_move_and_is_feared_for_what_its_size_is_good_for():
+    question = with_usual(Question(("zookeeper",), {}, moves=parse_moves(["nodes=3,7"])))
+    found = settings_of(question)
+    assert [(one.scenario.nodes, one.moved) for one in found] == [
+        (count, {"nodes": str(count)}) for count in (3, 7)
+    ]
+    assert "--nodes 7 --policy zookeeper --fear two-crashes" in command(question, found[1], 0)
+    both = question._replace(moves=parse_moves(["nodes=3,7", "tick_time=1s,2s"]))
+    assert names_of(settings_of(both))[1] == ["3 / 1s", "3 / 2s", "7 / 1s", "7 / 2s"]
+
+
 def test_several_stores_are_told_apart_by_their_names():
     question = asked("etcd")._replace(stores=("etcd", "zookeeper"))
     found = settings_of(question)
@@ -143,6 +185,9 @@ def test_the_fewest_wishes_that_exclude_each_other_are_found():
         (lambda: parse_wish("lost_writs=0"), "such as lost_writes"),
         (lambda: parse_wish("availability>=much"), "a number of 0 or more"),
         (lambda: parse_moves(["r w=1 1,2"]), "'r w=1 1,2' is not accepted"),
+        (lambda: parse_moves(["names=ANY 1 (1, 2"]), "a value with a comma in quotes"),
+        (lambda: settings_of(asked("etcd")._replace(moves={"nodes": ()})), "nodes=VALUE,VALUE"),
+        (lambda: settings_of(asked("etcd")._replace(moves={"nodes": ("3", "x")})), "nodes"),
         (lambda: settings_of(asked("abd")), "there is nothing to choose among"),
         (lambda: settings_of(asked("redis")._replace(moves={"quorum": ()})), "names no usual ones"),
         (lambda: settings_of(asked("redis")._replace(moves={"quorum": ("9", "2")})), "quorum: 9"),

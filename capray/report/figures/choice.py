@@ -22,6 +22,7 @@ WIDE, PHONE = 1100, 372  # pixels
 NAMED, FITS = 306, 27  # for a name; letters of one in its usual size
 DOTTED = 470  # for the dots of a setting, with a share on either side
 GAP = 18
+LETTER = 7  # pixels of one in a column's head, at most
 TITLE = "What each setting does, and what it gives up"
 
 
@@ -73,13 +74,18 @@ class Choice(Drawing):
             dots = Dots(self.shown.cut, NARROW, self.colours)
             dots.legend()
             self._put(dots, 0)
+        room = int((self.places[0] if self.wide and self.places else self.width) / LETTER)
+        *above, named = wrap(self.shown.named, room) or [""]
+        for line in above:
+            self.y += 20 if line is above[0] else 15
+            self.text(0, line, 12, "faint")
         if self.wide:
-            self.y += 20
+            self.y += 15 if above else 20
             for x, column in zip(self.places, self.shown.columns):
                 self.text(x, column.head, 12, "faint")
-        if self.shown.named:
-            self.y += 0 if self.wide else 20
-            self.text(0, self.shown.named, 12, "faint")
+        if named:
+            self.y += 0 if self.wide else 15 if above else 20
+            self.text(0, named, 12, "faint")
         self.y += 6
 
     def setting(self, number: int) -> None:
