@@ -7,7 +7,6 @@ May not know: what stands on a page (capray/play/gallery.py).
 from __future__ import annotations
 
 import os
-import sys
 import tempfile
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -25,6 +24,7 @@ if TYPE_CHECKING:
     from capray.play.gallery import Measured
 
 AFTER_LESSON = {"report.html": "See it measured", "index.html#c0": "See what happened to others"}
+MOST_AT_ONCE = 8  # incidents: each takes a fraction of a second
 RESULTS = ("results/partition-sweep", "results/ci-partition-sweep")
 
 
@@ -62,11 +62,14 @@ def build(out: Path, results: Path | None, url: str) -> Path:
 
     out.mkdir(parents=True, exist_ok=True)
     jobs = [Job(name, str(out), url) for name in incidents()]
-    with ProcessPoolExecutor(max_workers=min(len(jobs), os.cpu_count() or 1)) as pool:
+    pool = ProcessPoolExecutor(max_workers=min(MOST_AT_ONCE, os.cpu_count() or 1))
+    try:
         cards = pool.map(write_incident, jobs)
-        measured = write_measured(out, results)
-        lesson = write_lesson(out)
         drawn = dict(zip(incidents(), _counted(cards, len(jobs))))
+    finally:
+        pool.shutdown(cancel_futures=True)  # after an error nothing more is begun
+    lesson = write_lesson(out)
+    measured = write_measured(out, results)
     if url:
         write_previews(out, list(drawn))
     page = out / "index.html"
@@ -101,8 +104,6 @@ def _counted(cards: Iterator[str], count: int) -> Iterator[str]:
     for number, card in enumerate(cards, 1):
         show_line(f"{number} of {count} incidents")
         yield card
-    if sys.stderr.isatty():
-        print(file=sys.stderr)
 
 
 def write_previews(out: Path, names: list[str]) -> None:
@@ -166,5 +167,6 @@ def _sweep(results: Path | None) -> Iterator[Path]:
             from capray.studies.partition_sweep import main_job
             from capray.sweep.run import run_sweep
 
+            show_line("no results here: a small sweep is run for the main figure")
             run_sweep(main_job("ci"), copy, Where(engine="local"))
         yield copy

@@ -11,17 +11,17 @@ from typing import Any
 
 import msgspec
 
-from capray.checkers.values import canonical
-from capray.look import took
 from capray.measures.expectations import READS, Seen, answered, judge, judge_answer, show_held
 from capray.measures.held import held_at
 from capray.measures.observed import LOCKS
 from capray.measures.phases import due, is_ok, kind_of
 from capray.measures.reigns import leading, reigns_of
-from capray.measures.wrong_answers import wrong_answers
+from capray.measures.wrong_answers import LOST, OLD
+from capray.play import judge as judging
+from capray.play.people import without_news
+from capray.play.verdict import verdict_of
 from capray.record.record import FaultWindow, Operation, Record
 from capray.report.story import Line, Told, cut_words, seconds
-from capray.report.told_trial import one_truth, trial_of
 from capray.scenario.members import CHANGES
 from capray.scenario.shapes import SHAPES
 from capray.scenario.steps import ASKS, Step, step_words
@@ -41,7 +41,6 @@ ENDED = {
 }
 ENDED["wipe"] = "back, with an empty disk:"
 ORDER = {"fault": 0, "leader": 1, "clients": 2, "request": 3, "instant": 3}  # at one instant
-FEW = 60  # requests: of more the trial as a whole is judged
 MOST_LEADERS = 12  # that are told one by one
 
 
@@ -53,9 +52,16 @@ def tell(story: Story, record: Record, measurement: Mapping[str, Any]) -> Told:
     seen = Seen(record, measurement, story.node_names())
     machines = (*seen.names, *story.people())
     operations = operations_of(story, record)
-    wrong = {id(record.history[i]): one.how for i, one in wrong_answers(record).items()}
+    asked = without_news(record)
+    found = judging.judge(asked)
+    wrong = {id(asked.history[i]): OLD for i in found.stale}
+    wrong |= {id(asked.history[i]): LOST for i in found.lost}
+    marks = [step.at_us for step, _ in operations]
+    marks += [at for fault in record.faults for at in (fault.at, fault.until) if at is not None]
     lines = [
-        _request(step, operation, seen, wrong.get(id(operation), ""))
+        _with_held(
+            _request(step, operation, seen, wrong.get(id(operation), "")), operation, seen, marks
+        )
         for step, operation in operations
     ]
     lines += [_instant(step, seen) for step in story.steps if step.do == "expect"]
@@ -65,7 +71,9 @@ def tell(story: Story, record: Record, measurement: Mapping[str, Any]) -> Told:
     told = {id(operation) for _, operation in operations}
     lines += _clients(_of_others(story, record, told), record)
     lines.sort(key=lambda line: (line.at_us, ORDER[line.kind]))
-    return Told(lines=_with_held(lines, seen), expect=[judge(one, seen) for one in story.expect])
+    verdict = verdict_of(record, found, seen.names)
+    expect = [judge(one, seen) for one in story.expect]
+    return Told(lines=lines, expect=expect, truth=verdict.truth, verdict=verdict.line)
 
 
 def operations_of(story: Story, record: Record) -> list[tuple[Step, Operation]]:
@@ -182,59 +190,26 @@ def _clients(others: Sequence[Operation], record: Record) -> Iterator[Line]:
             yield Line(at_us=start, kind="clients", said=said)
 
 
-def _with_held(lines: Sequence[Line], seen: Seen) -> list[Line]:
-    """The lines, each request with what the nodes hold, and who leads, once it has settled: just
-    before the next request or fault."""
-    record, names, out = seen.record, seen.names, []
-    marks = [line.at_us for line in lines if line.kind in ("request", "fault")]
-    for line in lines:
-        if line.kind == "request" and line.key:
-            settled = next((at for at in marks if at > line.at_us), record.end) - 1
-            held = held_at(record, line.key, settled)
-            leaders = [names[node] for node in leading(record, settled)]
-            line = msgspec.structs.replace(line, leaders=leaders)
-            if held is not None:
-                named = {names[node]: show_held(held[node]) for node in sorted(held)}
-                line = msgspec.structs.replace(line, held=named)
-        out.append(line)
-    return out
-
-
-def told_in_the_end(record: Record, measurement: Mapping[str, Any]) -> str:
-    """The last line of a story: whether all were told one truth; of locks, whether one had it at a
-    time."""
-    if {op.f for op in record.history} <= LOCKS:
-        together = measurement.get("lock_two_holders_us")
-        answer = f"No: two had the lock for {took(together)}" if together else "Yes"
-        return f"One at a time? {answer}"
-    lost = sum(_is_gone(record, op) for op in record.history) if len(record.history) <= FEW else 0
-    if lost:
-        return f"One truth told? No: {lost} write{'s were' if lost > 1 else ' was'} lost"
-    return f"One truth told? {one_truth(trial_of(record))}"
-
-
-def _is_gone(record: Record, write: Operation) -> bool:
-    """Whether a write was answered ok, and no copy has it in the end, though nobody on its side of the
-    cut wrote over it. To its client it is lost, also where a store has only kept the newer of two."""
-    if write.f != "write" or write.type != "ok" or write.key is None:
-        return False
-    held = held_at(record, write.key, record.end)
-    values = [canonical(value) for own in (held or {}).values() for value in own]
-    if not values or canonical(write.value) in values:
-        return False
-    side = _side(record, write)
-    return not any(
-        op.f in ("write", "delete", "cas")
-        and op.key == write.key
-        and (op.type == "ok" or (op.type == "info" and canonical(op.value) in values))
-        for op in record.history
-        if op.invoke > write.invoke and (not side or _side(record, op) in ((), side))
+def _with_held(line: Line, op: Operation, seen: Seen, marks: Sequence[int]) -> Line:
+    """A request's line with what the nodes hold then, and who leads. `marks`: when requests are
+    made, and faults begin or end."""
+    if not line.key:
+        return line
+    record, names = seen.record, seen.names
+    before = min((at for at in marks if at > line.at_us), default=record.end)
+    answered_at = op.complete if op.type == "ok" else None
+    at = judging.looked_at(op.f, op.value, op.invoke, answered_at, before)
+    held = held_at(record, line.key, at)
+    return msgspec.structs.replace(
+        line,
+        leaders=[names[node] for node in leading(record, at)],
+        held=None
+        if held is None
+        else {names[node]: show_held(held[node]) for node in sorted(held)},
     )
 
 
-def _side(record: Record, operation: Operation) -> tuple[int, ...]:
-    """The nodes with which an operation's node stood on one side of a cut; none without a cut."""
-    for fault in record.faults:
-        if fault.groups and fault.at <= operation.invoke < (fault.until or record.end):
-            return next((group for group in fault.groups if operation.node in group), ())
-    return ()
+def told_in_the_end(record: Record, measurement: Mapping[str, Any]) -> str:
+    """The last line of a story whose nodes have no names of their own."""
+    names = Story(setup={"nodes": record.nodes}).node_names()
+    return verdict_of(record, judging.judge(without_news(record)), names).line

@@ -19,8 +19,10 @@ from msgspec.structs import astuple
 from capray.measures.expectations import READS
 from capray.measures.phases import said_no
 from capray.play.judge import Judged, judge
-from capray.play.people import Person, is_news, names_of, people_of
-from capray.play.plain import ALONE, before, past, refusal, success, whole
+from capray.play.people import Person, names_of, people_of, without_news
+from capray.play.plain import ALONE, REFUSALS, before, past, refusal, success, whole
+from capray.play.verdict import Verdict, verdict_of
+from capray.play.writes import cut_at
 from capray.record.record import FaultWindow, Operation, Record, TraceEvent
 from capray.replica import NEVER_US, Doing
 from capray.scenario.scenario import Scenario
@@ -74,7 +76,8 @@ class Asked(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     error: str | None = None
     side: str = ""  # the side of the cut on which it was asked
     stale: bool = False
-    lost: bool = False  # answered ok, and in no copy at the end
+    lost: bool = False  # as capray.play.writes means it
+    gone: int | None = None  # since when it is lost
     why: str = ""  # what its node was doing when the client was told, or whom it needed
     then: str = ""  # the same, for who tells of it later
     who: str = ""
@@ -91,6 +94,7 @@ class Film(msgspec.Struct, frozen=True, kw_only=True):
     asked: list[Asked]
     faults: list[FaultWindow]
     judged: Judged
+    verdict: Verdict
     people: list[Person]
 
 
@@ -207,6 +211,8 @@ class Camera:
     def _reason(self, node: int, operation: Operation, look: int) -> str:
         """Why a client is told now what it is told by a node that looked as in this look."""
         says, doing = self.looks[node][look].doing, self.doings[node][look]
+        if known := REFUSALS.get((operation.error or "").partition(" ")[0]):
+            return known
         names, reached = self.names, self._reached(node)
         if operation.type == "ok":
             return success(says, doing, operation.f, reached)
@@ -227,9 +233,9 @@ class Camera:
         """All that was seen so far."""
         whole = self.trial.record(self.now)
         people = people_of(self.people, self.stands, whole)
-        history = [operation for operation in whole.history if not is_news(operation)]
-        record = msgspec.structs.replace(whole, history=history)
+        record = without_news(whole)
         findings = judge(record)
+        gone = {i: self._gone_at(record, record.history[i]) for i in findings.lost}
         ends = {
             id(operation): end
             for node, its in zip(self.trial.nodes, self.ends)
@@ -246,15 +252,31 @@ class Camera:
                     ends.get(id(operation)),
                     side,
                     i in findings.stale,
-                    i in findings.lost,
+                    gone.get(i),
                     "" if operation.session is None else self.people[operation.session],
                 )
                 for i, (operation, side) in enumerate(zip(record.history, findings.sides))
             ],
             faults=record.faults,
             judged=findings.judged,
+            verdict=verdict_of(whole, findings, self.names, gone),
             people=people,
         )
+
+    def _gone_at(self, record: Record, write: Operation) -> int:
+        """Since when a write is lost: the cut in which it was asked has healed, and the last copy
+        that gives it up has done so."""
+        cut = cut_at(record, write.invoke)
+        ends = [write.complete or write.invoke, *([cut.until or record.end] if cut else [])]
+        for looks in self.looks:
+            has = [_has(look, write) for look in looks]
+            ends += [look.at for look, had, now in zip(looks[1:], has, has[1:]) if had and not now]
+        return max(ends)
+
+
+def _has(look: Look, write: Operation) -> bool:
+    held = look.holds.get(write.key or "")
+    return held == write.value or (isinstance(held, (list, tuple)) and write.value in held)
 
 
 def operation_shown(
@@ -262,7 +284,7 @@ def operation_shown(
     end: tuple[int, str] | None,
     side: str,
     stale: bool,
-    lost: bool,
+    gone: int | None,
     who: str,
 ) -> Asked:
     """An operation for the page; `end`: when its client was told, and what its node did then."""
@@ -280,7 +302,8 @@ def operation_shown(
         error=operation.error if end else None,
         side=side,
         stale=stale,
-        lost=lost,
+        lost=gone is not None,
+        gone=gone,
         why=why,
         then=past(why),
         who=who,

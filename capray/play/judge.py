@@ -18,12 +18,16 @@ from capray.checkers.logs import worst_of
 from capray.checkers.verdict import Evidence, Verdict
 from capray.errors import InputError
 from capray.measures.commuting import kind_of, merges, seen_by_replicas
+from capray.measures.expectations import READS
 from capray.measures.observed import LOCKS, UNWRITTEN, Observed
 from capray.measures.phases import Calendar, due
-from capray.measures.wrong_answers import LOST, OLD, wrong_answers
+from capray.measures.updates import lost_updates
+from capray.measures.wrong_answers import LOST, OLD, tells_one_truth, wrong_answers
+from capray.play.writes import lost_writes
 from capray.record.record import Operation, Record
 
 BUDGET = 50_000  # states for one verdict, so that a page is not kept waiting
+CALM_US = 900_000  # what a step did to the machines is looked at so long after it
 MOST_ANSWERS = 8  # so many of the newest values are tried as what one copy would have answered
 
 
@@ -49,13 +53,16 @@ class Judged(msgspec.Struct, frozen=True, kw_only=True):
 
 class Findings(NamedTuple):
     """`sides`: on which side of the cut each operation was asked; `stale`: the positions of the
-    reads that returned what had been overwritten; `lost`: of the writes that were answered ok and
-    that no copy has in the end."""
+    reads that returned what had been overwritten; `lost`: of the writes that are lost; `unread`: of
+    the updates that another wrote over unread; `versions`: of the reads that found several values
+    side by side where each write is meant to replace the last."""
 
     judged: Judged
     sides: list[str]
     stale: frozenset[int]
     lost: frozenset[int]
+    unread: frozenset[int]
+    versions: frozenset[int]
 
 
 def judge(record: Record) -> Findings:
@@ -69,8 +76,25 @@ def judge(record: Record) -> Findings:
         for i, operation in enumerate(record.history)
         if operation.f not in LOCKS and operation.key not in others
     ]
-    record = replace(record, history=[record.history[i] for i in places])
-    seen = Observed(record.history, calendar, record=record)
+    whole = Observed(record.history, calendar, record=record)
+    registers = replace(record, history=[record.history[i] for i in places])
+    is_all = len(places) == len(record.history)
+    seen = whole if is_all else Observed(registers.history, calendar, record=registers)
+    wrong = wrong_answers(record, whole)
+    stale, lost = ({i for i, one in wrong.items() if one.how == how} for how in (OLD, LOST))
+    unread = {id(one) for one in lost_updates(whole)} if record.visitors else set()
+    return Findings(
+        judged=_judged(registers, seen, places),
+        sides=sides,
+        stale=frozenset(stale),
+        lost=lost_writes(record, lost),
+        unread=frozenset(i for i, one in enumerate(record.history) if id(one) in unread),
+        versions=frozenset() if merges(seen.keys) else _versions(record.history),
+    )
+
+
+def _judged(record: Record, seen: Observed, places: Sequence[int]) -> Judged:
+    """Whether one copy could have given the answers of these registers."""
     keys = seen.keys
     if seen.logs is not None:
         verdict = _log(seen)
@@ -81,16 +105,37 @@ def judge(record: Record) -> Findings:
     else:
         verdict = _register(record)
     broken = _broken(record, verdict.evidence, merges(keys))
-    judged = Judged(
-        linearizable=verdict.status,
+    status: str = verdict.status
+    if status == "unknown":  # the order in which the copies took the writes may still decide it
+        status = {True: "valid", False: "invalid", None: status}[tells_one_truth(seen)]
+    return Judged(
+        linearizable=status,
         broken=None if broken is None else _placed(broken, places),
         keepers=keepers(seen),
     )
-    wrong = wrong_answers(record, seen)
-    stale, lost = (
-        frozenset(places[i] for i, one in wrong.items() if one.how == how) for how in (OLD, LOST)
+
+
+def _versions(history: Sequence[Operation]) -> frozenset[int]:
+    """The reads that found more than one of the values that were written."""
+    written = {(one.key, str(one.value)) for one in history if one.f == "write"}
+    return frozenset(
+        i
+        for i, one in enumerate(history)
+        if one.f == "read"
+        and isinstance(one.result, (list, tuple))
+        and sum((one.key, str(value)) in written for value in one.result) > 1
     )
-    return Findings(judged, sides, stale, lost)
+
+
+def looked_at(f: str, value: Any, asked: int, answered: int | None, before: int) -> int:
+    """When the machines are shown beside a request that was `answered` ok (null: it was not): as a
+    read found them; else once its copies are made, while what it wrote still lives, and `before` the
+    next step."""
+    calm = min(CALM_US, value[1] // 2) if f == "write-for" else CALM_US
+    settled = min(before - 1, asked + calm)
+    if answered is None or answered >= before:
+        return settled
+    return answered if f in READS else max(settled, answered)
 
 
 def _log(seen: Observed) -> Verdict:

@@ -15,14 +15,15 @@ from capray.look import percent
 from capray.measures.expectations import READS
 from capray.play.film import Asked, Film
 from capray.play.instant import LEADS, Instant, has_locks
+from capray.play.judge import CALM_US, looked_at
 from capray.play.plain import listed
 from capray.play.stage import Scene, Shown
+from capray.play.verdict import NO, OPEN
+from capray.play.writes import FEW
 
-CALM_US = 900_000  # a moment shows the machines so long after it, or just before the next one
 MENDED_US = 20_000_000  # after a cut has healed, machines compare their copies for as long
 SLOW_US = 1_500_000  # a lock that comes later than this has a moment of its own
 APART_US = 300_000  # what happens nearer to a step belongs to it
-MANY = 60  # requests: of more, shares are told
 MOST_BETWEEN = 3  # moments that nobody asked for
 LETTERS = 90  # of an author's remark that stands as it is
 BREAKS = ("crash", "crash-host", "pause", "unplug", "slow", "skew", "wipe")
@@ -75,44 +76,12 @@ def films_of(shown: Shown) -> list[Film]:
 
 def is_busy(film: Film) -> bool:
     """Whether so many ask that shares are told, and not answers."""
-    return len(film.asked) > MANY
+    return len(film.asked) > FEW
 
 
 def verdict(film: Film) -> Cell:
-    """The last row: whether one truth was told, or where there are locks, one had each at a
-    time."""
-    lost = sum(is_lost(film, op) for op in film.asked)
-    if has_locks(film):
-        return (
-            Cell("No: two had it at once", kind=WRONG) if _two_had_one_lock(film) else Cell("Yes")
-        )
-    if lost:
-        return Cell(f"No: {lost} write{'s were' if lost > 1 else ' was'} lost", kind=WRONG)
-    return Cell("No", kind=WRONG) if film.judged.linearizable == "invalid" else Cell("Yes")
-
-
-def is_lost(film: Film, op: Asked) -> bool:
-    """Whether a write was answered ok, and no copy has it in the end: none kept it, or another
-    value took its place that was not written after it on its side of the cut."""
-    if op.lost or op.f != "write" or op.type != "ok" or is_busy(film):
-        return op.lost
-    held = {
-        value for values in Instant(film, film.until).held(str(op.key)).values() for value in values
-    }
-    followed = any(
-        one.f in ("write", "delete", "cas") and (one.key, one.type) == (op.key, "ok")
-        for one in film.asked
-        if one.at > op.at and (not op.side or one.side in ("", op.side))
-    )
-    return bool(held) and str(op.value) not in held and not followed
-
-
-def _two_had_one_lock(film: Film) -> bool:
-    held = sorted(hold for person in film.people for hold in person.holds)
-    return any(
-        one[2] == other[2] and (one[1] is None or other[0] < one[1])
-        for one, other in pairwise(held)
-    )
+    """The last row: whether one truth was told, and how far that reaches."""
+    return Cell(film.verdict.answer, film.verdict.reach, WRONG * (film.verdict.truth == NO))
 
 
 def _words(scene: Scene) -> tuple[str, str]:
@@ -132,7 +101,7 @@ def _cell(film: Film, scene: Scene, key: str, after: int) -> Cell:
     asked = (op for op in film.asked if (op.at, op.f) == (scene.at, scene.f))
     op = next(asked, None) if scene.f else None
     if op is not None:
-        cell = _told(film, op, at)
+        cell = _told(film, op, at, after)
     elif is_busy(film):
         cell = _load(film, scene.at, after, at)
     else:
@@ -143,21 +112,23 @@ def _cell(film: Film, scene: Scene, key: str, after: int) -> Cell:
     return cell
 
 
-def _told(film: Film, op: Asked, at: int) -> Cell:
+def _told(film: Film, op: Asked, at: int, after: int) -> Cell:
     """What somebody was told who asked for one thing."""
-    late = op.ended is None or op.ended > op.at + SLOW_US
-    if op.type == "ok" and op.ended is not None and not late:
-        at = max(at, op.ended + 1)
     if op.f == "acquire":
-        return _lock(film, op, at, late)
+        return _lock(film, op, at)
+    at = looked_at(op.f, op.value, op.at, op.ended if op.type == "ok" else None, after)
     if op.no:
         return Cell("no", op.then, OK, at)
     if op.type != "ok":
-        said = "refused" if op.type == "fail" else "no answer"
+        said = "refused" if op.type == "fail" and op.error != "timeout" else "no answer"
         return Cell(said, op.then.rpartition("; ")[2].partition(":")[0], NONE, at)
     if op.f not in READS:
-        lost = ("ok, but lost", "no copy has it in the end", WRONG, at)
-        return Cell(*lost) if is_lost(film, op) else Cell("ok", "", OK, at)
+        if op.lost:
+            return Cell("ok, but lost", "nobody can read it in the end", WRONG, at)
+        rivals = film.verdict.rivals if film.verdict.truth == OPEN else []
+        if any(film.asked[second] is op for _, second in rivals):
+            return Cell("ok, too", "both were told yes", WRONG, at)
+        return Cell("ok", "", OK, at)
     result = _value(op.result)
     if not op.stale:
         return Cell(result, "", OK, at)
@@ -166,10 +137,10 @@ def _told(film: Film, op: Asked, at: int) -> Cell:
     return Cell(told, f"{newer} was answered ok" if newer else "", WRONG, at)
 
 
-def _lock(film: Film, op: Asked, at: int, late: bool) -> Cell:
-    if op.type != "ok" or late:
+def _lock(film: Film, op: Asked, at: int) -> Cell:
+    if op.type != "ok" or op.ended is None or op.ended > op.at + SLOW_US:
         return Cell("waits", "", "", at)
-    owners = Instant(film, op.ended or at).owners
+    at, owners = max(at, op.ended + 1), Instant(film, op.ended).owners
     if len(owners) > 1:
         return Cell("ok, too", f"{listed(owners)} both have it", WRONG, at)
     return Cell("ok", "", OK, at)
@@ -200,6 +171,8 @@ def _load(film: Film, since: int, until: int, at: int) -> Cell:
     answered = sum(op.type == "ok" for op in asked) / len(asked)
     old = sum(op.stale for op in asked)
     got = "everybody answered" if answered == 1 else f"{percent(answered)} answered"
+    if lost := sum(op.lost for op in asked):
+        return Cell(f"{lost:,} write{'s' * (lost > 1)} lost", got, WRONG, at)
     if old:
         return Cell(f"{old} read{'s' * (old > 1)} out of date", got, WRONG, at)
     return Cell(got, "", OK if answered > 0.99 else NONE, at)
@@ -213,9 +186,7 @@ def _mended(film: Film, key: str, at: int) -> Cell:
     if len(held) > 1:
         return Cell("the copies differ", "", WRONG, at)
     all_say = f"all copies say {held.pop()}"
-    gone = [
-        str(op.value) for op in film.asked if op.key == key and op.at <= at and is_lost(film, op)
-    ]
+    gone = [str(op.value) for op in film.asked if op.key == key and op.at <= at and op.lost]
     if gone:
         return Cell(f"{listed(gone)} {'are' if len(gone) > 1 else 'is'} gone", all_say, WRONG, at)
     return Cell(all_say, "", OK, at)
@@ -267,5 +238,5 @@ def _state(film: Film, at: int) -> Cell:
     if not own:
         return Cell("nobody has it" if locks else "", at=at)
     both, alone = ("both have it", "has it") if locks else ("both lead", "leads")
-    wrong = len(own) > 1 and verdict(film).kind == WRONG
+    wrong = len(own) > 1 and film.verdict.truth == NO
     return Cell(f"{listed(own)} {both if len(own) > 1 else alone}", "", WRONG if wrong else "", at)

@@ -70,6 +70,12 @@ def people_of(
     ]
 
 
+def without_news(record: Record) -> Record:
+    """The record with only what somebody asked for."""
+    history = [operation for operation in record.history if not is_news(operation)]
+    return msgspec.structs.replace(record, history=history)
+
+
 def is_news(operation: Operation) -> bool:
     """Whether nobody asked: a client was told that its lock is lost, or its own after all."""
     unasked = operation.session is not None and operation.node is None and operation.type == "ok"

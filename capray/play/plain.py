@@ -14,6 +14,8 @@ from capray.replica import Doing
 
 ALONE = "needs no other machine to agree"
 ENOUGH = "has asked others, and enough agreed"
+# where a store's error says more than what its node was doing, by the error's first word
+REFUSALS = {"NOREPLICAS": "is heard by too few copies"}
 _WORDS = {
     r"\bnode": "machine",
     r"\bnodes": "machines",
@@ -146,6 +148,6 @@ def _need(others: int, reached: Sequence[str], what: str = " to agree") -> str:
     return f"needs {machines}{what}, and can reach {'only ' * (others > len(reached))}{whom}"
 
 
-def listed(names: Sequence[str]) -> str:
+def listed(names: Sequence[str], last: str = "and") -> str:
     """`A`, `A and B`, `A, B and C`."""
-    return " and ".join([", ".join(names[:-1]), names[-1]] if names[1:] else names)
+    return f" {last} ".join([", ".join(names[:-1]), names[-1]] if names[1:] else names)

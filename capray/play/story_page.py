@@ -97,10 +97,11 @@ def table(side: Side) -> str:
             for film, cell in zip(films, moment.cells)
         ]
         parts += _cells(side.columns, moment.cells, drawn)
-    parts.append(f'<div class="event end">{_question(side)}</div>')
+    parts.append(f'<div class="event end">{films[0].verdict.question}</div>')
     for name, film in zip(side.columns, films):
         last = verdict(film)
-        parts.append(f'<div class="end {last.kind}" data-name="{escape(name)}">{last.told}</div>')
+        said = escape(last.told) + _small(last)
+        parts.append(f'<div class="end {last.kind}" data-name="{escape(name)}">{said}</div>')
     many = " three" * (len(films) > 2)
     return f'<div class="story{many}" style="--columns:{len(films)}">{"".join(parts)}</div>'
 
@@ -121,12 +122,12 @@ def _cells(names: Sequence[str], cells: Sequence[Cell], drawn: Sequence[str]) ->
             same=("", " same", " again")[alike * (1 + (i > 0))],
             name=escape(name),
             told=escape(cell.told),
-            small=f"<small>{escape(cell.small)}</small>" if cell.small else "",
+            small=_small(cell),
             machines=picture,
         )
         for i, (name, cell, picture) in enumerate(zip(names, cells, drawn))
     ]
 
 
-def _question(side: Side) -> str:
-    return "One at a time?" if has_locks(films_of(side.shown)[0]) else "One truth told?"
+def _small(cell: Cell) -> str:
+    return f"<small>{escape(cell.small)}</small>" if cell.small else ""

@@ -11,7 +11,6 @@ from itertools import permutations
 
 import msgspec
 
-from capray.errors import show_us
 from capray.measures.expectations import Judged
 from capray.measures.wrong_answers import LOST
 from capray.record.record import FaultWindow
@@ -21,6 +20,7 @@ ACROSS = {
     "fault": "yellow",
     "leader": "cyan",
     "clients": "dim",
+    "instant": "",
 }  # lines that are one sentence, and how they look
 
 
@@ -29,8 +29,8 @@ class Line(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
 
     `kind`: `request` of a story's client; `fault`: something breaks or mends; `leader`: a node
     takes the lead; `clients`: what all others got until the next fault; `instant`: a sentence about
-    this moment.  `held` is what each node holds for the key just before the next request or fault
-    (null: not known), and `leaders` who takes itself for the leader then.
+    this moment.  `held` is what each node holds for the key as a read found it, or once a write is
+    copied (null: not known), and `leaders` who takes itself for the leader then.
     """
 
     at_us: int
@@ -47,10 +47,13 @@ class Line(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
 
 
 class Told(msgspec.Struct, frozen=True, kw_only=True):
-    """A whole story: its lines, and the sentences about all of it."""
+    """A whole story: its lines, and the sentences about all of it. `truth`: yes, no or open, whether
+    one truth was told; `verdict`: the same as the story's last line."""
 
     lines: list[Line]
     expect: list[Judged]
+    truth: str = ""
+    verdict: str = ""
 
     def failed(self) -> list[tuple[str, Judged]]:
         """What did not come as expected, each with where it was expected: a step, or nothing."""
@@ -96,8 +99,9 @@ def show_nodes(held: Mapping[str, str] | None) -> str:
     return "; ".join(f"{value} on {','.join(nodes)}" for value, nodes in where.items())
 
 
-def print_story(title: str, told: Told, heading: str) -> None:
-    """Print a told story, a line for each thing that happened."""
+def print_story(title: str, told: Told, heading: str, width: int = 80) -> None:
+    """Print a told story, a line for each thing that happened. Where `width` has no room for it,
+    what the nodes hold stands below its request."""
     from rich.console import Console
 
     console = Console(file=sys.stdout, highlight=False, soft_wrap=True, markup=False)
@@ -106,13 +110,20 @@ def print_story(title: str, told: Told, heading: str) -> None:
     if heading:
         console.print(heading, style="dim")
     widths = [max(map(len, column)) for column in zip(*map(_columns, told.lines))]
+    room = width - sum(widths[:3]) - 2 * len(widths)
     for line in told.lines:
-        at, *cells = _columns(line)
-        padded = [cell.ljust(width) for cell, width in zip(cells, widths[1:])]
-        said = [line.said] if line.kind in ACROSS else [*padded, _verdict(line.judged)]
+        at, said, answer, held = _columns(line)
+        fits = len(held) <= room
+        cells = [said.ljust(widths[1]), answer.ljust(widths[2]), held * fits]
         failed = line.judged is not None and not line.judged.holds
         style = "bold red" if failed else "yellow" if line.wrong else ACROSS.get(line.kind)
-        console.print("  ".join(["", at.rjust(widths[0]), *said]).rstrip(), style=style)
+        row = ["", at.rjust(widths[0]), *([line.said] if line.kind in ACROSS else cells)]
+        console.print("  ".join(row).rstrip(), style=style)
+        if held and not fits:
+            console.print(held.rjust(min(width, width - room + len(held))), style=style)
+        if line.judged is not None and failed:
+            so = f"EXPECTED {line.judged.expect}, not {line.judged.found}"
+            console.print(" " * (widths[0] + 6) + so, style=style)
     for one in told.expect:
         so = f"as expected ({one.found})" if one.holds else f"NOT SO: {one.found}"
         console.print(f"  expect {one.expect}: {so}", style="green" if one.holds else "bold red")
@@ -122,9 +133,17 @@ def _columns(line: Line) -> tuple[str, str, str, str]:
     """When, what, the answer, what the nodes hold; only when, where a line is one sentence."""
     if line.kind in ACROSS:
         return seconds(line.at_us), "", "", ""
-    took = f" in {show_us(line.took_us)}" if line.took_us else ""
+    took = f" in {_briefly(line.took_us)}" if line.took_us else ""
     answer = line.answer + took + wrong_words(line)
     return seconds(line.at_us), line.said, answer, show_nodes(line.held)
+
+
+def _briefly(us: int) -> str:
+    """A time in three digits: `568us`, `2.22ms`, `44.0s`."""
+    size, unit = (1e6, "s") if us >= 999_500 else (1e3, "ms") if us >= 1000 else (1, "us")
+    number = us / size
+    digits = 0 if unit == "us" or number >= 99.95 else 1 if number >= 9.995 else 2
+    return f"{number:.{digits}f}{unit}"
 
 
 def wrong_words(line: Line) -> str:
@@ -135,9 +154,3 @@ def wrong_words(line: Line) -> str:
 def seconds(at_us: int) -> str:
     """An instant in seconds, to the millisecond, so that a column of them is read at once."""
     return f"{round(at_us / 1_000_000, 3):.10g}s"
-
-
-def _verdict(judged: Judged | None) -> str:
-    if judged is None:
-        return ""
-    return "  as expected" if judged.holds else f"  EXPECTED {judged.expect}, not {judged.found}"

@@ -67,6 +67,16 @@ def test_a_visitor_clicks_through_from_a_file(site: Path) -> None:
         assert browser.errors() == []
 
 
+def test_a_full_disk_ends_it_at_the_first_file(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> None:
+    first = next(iter(table.incidents()))
+    (tmp_path / f"{first}.svg").symlink_to("/dev/full")
+    code, _, said = call(monkeypatch, capsys, "gallery", "--out", tmp_path)
+    assert code == 2 and f"{first}.svg" in said and said.count("\n") == 1
+    assert len(list(tmp_path.glob("*.html"))) < len(table.incidents()) / 2
+
+
 @pytest.mark.parametrize(
     ("words", "field"),
     [

@@ -105,7 +105,7 @@ def test_the_lesson_tells_the_theorem_step_by_step(browser: Browser, server: Ser
     assert browser.js(kinds) == ["refused", "ok", "stale", "ok"]  # red is who was refused
     assert figures(browser) == [
         ["3 of 5", "0 of 1 read", "yes", "yes"],
-        ["5 of 5", "1 of 2 reads", "yes", "no why?"],
+        ["5 of 5", "1 of 2 reads", "yes", "no: 1 lost why?"],
     ]
     button(browser, "why?")
     assert browser.js("return [...document.querySelectorAll('#operations li')].map((li) => li.textContent)") == [
@@ -160,7 +160,7 @@ def test_each_step_says_why_and_its_clock_shows_when(browser: Browser, server: S
     one = "return [...document.querySelectorAll('.figures div:last-child dd')].map((d) => d.textContent)"
     assert browser.js(one) == ["yes", "no why?"]
     browser.js("page.previous()")
-    assert browser.js(one) == ["yes", "yes"]
+    assert browser.js(one) == ["yes", "nobody has asked yet"]
     assert browser.js("return document.querySelector('#now').textContent") == "32.0 s"
 
 

@@ -43,7 +43,7 @@ def test_each_step_says_what_people_were_told_and_between_them_who_takes_over(
         ("Somebody writes x = 1 at East.", "ok", "ok"),
         ("The network breaks. East cannot reach the others.", "", ""),
         ("Somebody writes x = 2 at East.", "ok, but lost", "no answer"),
-        ("Somebody reads x at West.", "refused", "refused"),
+        ("Somebody reads x at West.", "no answer", "no answer"),
         ("Somebody reads x at West.", "refused", "refused"),
         ("West takes over.", "East and West both lead", "East and West both lead"),
         ("Somebody reads x at West.", "1, out of date", "1"),
@@ -56,7 +56,7 @@ def test_a_lock_that_two_have_is_the_moment_that_decides(lock: Telling) -> None:
     words = {what: cells for what, *cells in told(lock)}
     assert words["Bob gets the lock seat."] == ["ann and bob both have it"] * 2
     assert words["Ann wakes up."] == ["bob has it"] * 2
-    assert "One at a time?" in story_page(lock) and "No: two had it at once" in story_page(lock)
+    assert "One at a time?" in story_page(lock) and "No: two had the lock for 1" in story_page(lock)
 
 
 def test_the_page_ends_with_the_answer_for_each_database(lost: Telling) -> None:

@@ -3,7 +3,6 @@
 
 import {seconds} from "./clock.js";
 import {copies} from "./outcome.js";
-import {bothHeld} from "./people.js";
 import {PHONE, answered, isAnswered, newest, plain, reads, request} from "./ring.js";
 
 const MOST_VALUES = 2; // of copies that differ; where there are more, they are counted
@@ -11,7 +10,7 @@ const TITLES = [
   ["answered", "Answered", "Of all that was asked since the start, how much was answered; below, what was asked while the network was cut, by side"],
   ["stale", "Out of date", "Of all reads answered since the start, how many said what had been overwritten before"],
   ["alike", "Copies alike?", "Whether all machines that are up and keep a copy hold the same at this moment"],
-  ["one", "One truth?", "Whether a single copy, asked by everybody in turn, could have given all these answers (linearizability)"],
+  ["one", "One truth?", "Whether a single copy could have given all the answers so far (linearizability), and no write that was answered ok is lost. It says nothing of who did not ask"],
 ];
 
 /** An element of the page. */
@@ -95,7 +94,8 @@ export class Figures {
     this._say("alike", differ ? (PHONE.matches ? "no" : `no: ${values}`) : said.length ? "yes" : "–");
   }
 
-  show(at) {
+  /** `ended`: the story is over, and its verdict stands. */
+  show(at, ended) {
     const {total, sides} = served(this.film, at);
     this.element.classList.toggle("empty", !total.all);
     this._say("answered", total.all ? `${total.ok} of ${total.all}` : "–", total.failed ? "bad" : "");
@@ -103,9 +103,11 @@ export class Figures {
     this._say("sides", cut && `while cut: ${cut}`, "sides");
     this._say("stale", total.reads ? `${total.stale} of ${total.reads}${PHONE.matches ? "" : ` read${total.reads === 1 ? "" : "s"}`}` : "–", total.stale ? "stale" : "");
     this._alike(at);
-    const {broken, linearizable} = this.film.judged, over = broken && broken.at <= at;
-    const [locked] = bothHeld(this.film, at);
-    this._say("one", over ? "no" : locked ? `no: two had ${locked.lock}` : linearizable === "unknown" ? "not known" : total.all ? "yes" : "–", over || locked ? "stale" : "");
+    const {broken} = this.film.judged, {figure} = this.film.verdict;
+    const [, said, truth] = figure[ended ? figure.length - 1 : newest(figure, at)];
+    const over = truth === "no" && broken && (ended || broken.at <= at);
+    this._say("one", total.all ? said : "–", total.all && truth !== "yes" ? "stale" : "");
+    if (!over && this.rows.one.querySelector("button")) this.rows.one.textContent = said;
     if (over && !this.rows.one.querySelector("button")) {
       this.rows.one.append(" ", make("button", {onclick: () => this.why(this.film)}, "why?"));
     }

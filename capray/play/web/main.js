@@ -276,7 +276,7 @@ class Page {
       const {film} = this.shown.stores[i];
       column.ring.show(this.at, before);
       column.people.show(this.at);
-      column.figures.show(this.at);
+      column.figures.show(this.at, this.ended);
       this._doing(column, film);
       this._moral(column, this.shown.stores[i]);
     });
@@ -369,12 +369,17 @@ class Page {
       make("i", {class: "turn", onclick: () => { this.go(turn.at); this.note(turn.says); }, style: `left:${(100 * turn.at) / end}%`, title: turn.says})));
   }
 
+  /** Whether a told story has come to its end. */
+  get ended() {
+    const last = this.shown.scenes.length - 1;
+    return this.told && this.step === last && !this.running && this.at >= this._end(last);
+  }
+
   _moral(column, store) {
-    const {scenes} = this.shown;
-    const ended = this.told && this.step === scenes.length - 1 && !this.running ? this.key : "";
+    const ended = this.ended ? `${this.key} ${this.at}` : "";
     if (ended === column.ended) return;
     column.ended = ended;
-    const {lines, moral} = ended ? outcome(store, this.key, this.at, scenes) : {lines: [], moral: ""};
+    const lines = ended ? outcome(store, this.key, this.at, this.shown.scenes) : [], moral = ended && store.film.verdict.moral;
     column.doing.hidden = lines.length > 0 || moral !== "";
     column.moral.replaceChildren(
       ...lines.map(([who, what, kind]) => make("p", {class: kind}, make("b", {}, who), ` ${what}.`)),

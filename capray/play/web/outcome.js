@@ -3,7 +3,7 @@
 
 import {seconds} from "./clock.js";
 import {bothHeld} from "./people.js";
-import {answer, decider, isAnswered, newest, plain, reads, request, writes, wrote} from "./ring.js";
+import {answer, decider, newest, plain, reads, request, writes, wrote} from "./ring.js";
 
 /** @typedef {import("./types.js").Film} Film */
 /** @typedef {import("./types.js").Store} Store */
@@ -46,10 +46,6 @@ function agreed(film, key, at) {
 const winner = (film, key, last) => last?.length === 1
   ? film.asked.findLast((op) => writes(op) && op.f !== "append" && op.key === key && plain(wrote(op)) === last[0]) : undefined;
 
-/** Whether a write simply came after another: asked later, and not answered on the other side of a cut.
- * @param {Asked} by @param {Asked} op */
-const followed = (by, op) => by.at > op.at && (!by.side || by.side === op.side || by.type !== "ok");
-
 /** Why one value replaced another. @param {Store} store @param {Asked} op @param {Asked} by */
 function replaced({decides}, op, by) {
   const what = {newer: by.at >= op.at ? "the newer note" : "the note dated later", primary: "the primary's note"}[decides];
@@ -57,14 +53,10 @@ function replaced({decides}, op, by) {
   return what ? `${value} is ${what}, so it replaces ${old}` : `${value} replaces ${old}`;
 }
 
-/** Both values, where clients on two sides of a cut were told yes. @param {Film} film @param {Asked} op @param {number} at */
+/** Both values, where a write was told yes after a rival. @param {Film} film @param {Asked} op @param {number} at */
 export function bothTold(film, op, at) {
-  const cut = film.faults.findLast((fault) => fault.kind === "partition" && fault.at <= op.at);
-  const told = (one) => writes(one) && one.key === op.key && one.type === "ok" && one.ended <= at;
-  if (!op.side || !told(op)) return [];
-  const other = film.asked.findLast((one) => told(one) && one.at >= cut.at && one.at <= op.at
-    && one.side && one.side !== op.side && plain(wrote(one)) !== plain(wrote(op)));
-  return other ? [plain(wrote(other)), plain(wrote(op))] : [];
+  const pair = film.verdict.rivals.findLast(([, second]) => film.asked[second] === op);
+  return pair && op.ended <= at ? pair.map((i) => plain(wrote(film.asked[i]))) : [];
 }
 
 /** What became of the nodes' copies after a cut, and its kind; `runs`: time does.
@@ -72,11 +64,11 @@ export function bothTold(film, op, at) {
 export function mended(store, key, healed, at, runs) {
   const {film} = store, last = agreed(film, key, at), by = winner(film, key, last);
   if (!last) return [runs ? "the copies still differ\u00a0…" : "the copies still differ", "waits"];
-  const gone = film.asked.filter((op) => op.f === "append" && op.lost && op.key === key && op.at < healed).map((op) => plain(op.value));
-  if (gone.length) return [`${gone.join(" and ")} ${gone.length > 1 ? "are" : "is"} gone`, "stale"];
-  const lost = by && film.asked.findLast((op) => writes(op) && op.key === key && op.type === "ok"
-    && op.at < healed && op.side && !followed(by, op) && !last.includes(plain(wrote(op))));
-  return lost ? [replaced(store, lost, by), "stale"] : [`all copies say ${last.join(" + ") || "nothing"}`, "ok"];
+  const gone = film.asked.filter((op) => op.key === key && op.at < healed && op.gone <= at);
+  if (!gone.length) return [`all copies say ${last.join(" + ") || "nothing"}`, "ok"];
+  if (by?.side) return [replaced(store, gone.at(-1), by), "stale"];
+  const values = gone.length > 3 ? `${gone.length} writes` : gone.map((op) => plain(wrote(op))).join(" and ");
+  return [`${values} ${gone.length > 1 ? "are" : "is"} gone`, "stale"];
 }
 
 /** What came of one write, and its kind: stale where it was answered ok and is lost. `last`: what is
@@ -86,8 +78,8 @@ function fate(store, op, last) {
   const {film} = store, why = `${decider(film, op)} ${op.then}`;
   const stands = last === null || last.includes(plain(wrote(op))), by = winner(film, op.key, last);
   if (op.type === "ok") {
-    if (stands) return ["was answered ok, and stands", "ok"];
-    if (by && followed(by, op)) return [`was answered ok; ${last[0]} came after it`, "ok"];
+    if (!op.lost) return [stands ? "was answered ok, and stands" : `was answered ok; ${last.join(" + ") || "a delete"} came after it`, "ok"];
+    if (stands) return [`was answered ok: ${why}. But it is lost in the end`, "stale"];
     const lost = by ? replaced(store, op, by) : last.length && op.f !== "append" ? `${last.join(" + ")} replaces it` : "no copy has it";
     return [`was answered ok: ${why}. But ${lost}`, "stale"];
   }
@@ -96,9 +88,7 @@ function fate(store, op, last) {
   return [last && stands ? `got no answer: ${why}. It took effect all the same` : `got no answer: ${why}`, "silent"];
 }
 
-/** The writes that a story's steps asked during a cut, each with what came of it; and what was kept of
- * the two promises: to tell everybody one truth, and to answer everybody. Both are about what people
- * were told, not about what the copies hold.
+/** The writes that a story's steps asked during a cut, each with what came of it, and who held one lock.
  * @param {Store} store @param {string} key @param {number} at @param {import("./types.js").Scene[]} scenes */
 export function outcome(store, key, at, scenes) {
   const {film} = store;
@@ -111,13 +101,5 @@ export function outcome(store, key, at, scenes) {
   const locks = bothHeld(film, at);
   lines.push(...locks.map(({names, lock, until, since}) =>
     [names.join(" and "), `both held ${lock} for ${seconds(Math.min(until, at) - since)}`, "stale"]));
-  if (!during.length) return {lines, moral: locks.length ? "Two people had one lock, and neither knew." : ""};
-  const waits = film.asked.some((op) => op.who && op.side && op.at <= at && !during.includes(op));
-  const alone = film.asked.some((op) => op.who && op.node === null && op.ended <= at && !isAnswered(op)); // reached nobody
-  const served = !waits && !alone && during.every(isAnswered);
-  const one = (film.judged.linearizable !== "invalid" || film.judged.broken.at > at) && !lines.some(([, , kind]) => kind === "stale");
-  const moral = one && !served ? "People were told one truth, but not everybody was served."
-    : !one && served ? "Everybody was served, but people were not told one truth."
-      : one ? "Everybody was served, and people were told one truth." : "Not everybody was served, and people were not told one truth.";
-  return {lines, moral};
+  return lines;
 }

@@ -6,7 +6,7 @@
 /** @typedef {[sent: number, arrived: number | null, src: number, dst: number, label: string,
  *   dropped: string | null]} Sent */
 /** @typedef {{node: number | null, f: string, key: string, value?: any, at: number, ended?: number,
- *   type?: string, result?: any, error?: string, side?: string, stale?: boolean, lost?: boolean, why?: string,
+ *   type?: string, result?: any, error?: string, side?: string, stale?: boolean, lost?: boolean, gone?: number, why?: string,
  *   then?: string, who?: string, no?: boolean}} Asked */
 /** @typedef {{name: string, stands: [since: number, server: number | null][],
  *   holds: [since: number, until: number | null, lock: string][],
@@ -16,8 +16,10 @@
 /** @typedef {{linearizable: string, broken: {at: number, problem: string, operations: number[],
  *   proof: number | null, instead: any[]} | null,
  *   keepers: Record<string, number[]> | null}} Judged */
+/** @typedef {{question: string, truth: string, answer: string, reach: string, moral: string,
+ *   figure: [at: number, said: string, truth: string][], rivals: number[][]}} Verdict */
 /** @typedef {{until: number, names: string[], looks: Look[][], messages: Sent[], asked: Asked[],
- *   faults: Fault[], judged: Judged, people: Person[]}} Film */
+ *   faults: Fault[], judged: Judged, verdict: Verdict, people: Person[]}} Film */
 /** @typedef {{title: string, about: string, decides: string, film: Film}} Store */
 /** @typedef {{at: number, line: string, words: string, do: string, on: string, key: string,
  *   remark: string, says: string, f: string, who: string}} Scene */
