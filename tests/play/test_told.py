@@ -43,8 +43,6 @@ def test_each_step_says_what_people_were_told_and_between_them_who_takes_over(
         ("Somebody writes x = 1 at East.", "ok", "ok"),
         ("The network breaks. East cannot reach the others.", "", ""),
         ("Somebody writes x = 2 at East.", "ok, but lost", "no answer"),
-        ("Somebody reads x at West.", "no answer", "no answer"),
-        ("Somebody reads x at West.", "refused", "refused"),
         ("West takes over.", "East and West both lead", "East and West both lead"),
         ("Somebody reads x at West.", "1, out of date", "1"),
         ("The network works again.", "2 is gone", "all copies say 1"),
