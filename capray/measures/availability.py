@@ -79,7 +79,7 @@ DEFINITIONS = defined(
     Definition("operations", "H", how="count", lines={"operations": "operations*"}),
     Definition("boot", "H", how="us", line="first {kind} served, after the start"),
     Definition("failover", "H", how="us", line="first {kind} after the cut"),
-    Definition("gap", "H", how="us", line="longest time without a {kind}"),
+    Definition("gap", "H", how="us", line="longest time without a {kind}, largest side"),
     Definition("recovery_first", "H", how="us", line="every node {kind}s, after heal"),
     Definition("recovery_last", "H", how="us", line="last failure, after heal"),
 )
