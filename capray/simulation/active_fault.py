@@ -157,7 +157,7 @@ class ActiveFault:
             stream = Stream(self.network.seed, "worse", *pair, earlier)
             worse = Worse(self.index, stream, ppm, delay_us, bandwidth, until)
             self.network.worse.setdefault(pair, []).append(worse)
-        self.network.all_careful = True
+        self.network.look_again()
         self.window.nodes = tuple(
             sorted({*self.window.nodes, *(n for pair in pairs for n in pair)})
         )

@@ -1,4 +1,4 @@
-"""What is known of a connection that is not simply open, and of a closed one that still sends.
+"""What the network knows of a connection, and of a closed one that still sends.
 
 Decides: nothing; sockets.py does.
 """
@@ -6,34 +6,43 @@ Decides: nothing; sockets.py does.
 from __future__ import annotations
 
 from capray.simulation.events import Delivery
+from capray.simulation.lane import Lane
+
+Key = tuple[int, int, str]  # of a connection: the lower node, the higher one, its name
 
 
 class Connection:
-    """A connection between two nodes; side 0 is the lower one. Where there is no such object, the
-    connection is open and ordinary.
+    """The connections that two nodes have under one name ("": the one that is open from the start),
+    one after another; `epoch` numbers them. Side 0 is the lower node. Of side s:
 
-    `up[s]`: the socket of side s is alive. `learns[s]`: until then side s takes a dead one for open, and
-    what it sends is lost. `dialing[s]`: since when side s dials (-1: it does not);
-    `pending[s]`: what it wants to send when that succeeds. `ready[s]`: when side s may first send.
-    `died[s]`: the process there is gone since. `epoch` numbers the connections that this pair had
-    under this `name` ("": the one that is open from the start).
+    up[s]  dialing[s]  learns[s]  it is
+    yes    -1          past       open; half-open where the other side is not up
+    no     -1          to come    dead, and taken for open until then: what is sent is lost
+    no     -1          past       closed: the next message dials
+    no     since when  past       being dialled; `pending[s]` is sent when that succeeds
+    yes    -1          to come    dialled anew by the peer; until then the old one is taken for open
+
+    `ready[s]`: when side s may first send. `died[s]`: its process is gone since. `hung_up[s]`: how
+    often it closed one. `lanes[s]`: from it to the other side.
     """
 
     __slots__ = (
-        *("dialing", "died", "epoch", "high", "learns", "low", "name", "pending", "ready", "up"),
+        *("dialing", "died", "epoch", "high", "hung_up", "key", "lanes", "learns", "low", "name"),
+        *("pending", "ready", "up"),
     )
 
-    def __init__(self, low: int, high: int, epoch: int, name: str = "") -> None:
-        self.low = low
-        self.high = high
-        self.name = name
-        self.up = [True, True]
+    def __init__(self, key: Key, lanes: list[Lane]) -> None:
+        self.key = key
+        self.low, self.high, self.name = key
+        self.lanes = lanes
+        self.up = [not self.name, not self.name]
         self.learns = [0, 0]
         self.dialing = [-1, -1]
         self.pending: list[list[Delivery]] = [[], []]
         self.ready = [0, 0]
         self.died = [False, False]
-        self.epoch = epoch
+        self.hung_up = [0, 0]
+        self.epoch = 0
 
     def ends(self, side: int) -> tuple[int, int]:
         """The node on this side, and its peer."""

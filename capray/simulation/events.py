@@ -9,7 +9,8 @@ place.
 from __future__ import annotations
 
 import heapq
-from functools import lru_cache
+from collections.abc import Callable
+from functools import lru_cache, partial
 from heapq import heapify
 from typing import Any, Final, NamedTuple
 from zlib import crc32
@@ -132,6 +133,10 @@ class Delivery(NamedTuple):
     size: int
 
 
+# `Delivery(*items)`, at a third of its cost
+delivery: Final[Callable[[Entry], Delivery]] = partial(tuple.__new__, Delivery)
+
+
 def unserved(queue: list[Entry], node: int, generation: int) -> list[Entry]:
     """Take out of the queue what still waits for the node's service, or is in it: the messages and
     requests, first come first."""
@@ -146,14 +151,3 @@ def unserved(queue: list[Entry], node: int, generation: int) -> list[Entry]:
         ]
         heapify(queue)
     return [event[7] for event in sorted(waiting)]
-
-
-def ended_in(waiting: list[Entry]) -> set[tuple[int, int]]:
-    """The connections of a paused process that have ended meanwhile, each by peer and name's number: as
-    the news says that wait for it, its peer has ended one, or dialled anew."""
-    return {
-        (event[3], number_of(event[5].name))
-        for event in waiting
-        if event[2] == DELIVERY
-        and (event[6] == DISCONNECTED or (event[6] == CONNECTED and event[5].hung_up < 0))
-    }

@@ -25,17 +25,17 @@ from capray.scenario.distributions import table
 from capray.scenario.scenario import Scenario
 from capray.scenario.tables import Table
 from capray.simulation.events import Entry
+from capray.simulation.peers import Peers
 
 
 class Machine:
     """What faults change of a node, and what they leave."""
 
     __slots__ = (
-        *("away", "busy", "closed", "disk", "drift_ppm", "fresh", "generation", "host_up", "id"),
-        *("ignored", "kernel_phase", "least_service_us", "named", "offset_us", "own_offset_us"),
-        *("paused", "plain", "replica", "scenario", "service_us", "skews", "slow"),
-        *("slow_service_us", "slowness", "stash", "stopped", "stream", "tcp", "timers", "touched"),
-        *("true_clock", "up"),
+        *("away", "busy", "disk", "drift_ppm", "fresh", "generation", "host_up", "id", "ignored"),
+        *("kernel_phase", "least_service_us", "offset_us", "own_offset_us", "paused", "peers"),
+        *("plain", "replica", "scenario", "service_us", "skews", "slow", "slow_service_us"),
+        *("slowness", "stash", "stopped", "stream", "tcp", "timers", "touched", "true_clock", "up"),
     )
 
     def __init__(self, scenario: Scenario, node: int, seed: int) -> None:
@@ -64,12 +64,8 @@ class Machine:
         self.paused: list[int] = []  # the pauses under way
         self.stash: list[Entry] = []
         self.tcp = scenario.transport == "tcp"
-        # peers with which no connection is open, as this node knows
-        self.closed: set[int] = set()
-        if self.tcp:
-            self.closed = set(range(scenario.hosts) if self.away else scenario.outsiders) - {node}
-        # the connections with names that are open, as this node knows: peer, number -> epoch
-        self.named: dict[tuple[int, int], int] = {}
+        strangers = range(scenario.hosts) if self.away else scenario.outsiders
+        self.peers = Peers(set(strangers) - {node} if self.tcp else set())
         self.timers: dict[Any, int] = {}
         self.busy = 0  # until when a message is being served
         self.slow = 1
@@ -86,9 +82,7 @@ class Machine:
         """Note in `plain` whether nothing is wrong here, so that messages can be handled at once. To be
         called after any change to these."""
         self.plain = (
-            self.up
-            and self.true_clock
-            and not (self.paused or self.busy or self.least_service_us or self.closed)
+            self.up and self.true_clock and not (self.paused or self.busy or self.least_service_us)
         )
 
     def _boot(self) -> Replica:
@@ -100,7 +94,7 @@ class Machine:
 
     def clock(self, t: int) -> int:
         """This node's clock at virtual time `t`."""
-        return shown(t, self.offset_us, self.drift_ppm)
+        return t if self.true_clock else shown(t, self.offset_us, self.drift_ppm)
 
     # ---- slow, skewed ----------------------------------------------------------------------------
     def _set_pace(self, index: int, factor: int, service_us: int) -> None:
@@ -161,12 +155,9 @@ class Machine:
         self.up = self.plain = False
         self.stopped = True
         self.generation += 1
-        self.timers, self.named, self.stash, self.paused, self.busy = {}, {}, [], [], 0
-        self.closed = (
-            {peer for peer in range(self.scenario.hosts) if peer != self.id}
-            if self.tcp
-            else self.closed
-        )
+        self.timers, self.stash, self.paused, self.busy = {}, [], [], 0
+        if self.tcp:
+            self.peers.lose(set(range(self.scenario.hosts)) - {self.id})
         self.replica.effects = []
         return unsynced
 
@@ -267,12 +258,13 @@ class Disk:
 
     def last_sync(self, t: int) -> int:
         """When the last sync asked for so far is complete; 0 where that was before `t`."""
-        last = max(self.busy, self.next)
+        last = self.next or self.busy
         return last if last >= t else 0
 
     def completed(self, t: int, records: int) -> None:
         """At `t`, the first `records` of the journal are synced."""
-        self.synced = max(self.synced, records)
+        if records > self.synced:  # noqa: PLR1730 (`max` costs five times as much)
+            self.synced = records
 
     def crash(self, host: bool) -> int:
         """The process is gone, or with `host` all that was not synced too. Returns how many records

@@ -110,7 +110,7 @@ class Network(Transport):
         """Look at every message as long as a fault waits for one, and no longer."""
         waits = any(armed.event.startswith(MESSAGE) for armed in self.armed)
         self.heard = self._hear if waits else None
-        self.update_all_careful()
+        self.look_again()
 
     def _hear(self, message: Delivery) -> None:
         self.occur(message.sent, message.src, MESSAGE + self.label(message.body))

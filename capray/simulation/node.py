@@ -21,25 +21,17 @@ from capray.simulation.client import Client, script_of
 from capray.simulation.events import (
     ARRIVAL,
     BEGUN,
-    CLIENT_LANE,
-    CONNECTED,
     DEADLINE,
     DELIVERY,
     DISK_DONE,
     FAULT,
     FINAL,
-    NAMED,
-    ORPHANED,
-    REFUSED,
     REPLICA_TIMER,
     REQUEST,
     SCHEDULED,
     SERVED,
-    SPECIAL,
     TIMER,
     Entry,
-    ended_in,
-    number_of,
     push,
     unserved,
 )
@@ -52,7 +44,7 @@ from capray.simulation.wire import Wire
 class Node(Process):
     """A node's state in one trial. `queue`: its event heap (engine `local`: all nodes share one)."""
 
-    __slots__ = ("blocking", "deadline_at", "epochs", "load_us", "requests")
+    __slots__ = ("blocking", "deadline_at", "load_us", "requests")
 
     def __init__(
         self, scenario: Scenario, node: int, seed: int, queue: list[Entry], wire: Wire
@@ -66,8 +58,6 @@ class Node(Process):
         if isinstance(client, VisitingClient):
             client.library = cast(Library, self.replica)
         self.blocking = scenario.workload.arrivals == "blocking"
-        # the newest connection with each peer that it knows of: the network (sockets.py) may be further
-        self.epochs: dict[int, int] = {}
         self.load_us = scenario.load_us
         self.deadline_at = 0  # when the next deadline event is due (0: none)
         self._push(0, FAULT, "start")
@@ -85,14 +75,8 @@ class Node(Process):
         t: int = event[0]
         cls: int = event[2]
         if cls == DELIVERY:
-            number: int = event[6] & SPECIAL
-            # simply open: no news of a connection, whose number is below 0, and no closed one
-            if self.plain and (not number or (event[3], number) in self.named):
-                replica = self.replica
-                replica.now = t
-                replica.on_message(event[3], event[5])
-                if replica.effects:
-                    self.carry_out(t, replica.effects)
+            if self.plain:
+                self._receive(t, event)
             elif self.paused:
                 self._hold(event)
             elif not self.up:
@@ -102,7 +86,7 @@ class Node(Process):
             else:
                 self._receive(t, event)
         elif cls == TIMER:
-            self._timer(t, event)
+            self.meet_timer(t, event)
         elif cls == REQUEST:
             self._request(t, event)
         else:
@@ -114,48 +98,19 @@ class Node(Process):
         replica = self.replica
         replica.now = t if self.true_clock else self.clock(t)
         if kind < 0:
-            self._hear_of_connection(src, kind, event[5])
-            self._update_plain()
-        elif (self.closed and src in self.closed and src != self.id and kind < CLIENT_LANE) or (
-            kind >= NAMED and self._is_closed(src, kind)
-        ):
+            news: Notice = event[5]
+            ended, stands = self.peers.hear(src, kind, news)
+            if ended:
+                tell_of_connection(replica.on_disconnected, src, news.name)
+            if stands:
+                tell_of_connection(replica.on_connected, src, news.name)
+        elif self.peers.takes(src, kind):
+            replica.on_message(src, event[5])
+        else:
             self._ignore("closed")
             return
-        else:
-            replica.on_message(src, event[5])
         if replica.effects:
             self.carry_out(t, replica.effects)
-
-    def _is_closed(self, src: int, kind: int) -> bool:
-        """Whether a message came on a connection with a name that is closed, as this node knows."""
-        late = kind & (CLIENT_LANE | ORPHANED)
-        return self.tcp and not late and (src, kind & SPECIAL) not in self.named
-
-    def _hear_of_connection(self, peer: int, kind: int, news: Notice) -> None:
-        """A connection stands, was refused, or has ended: tell the replica, if that is news to it."""
-        name, number = news.name, number_of(news.name)
-        self.ended.discard((peer, number))
-        if news.hung_up >= 0 and news.hung_up != self.hung_up.get((peer, name), 0):
-            return  # the answer to a dial that this node has given up since
-        if name:
-            epoch = self.named.get((peer, number), -1)
-        else:
-            epoch = -1 if peer in self.closed else self.epochs.get(peer, 0)
-        if kind == CONNECTED:
-            if epoch >= 0:  # the old connection was half-open: the new one tells so
-                tell_of_connection(self.replica.on_disconnected, peer, name)
-            if name:
-                self.named[peer, number] = news.epoch
-            else:
-                self.closed.discard(peer)
-                self.epochs[peer] = news.epoch
-            tell_of_connection(self.replica.on_connected, peer, name)
-        elif epoch == news.epoch or (kind == REFUSED and epoch < news.epoch):
-            if name:
-                self.named.pop((peer, number), None)
-            else:
-                self.closed.add(peer)
-            tell_of_connection(self.replica.on_disconnected, peer, name)
 
     def _serving(self, t: int) -> bool:
         """Whether a message must wait for its turn: service takes time, or others wait."""
@@ -172,7 +127,8 @@ class Node(Process):
         self._slowed()
         self._push(self.busy, TIMER, SERVED, self.generation, event)
 
-    def _timer(self, t: int, event: Entry) -> None:
+    def meet_timer(self, t: int, event: Entry) -> None:
+        """Run an event of the class TIMER."""
         what: int = event[5]
         if what == DEADLINE:
             self.deadline_at = 0
@@ -188,7 +144,7 @@ class Node(Process):
         elif what == REPLICA_TIMER:
             name = event[7]
             if self.timers.get(name) != event[4]:
-                return
+                return  # it was cancelled, or set anew
             del self.timers[name]
             replica = self.replica
             replica.now = t if self.true_clock else self.clock(t)
@@ -260,7 +216,7 @@ class Node(Process):
                 client.finish(t, request, "fail", None, why)
         elif self.paused:
             self._hold((t, self.id, REQUEST, self.id, 0, BEGUN, request))
-        elif may_wait and self._serving(t):
+        elif may_wait and not self.plain and self._serving(t):
             self._serve(t, (t, self.id, REQUEST, self.id, 0, BEGUN, request))
         elif request in client.open:  # and was not given up before the node came to it
             replica.now = t if self.true_clock else self.clock(t)
@@ -352,11 +308,7 @@ class Node(Process):
     def _go_on(self, t: int, index: int) -> None:
         """A pause ends: what waited happens now, in its order."""
         waiting = self._resume(index)
-        self.ended = {
-            (peer, number)
-            for peer, number in ended_in(waiting)
-            if ((peer, number) in self.named if number else peer not in self.closed)
-        }
+        self.peers.wake(waiting)
         for event in waiting:
             self.handle((t, *event[1:]))
 

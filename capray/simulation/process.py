@@ -8,7 +8,7 @@ which is the network itself (engine `local`) or a list that is carried to it (en
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 from typing import Any, Final
 
 from capray.record.record import MemberEvent, Version
@@ -56,8 +56,7 @@ class Process(Machine):
     """What a node's machine runs, and what it has said so far."""
 
     __slots__ = (
-        *("client", "clients_outside", "counter", "ended", "facts", "hung_up", "members", "queue"),
-        *("versions", "wire"),
+        *("client", "clients_outside", "counter", "facts", "members", "queue", "versions", "wire"),
     )
 
     def __init__(
@@ -76,10 +75,7 @@ class Process(Machine):
         self.disk = watched(self.disk, scenario, node, wire)
         self.clients_outside = scenario.workload.client_placement == "outside"
         self.facts: dict[type[Message], tuple[int, int]] = {}
-        # connections that ended during a pause: until the process hears of it, what it sends there is lost
-        self.ended: set[tuple[int, int]] = set()
         self.counter = 0  # of events and messages; even, so that a datagram's double has the next
-        self.hung_up: dict[tuple[int, str], int] = {}  # how often it closed a connection
         self.versions: list[Version] = []
         self.members: list[MemberEvent] = []
 
@@ -87,48 +83,49 @@ class Process(Machine):
         self.counter += 2
         push(self.queue, (at, self.id, cls, self.id, self.counter, *what))
 
-    def _crash(self, host: bool) -> int:
-        """The process is gone: the next one takes no connection for open."""
-        self.ended = set()
-        return super()._crash(host)
-
     # ---- effects ---------------------------------------------------------------------------------
     def carry_out(self, t: int, effects: list[tuple[Any, ...]]) -> None:
         """Carry out what a handler has recorded, in its order, and clear it; what follows a synced
         persist waits for the disk (one of the two hottest functions of a trial)."""
-        me, facts = self.id, self.facts
-        remaining = iter(without_lost(effects, self.ended) if self.ended else effects)
-        for effect in remaining:
+        me, peers = self.id, self.peers
+        todo = without_lost(effects, peers.ended) if peers.ended else effects
+        for effect in todo:
             tag: int = effect[0]
-            if tag == SEND:
-                _, to, message = effect
-                self.counter += 2
+            if tag == SEND or tag == SEND_ON:
+                to: int = effect[1]
+                message = effect[2]
+                self.counter = counter = self.counter + 2
                 if to == me:
-                    push(self.queue, (t, me, DELIVERY, me, self.counter, message, 0, t, 0))
+                    push(self.queue, (t, me, DELIVERY, me, counter, message, 0, t, 0))
                     continue
-                kind, size = facts.get(type(message)) or self._facts(message)
-                if size < 0:
-                    size = message.size
-                self.wire.post(t, me, self.counter, to, message, kind, size)
+                kind, size = self.facts.get(type(message)) or self._facts(message)
+                if tag == SEND_ON and self.tcp:
+                    number = number_of(effect[3])
+                    if (to, number) not in peers.named and not answers_client(kind):
+                        self.wire.connect(t, me, to, effect[3])
+                    kind += number
+                self.wire.post(
+                    t, me, counter, to, message, kind, message.size if size < 0 else size
+                )
+            elif tag == SET_TIMER:
+                self._set_timer(t, effect[1], effect[2])
+            elif tag == VERSION:
+                _, key, value, order, how, superseded = effect
+                self.versions.append(Version(t, me, key, value, order, how, superseded))
             elif tag == PERSIST:
                 if self.disk.filled:  # the process ends, with all that was to follow
                     self.touched[self.disk.filled[-1]]["processes"] += 1
                     self._exit(t, False)
                     return
                 self.disk.journal.append(effect[1])
-                if effect[2] and self._sync(t, remaining):
+                if effect[2] and self._sync(t, todo, effect):
                     break
-            elif tag == VERSION:
-                _, key, value, order, how, superseded = effect
-                self.versions.append(Version(t, me, key, value, order, how, superseded))
             elif tag == REPLY:
                 self.client.finish(t, effect[1], effect[2], effect[3], effect[4])
-            elif tag == SET_TIMER:
-                self._set_timer(t, effect[1], effect[2])
+            elif tag == WHEN_SYNCED:
+                self._when_synced(t, effect[1], effect[2])
             elif tag == SEND_ALL:
                 self._send_all(t, effect[1], effect[2])
-            elif tag == SEND_ON:
-                self._send_on(t, effect[1], effect[2], effect[3])
             else:
                 self._carry_out_other(t, effect)
                 if tag == EXIT:
@@ -159,51 +156,26 @@ class Process(Machine):
     def _set_timer(self, t: int, name: Any, delay: int) -> None:
         if self.drift_ppm:
             delay = true_delay(t, delay, self.drift_ppm)
-        # time does not run backwards
-        self._push(t + max(delay, 0), TIMER, REPLICA_TIMER, self.generation, name)
-        self.timers[name] = self.counter
+        due, me = t + delay if delay > 0 else t, self.id  # time does not run backwards
+        self.timers[name] = self.counter = counter = self.counter + 2
+        push(self.queue, (due, me, TIMER, me, counter, REPLICA_TIMER, self.generation, name))
 
-    def _send_on(self, t: int, dst: int, message: Message, name: str) -> None:
-        """Send on the connection with this name, which is dialled first where it is closed, but for an
-        answer to a client."""
-        number = number_of(name) if self.tcp else 0
-        self.counter += 2
-        if dst == self.id:
-            push(self.queue, (t, dst, DELIVERY, dst, self.counter, message, 0, t, 0))
-            return
-        kind, size = self.facts.get(type(message)) or self._facts(message)
-        if number and (dst, number) not in self.named and not answers_client(kind):
-            self.wire.connect(t, self.id, dst, name)
-        size = size if size >= 0 else message.size
-        self.wire.post(t, self.id, self.counter, dst, message, kind + number, size)
-
-    def _close(self, t: int, peer: int, name: str = "") -> None:
-        if self.tcp and peer != self.id:
-            number = number_of(name)
-            if name:
-                self.named.pop((peer, number), None)
-            else:
-                self.closed.add(peer)
-                self.plain = False
-            if (peer, number) in self.ended:
-                return  # a new one stands, and this process does not know it yet
-            self.hung_up[peer, name] = self.hung_up.get((peer, name), 0) + 1
-        self.wire.close(t, self.id, peer, name)
+    def _close(self, t: int, peer: int, name: str) -> None:
+        if not self.tcp or peer == self.id or self.peers.close(peer, name):
+            self.wire.close(t, self.id, peer, name)
 
     def _carry_out_other(self, t: int, effect: tuple[Any, ...]) -> None:
         tag: int = effect[0]
         if tag == CANCEL_TIMER:
             self.timers.pop(effect[1], None)
-        elif tag == WHEN_SYNCED:
-            self._when_synced(t, effect[1], effect[2])
+        elif tag == CLOSE:
+            self._close(t, effect[1], effect[2] if len(effect) > 2 else "")
         elif tag == SYNCED:
             self.replica.call_synced(effect[1], *effect[2])
         elif tag == ROLE:
             self.wire.announce(t, self.id, effect[1])
         elif tag == CONNECT:
             self.wire.connect(t, self.id, *effect[1:])
-        elif tag == CLOSE:
-            self._close(t, *effect[1:])
         elif tag == MEMBERS:
             _, what, voters, learners, size, why, fault = effect
             self.members.append(MemberEvent(t, self.id, what, voters, learners, size, why, fault))
@@ -227,9 +199,9 @@ class Process(Machine):
         self.fresh = why
         self.versions += all_dropped(self.versions, t, self.id)
 
-    def _sync(self, t: int, remaining: Iterator[tuple[Any, ...]]) -> bool:
-        """Sync the journal; True where the effects that remain wait for it. What the handler still
-        writes is synced with it."""
+    def _sync(self, t: int, effects: list[tuple[Any, ...]], persist: tuple[Any, ...]) -> bool:
+        """Sync the journal for one of a handler's effects; True where those after it wait. What the
+        handler still writes is synced with it."""
         if self.slowness:
             self._slowed()
         disk = self.disk
@@ -237,22 +209,33 @@ class Process(Machine):
         if done == t:
             return False
         waiting: list[tuple[Any, ...]] = []
-        for effect in remaining:
+        at = len(effects)
+        while effects[at - 1] is not persist:
+            at -= 1
+        for effect in effects[at:]:
             tag: int = effect[0]
             if tag == PERSIST:
                 disk.journal.append(effect[1])
                 continue
-            waiting.append((SYNCED, *effect[1:]) if tag == WHEN_SYNCED else effect)
+            waiting.append((SYNCED, effect[1], effect[2]) if tag == WHEN_SYNCED else effect)
             if tag == EXIT:
                 break
-        self._push(done, TIMER, DISK_DONE, self.generation, len(disk.journal), waiting)
+        self._await_disk(done, len(disk.journal), waiting)
         return True
+
+    def _await_disk(self, due: int, records: int, waiting: list[tuple[Any, ...]]) -> None:
+        """Have effects wait until `due`, when the disk has so many records."""
+        me = self.id
+        self.counter = counter = self.counter + 2
+        push(
+            self.queue, (due, me, TIMER, me, counter, DISK_DONE, self.generation, records, waiting)
+        )
 
     def _when_synced(self, t: int, method: Callable[..., None], about: tuple[Any, ...]) -> None:
         """Call a replica's method once the last sync asked for is complete, and news that came in a
         pause are heard."""
-        if (last := self.disk.last_sync(t)) or self.ended:  # 0 records: it asks for no sync
-            self._push(last or t, TIMER, DISK_DONE, self.generation, 0, [(SYNCED, method, about)])
+        if (last := self.disk.last_sync(t)) or self.peers.ended:
+            self._await_disk(last or t, 0, [(SYNCED, method, about)])  # it asks for no sync
         else:
             self.replica.call_synced(method, *about)  # its effects follow those under way
 

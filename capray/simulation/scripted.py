@@ -24,7 +24,7 @@ class ScriptedNetwork(Network):
         super().__init__(scenario, seed, queue)
         self.link = link
         self.dropping: set[tuple[int, int]] = set()  # links whose cut drops messages
-        self.all_careful = True  # no message takes the short way
+        self.look_again()
 
     def post(
         self, t: int, src: int, counter: int, dst: int, body: Any, kind: int, size: int
@@ -37,6 +37,10 @@ class ScriptedNetwork(Network):
             self.drop(message, "loss")
         else:
             self._careful(message, self.lane_under(message))
+
+    def look_again(self) -> None:
+        """No message takes the short way, whatever has changed."""
+        self.all_careful = True
 
     def announce(self, t: int, node: int, name: str) -> None:
         """A node has a new role."""
@@ -54,8 +58,9 @@ class ScriptedNetwork(Network):
         if self.tcp and self.dead >> node & 1:
             peers = [(peer, "") for peer in range(self.n) if peer != node]
             for peer, name in [*peers, *self.sockets.names_of(node)]:
-                self.sockets.changing(node, peer, name).up[int(node > peer)] = True
-                self.sockets.close(t, node, peer, name)
+                connection, side = self.sockets.changing(node, peer, name), int(node > peer)
+                connection.up[side] = True
+                self.sockets.close(t, connection, side)
         super().restart(t, node)
 
     def stop(self, message: Delivery, lane: Lane) -> None:

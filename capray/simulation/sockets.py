@@ -4,9 +4,9 @@ Decides: what a connection makes of a message; when what a cut held back goes ou
 learns when that a connection stands or has ended.
 May not know: message bodies, policies, which faults there are.
 
-Two nodes have one connection that is open from the start, and those that a policy names. Each has a
-`Connection` while anything distinguishes it from one that is simply open. What a cut holds back waits
-on the connection's two lanes (lane.py). The rules of time-outs are in capray/replica/tcp.py.
+Two nodes have one connection that is open from the start, and those that a policy names. While anything
+distinguishes one from a connection that is simply open, its two lanes (lane.py) point to its
+`Connection`. What a cut holds back waits on them. The rules of time-outs are in capray/replica/tcp.py.
 Datagrams have no connections, but `cut_mode = "hold"` holds them back in the same way.
 """
 
@@ -24,7 +24,7 @@ from capray.replica.tcp import (
     redial_at,
     retransmission_at,
 )
-from capray.simulation.connection import Connection, Orphan
+from capray.simulation.connection import Connection, Key, Orphan
 from capray.simulation.events import (
     CLIENT,
     CONNECTED,
@@ -37,12 +37,10 @@ from capray.simulation.events import (
     answers_client,
     push,
 )
-from capray.simulation.lane import Lane, later
+from capray.simulation.lane import Lane, arriving
 
 if TYPE_CHECKING:
     from capray.simulation.transport import Transport
-
-Key = tuple[int, int, str]  # of a connection: the lower node, the higher one, its name
 
 
 class Sockets:
@@ -53,73 +51,61 @@ class Sockets:
         self.seed = network.seed  # luck.py may change the network's: hosts have booted before
         self.cut_mode = network.cut_mode
         self.user_timeout = user_timeout  # servers' TCP_USER_TIMEOUT, microseconds; 0: none
-        self.connections: dict[Key, Connection] = {}
-        self.epochs: dict[Key, int] = {}  # of those that are simply open again, or were named
-        # how often a node closed a connection: news of a dial that it gave up meanwhile is none
-        self.hung_up: dict[tuple[int, int, str], int] = {}
-        self.waiting = 0  # lanes on which messages wait
+        self.known: dict[Key, Connection] = {}  # all that have a name, or ever changed
         self.notices = 0
         self.orphans: dict[int, Orphan] = {}  # what closed sockets of clients still held
         self.orphaned = 0
         self.boots: dict[int, int] = {}  # host -> its kernel_phase
 
     # ---- which connection ------------------------------------------------------------------------
-    def of(self, a: int, b: int, name: str) -> Connection | None:
-        """The connection of two nodes; None where it is simply open. One with a name that nobody has
-        opened yet is made here, closed."""
+    def _known(self, a: int, b: int, name: str) -> Connection:
+        """The connection of two nodes; one with a name that nobody has opened yet is closed."""
         key = (a, b, name) if a < b else (b, a, name)
-        connection = self.connections.get(key)
-        if connection is None and name and key not in self.epochs:
-            return self.changing(a, b, name)  # never opened
+        connection = self.known.get(key)
+        if connection is None:
+            low, high, network = key[0], key[1], self.network
+            lanes = [network.lane_for(low, high, name), network.lane_for(high, low, name)]
+            connection = self.known[key] = Connection(key, lanes)
+            if name:
+                lanes[0].connection = lanes[1].connection = connection
         return connection
+
+    def lane_of(self, src: int, dst: int, name: str) -> Lane:
+        """The lane from one node to another of the connection with this name."""
+        return self._known(src, dst, name).lanes[int(src > dst)]
 
     def changing(self, a: int, b: int, name: str = "") -> Connection:
         """The connection of two nodes, which is about to become something else than open."""
-        key = (a, b, name) if a < b else (b, a, name)
-        connection = self.connections.get(key)
-        if connection is None:
-            connection = Connection(key[0], key[1], self.epochs.get(key, 0), name)
-            if name and key not in self.epochs:
-                connection.up = [False, False]
-            self.connections[key] = connection
-            self.network.look_again(a, b, name)
+        connection = self._known(a, b, name)
+        for lane in connection.lanes:
+            lane.connection, lane.clear = connection, False
         return connection
 
     def names_of(self, node: int) -> list[tuple[int, str]]:
         """The peer and the name of each named connection that a node ever had."""
-        keys = {*self.connections, *self.epochs}
         return sorted(
-            (a + b - node, name) for a, b, name in keys if name and (a == node or b == node)
+            (a + b - node, name) for a, b, name in self.known if name and (a == node or b == node)
         )
-
-    def lanes(self, connection: Connection, side: int) -> tuple[Lane, Lane]:
-        """From this side of a connection to the other, and back."""
-        here, peer = connection.ends(side)
-        lane_between = self.network.lane_between
-        return lane_between(here, peer, connection.name), lane_between(peer, here, connection.name)
 
     # ---- what nodes ask for ----------------------------------------------------------------------
     def connect(self, t: int, src: int, dst: int, name: str) -> None:
         """A node dials a peer. Nothing happens where it takes the connection for open."""
-        connection = self.of(src, dst, name)
-        if connection is not None:
-            side = int(src > dst)
-            closed = not connection.up[side] and t >= connection.learns[side]
-            if closed and not self.network.down >> src & 1:  # it may die at the same instant
-                self._dial(connection, side, t)
+        connection, side = self._known(src, dst, name), 1 if src > dst else 0
+        closed = not connection.up[side] and t >= connection.learns[side]
+        if closed and not self.network.down >> src & 1:  # it may die at the same instant
+            self._dial(connection, side, t)
 
-    def close(self, t: int, src: int, dst: int, name: str) -> None:
+    def close(self, t: int, connection: Connection, side: int) -> None:
         """A node closes its end, or its process did by dying. What waits on the connection is lost,
         except what clients sent; what it had sent arrives. The peer learns of it if the path allows."""
-        network, connection = self.network, self.changing(src, dst, name)
-        side = int(src > dst)
         self.abandon(connection, side)
         closes_old = t < connection.learns[side]  # which is dead; a new one may stand already
         connection.learns[side] = 0
         if closes_old or not connection.up[side]:
             return
         connection.up[side] = False
-        forth, back = self.lanes(connection, side)
+        network, forth, back = self.network, connection.lanes[side], connection.lanes[1 - side]
+        src, dst = forth.src, forth.dst
         tells = not network.unreachable[src] >> dst & 1
         self.let_go(t, forth)
         if tells or not connection.up[1 - side]:  # else the peer goes on trying, and may give up
@@ -131,19 +117,16 @@ class Sockets:
             elif self.cut_mode in ("tcp", "hold"):
                 # the peer takes it for open until the FIN reaches it, after heal
                 self.notices += 1
-                news = Notice(connection.epoch, name)
+                news = Notice(connection.epoch, connection.name)
                 network.stop(
                     Delivery(t, dst, DELIVERY, src, -self.notices, news, DISCONNECTED, t, 0), forth
                 )
 
     # ---- what a connection makes of a message ----------------------------------------------------
-    def admit(self, message: Delivery, lane: Lane) -> int:
+    def admit(self, message: Delivery, lane: Lane, connection: Connection) -> int:
         """Take a message on its connection, which is dialled first where it is closed. Returns the
         earliest arrival; -1 where the message was dropped or waits for the dial."""
-        connection = self.of(lane.src, lane.dst, lane.name)
-        if connection is None:
-            return 0
-        network, t, side = self.network, message.sent, int(lane.src > lane.dst)
+        network, t, side = self.network, message.sent, 1 if lane.src > lane.dst else 0
         ended = not (connection.up[0] and connection.up[1])
         dies = network.down >> lane.src & 1  # at this instant, as a pause of it ends
         if t < connection.learns[side] or dies or (ended and answers_client(message.kind)):
@@ -162,10 +145,7 @@ class Sockets:
             network.drop(message, "closed")
             return -1
         if connection.ordinary(t):
-            key = (connection.low, connection.high, connection.name)
-            self.epochs[key] = connection.epoch
-            del self.connections[key]
-            network.update_careful()
+            connection.lanes[0].connection = connection.lanes[1].connection = None
             return 0
         wait = connection.ready[side] - t
         return message.due + wait if wait > 0 else 0
@@ -191,14 +171,13 @@ class Sockets:
         the process at the other end lives."""
         if message.kind < 0 or not message.kind & CLIENT:
             return False
-        connection = self.of(lane.src, lane.dst, lane.name)
+        connection = lane.connection
         return connection is None or not connection.died[int(lane.dst > lane.src)]
 
     def hold(self, message: Delivery, lane: Lane, fault: int) -> None:
         """Keep a message back on its lane, since `fault` stops it."""
         if not lane.stuck:
             lane.fault = fault
-            self.waiting += 1
         lane.stuck.append(message)
         if len(lane.stuck) == 1 and self.cut_mode == "tcp":
             look = max(
@@ -245,8 +224,9 @@ class Sockets:
                 self.deliver_orphan(t, number)
             elif not network.unreachable[self.orphans[number].src] >> self.orphans[number].dst & 1:
                 self._send_again(t, number)
-        for key in sorted(self.connections):
-            connection = self.connections[key]
+        dialled = [key for key, one in self.known.items() if one.dialing != [-1, -1]]
+        for key in sorted(dialled):
+            connection = self.known[key]
             for side in (0, 1):
                 since = connection.dialing[side]
                 if since >= 0 and self.cut_mode == "hold":
@@ -262,15 +242,15 @@ class Sockets:
 
     def dial_again(self, t: int, key: Key, side: int, since: int) -> None:
         """Try a dial that began at `since` once more, if it is still wanted."""
-        connection = self.connections.get(key)
-        if connection is not None and connection.dialing[side] == since:
+        connection = self.known[key]
+        if connection.dialing[side] == since:
             self._attempt(connection, side, t)
 
     def _release(self, lane: Lane, t: int) -> None:
         """What waited on a lane goes out at `t`, in its order. A peer whose end of the connection
         is gone answers with a reset."""
         network, waiting = self.network, self._take_stuck(lane)
-        connection = self.of(lane.src, lane.dst, lane.name)
+        connection = lane.connection
         side = int(lane.src > lane.dst)
         if connection is not None and not connection.up[1 - side]:
             for message in waiting:
@@ -286,10 +266,9 @@ class Sockets:
             for message in waiting:
                 if message.kind != DISCONNECTED:
                     due = t + lane.delay(max(message.kind, 0))
-                    network.deliver(later(message, due), lane)
+                    network.deliver(arriving(message, due), lane)
                 elif connection is not None and connection.epoch == message.body.epoch:
                     self._part(connection, 1 - side, t + lane.delay())
-        network.update_careful()
 
     # ---- what is given up, or goes on by itself --------------------------------------------------
     def give_up(self, t: int, lane: Lane, sent: int) -> None:
@@ -310,28 +289,31 @@ class Sockets:
         """Take what waits off a lane whose connection is closed. What a client sent goes on by
         itself, the rest is lost."""
         lane.unacked = 0
+        if not lane.stuck:
+            return
         for message in self._take_stuck(lane):
             if self._outlives(message, lane):
                 self._orphan(t, Orphan(lane.src, lane.dst, message))
                 continue
             self.network.drop(message, "closed")
             if message.kind == CONNECTED:  # the receiver never hears of this connection
-                connection = self.of(lane.src, lane.dst, lane.name)
+                connection = lane.connection
                 if connection is not None and connection.epoch == message.body.epoch:
                     side = int(lane.dst > lane.src)
                     connection.up[side] = False
                     if message.body.hung_up >= 0:  # it had dialled, and does so still
                         connection.dialing[side] = message.sent
                         again = redial_at(message.sent, t, self._boot(lane.dst))
-                        key = connection.low, connection.high, connection.name
+                        key = connection.key
                         self.network.agenda.add(again, "dial", key, side, message.sent)
 
     def abandon(self, connection: Connection, side: int) -> None:
         """A side dials no more; what it wanted to send then is lost."""
         connection.dialing[side] = -1
-        for message in connection.pending[side]:
+        pending = connection.pending[side]
+        for message in pending:
             self.network.drop(message, "closed")
-        connection.pending[side] = []
+        pending.clear()
 
     def _outlives(self, message: Delivery, lane: Lane) -> bool:
         """Whether a message goes on after its connection is closed: a client's does, but not what
@@ -399,8 +381,6 @@ class Sockets:
 
     def _take_stuck(self, lane: Lane) -> list[Delivery]:
         """What waits on a lane; afterwards nothing does."""
-        if lane.stuck:
-            self.waiting -= 1
         stuck, lane.stuck = lane.stuck, []
         return stuck
 
@@ -415,62 +395,64 @@ class Sockets:
     def _attempt(self, connection: Connection, side: int, t: int) -> None:
         """One try of a dial. Into a cut it is lost (the next try follows heal); a host without the
         process refuses."""
-        network = self.network
-        here, peer = connection.ends(side)
-        if network.apart(here, peer):
+        network, other = self.network, 1 - side
+        forth, back = connection.lanes[side], connection.lanes[other]
+        if network.apart(forth.src, forth.dst):
             return
-        forth, back = self.lanes(connection, side)
-        arrives = max(t + forth.delay(), forth.last)
-        hung_up = self.hung_up.get((here, peer, connection.name), 0)
-        if network.down >> peer & 1:
+        arrives, hung_up = max(t + forth.delay(), forth.last), connection.hung_up[side]
+        if network.down >> forth.dst & 1:
             forth.last = arrives
             self.abandon(connection, side)
-            refused = self._notify(connection, side, arrives + back.delay(), REFUSED, hung_up)
+            refused = self._notify(connection, back, arrives + back.delay(), REFUSED, hung_up)
             connection.learns[side] = refused  # what is sent until then is lost, and dials no more
             return
         self.let_go(t, forth)
         self.let_go(t, back)
-        was_up = connection.up[1 - side]
+        was_up = connection.up[other]
         connection.epoch += 1
         connection.died = [False, False]
         connection.up = [True, True]
         connection.learns[side] = 0
         connection.dialing = [-1, -1]
         told = connection.ready
-        told[1 - side] = self._notify(connection, 1 - side, arrives, CONNECTED)
+        told[other] = self._notify(connection, forth, arrives, CONNECTED)
         if was_up:  # until then the peer takes the old one for open
-            connection.learns[1 - side] = told[1 - side]
-        told[side] = self._notify(
-            connection, side, told[1 - side] + back.delay(), CONNECTED, hung_up
-        )
-        for one, lane in ((side, forth), (1 - side, back)):
-            waiting, connection.pending[one] = connection.pending[one], []
-            for message in waiting:
-                due = connection.ready[one] + lane.delay(message.kind)
-                network.deliver(later(message, due), lane)
+            connection.learns[other] = told[other]
+        told[side] = self._notify(connection, back, told[other] + back.delay(), CONNECTED, hung_up)
+        if connection.pending[side]:
+            self._send_pending(connection, side)
+        if connection.pending[other]:
+            self._send_pending(connection, other)
+
+    def _send_pending(self, connection: Connection, side: int) -> None:
+        """What waited for a dial goes out."""
+        lane, waiting = connection.lanes[side], connection.pending[side]
+        for message in waiting:
+            due = connection.ready[side] + lane.delay(message.kind)
+            self.network.deliver(arriving(message, due), lane)
+        waiting.clear()
 
     def _notify(
-        self, connection: Connection, side: int, at: int, kind: int, hung_up: int = -1
+        self, connection: Connection, lane: Lane, at: int, kind: int, hung_up: int = -1
     ) -> int:
-        """Tell a side of its connection, after everything that is under way on it. Returns when it
-        learns."""
-        here, peer = connection.ends(side)
-        lane = self.network.lane_between(peer, here, connection.name)
-        due = max(at, lane.last + 1)
-        lane.last = due
-        self.notices += 1
+        """Tell the node that a lane leads to of its connection, after everything that is under way on
+        it. Returns when it learns."""
+        lane.last = due = at if at > lane.last else lane.last + 1
+        self.notices = notices = self.notices + 1
         news = Notice(connection.epoch, connection.name, hung_up)
-        push(self.network.queue, (due, here, DELIVERY, peer, -self.notices, news, kind, at, 0))
+        push(self.network.queue, (due, lane.dst, DELIVERY, lane.src, -notices, news, kind, at, 0))
         return due
 
     def _part(self, connection: Connection, side: int, at: int) -> None:
         """This side's end is dead; it learns of it at `at`, or after what is under way to it."""
         connection.up[side] = False
-        connection.learns[side] = self._notify(connection, side, at, DISCONNECTED)
+        connection.learns[side] = self._notify(
+            connection, connection.lanes[1 - side], at, DISCONNECTED
+        )
 
     def _reset(self, connection: Connection, side: int, arrival: int) -> None:
         """The peer answers a segment that arrives at `arrival` with a reset."""
-        self._part(connection, side, arrival + self.lanes(connection, side)[1].delay())
+        self._part(connection, side, arrival + connection.lanes[1 - side].delay())
 
     # ---- crashes ---------------------------------------------------------------------------------
     def crash(self, t: int, node: int, host: bool) -> None:
@@ -481,11 +463,11 @@ class Sockets:
             connection.died[side] = True
             connection.learns[side] = 0  # all its connections end, known or not
             if not host:
-                self.close(t, node, peer, name)
+                self.close(t, connection, side)
                 continue
             self.abandon(connection, side)
             connection.up[side] = False
-            self.let_go(t, self.lanes(connection, side)[0])
+            self.let_go(t, connection.lanes[side])
         gone = [
             number
             for number, orphan in self.orphans.items()

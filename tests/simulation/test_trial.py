@@ -256,7 +256,6 @@ def test_a_node_takes_the_short_way_only_while_nothing_is_wrong_with_it() -> Non
                 or not node.up
                 or node.busy
                 or node.least_service_us
-                or node.closed
                 or node.clock(instant) != instant
             )
             assert node.plain is not wrong

@@ -1,0 +1,104 @@
+"""What a node knows of its connections.
+
+Decides: which news of a connection is news to a replica, and which messages it still takes.
+May not know: what a connection is like right now. The network knows that (sockets.py), and a node
+learns it later, by a `Notice` that travels as messages do. So both count a pair's connections (its
+epoch) and how often a node hung up: news that bears another count is of an earlier connection.
+"""
+
+from __future__ import annotations
+
+from capray.replica.messages import Notice
+from capray.simulation.events import (
+    CLIENT_LANE,
+    CONNECTED,
+    DELIVERY,
+    DISCONNECTED,
+    NAMED,
+    ORPHANED,
+    REFUSED,
+    SPECIAL,
+    Entry,
+    number_of,
+)
+
+Which = tuple[int, int]  # a connection: the peer, and the number of its name
+
+
+class Peers:
+    """One node's ends of its TCP connections."""
+
+    __slots__ = ("closed", "ended", "epochs", "hung_up", "named")
+
+    def __init__(self, closed: set[int]) -> None:
+        self.closed = closed  # the peers with which the connection without a name is not open
+        self.epochs: dict[int, int] = {}  # of those without a name, by peer
+        self.named: dict[Which, int] = {}  # the epochs of the open ones with a name
+        self.hung_up: dict[Which, int] = {}  # how often this node closed each
+        # those that ended during a pause: until the process hears of it, what it sends there is lost
+        self.ended: set[Which] = set()
+
+    def takes(self, src: int, kind: int) -> bool:
+        """Whether a message is handed over: its connection is open, or it needs none."""
+        if kind < NAMED:
+            return kind >= CLIENT_LANE or src not in self.closed
+        return (src, kind & SPECIAL) in self.named or bool(kind & (CLIENT_LANE | ORPHANED))
+
+    def hear(self, peer: int, kind: int, news: Notice) -> tuple[bool, bool]:
+        """Take news of a connection. Returns whether one has ended, and whether a new one stands: both
+        where the old one was half-open."""
+        number, epoch, hung_up = number_of(news.name), news.epoch, news.hung_up
+        which = peer, number
+        if self.ended:
+            self.ended.discard(which)
+        if hung_up >= 0 and hung_up != self.hung_up.get(which, 0):
+            return False, False  # the answer to a dial that this node has given up since
+        if number:
+            known = self.named.get(which, -1)
+        else:
+            known = -1 if peer in self.closed else self.epochs.get(peer, 0)
+        if kind == CONNECTED:
+            if number:
+                self.named[which] = epoch
+            else:
+                self.closed.discard(peer)
+                self.epochs[peer] = epoch
+            return known >= 0, True
+        ends = known == epoch or (kind == REFUSED and known < epoch)
+        if ends:
+            self._forget(peer, number)
+        return ends, False
+
+    def close(self, peer: int, name: str) -> bool:
+        """This node closes its end. False where a new connection stands in its place, of which the
+        process does not know yet."""
+        number = number_of(name)
+        which = peer, number
+        self._forget(peer, number)
+        if which in self.ended:
+            return False
+        self.hung_up[which] = self.hung_up.get(which, 0) + 1
+        return True
+
+    def _forget(self, peer: int, number: int) -> None:
+        if number:
+            self.named.pop((peer, number), None)
+        else:
+            self.closed.add(peer)
+
+    def lose(self, peers: set[int]) -> None:
+        """The process is gone: the next one takes no connection for open."""
+        self.closed, self.named, self.ended = peers, {}, set()
+
+    def wake(self, waiting: list[Entry]) -> None:
+        """A pause ends. Note the connections that peers have ended meanwhile, or dialled anew, as the
+        news says that waits for the process."""
+        self.ended = set()
+        for _, _, cls, peer, _, *about in waiting:
+            if cls != DELIVERY:
+                continue
+            news, kind = about[0], about[1]
+            if kind == DISCONNECTED or (kind == CONNECTED and news.hung_up < 0):
+                number = number_of(news.name)
+                if (peer, number) in self.named if number else peer not in self.closed:
+                    self.ended.add((peer, number))
