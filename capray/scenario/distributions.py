@@ -21,14 +21,20 @@ import msgspec
 import numpy as np
 
 from capray.errors import InputError, note, wrong
-from capray.scenario.measured import is_number, read_column, read_lines, unit_us
+from capray.scenario.measured import (
+    column_of,
+    is_number,
+    percentiles,
+    read_lines,
+    read_samples_lines,
+    share_column,
+    unit_us,
+)
+from capray.scenario.printed import ROUND_TRIP, Lines
 from capray.scenario.tables import BINS, Table
 from capray.text import unit_in
 
 CEILING_US = 1 << 50  # about 36 years: no draw is longer
-_SHARE = re.compile(
-    r"(?i)prob|quantile|percent|cdf|share|cumul|fraction|^[pq]$"
-)  # what a column of it is called
 _TIME = re.compile(r"(?i)time|latency|delay|duration|trip|rtt")
 _ROUND_TRIP = re.compile(r"(?i)rtt|round.?trip")
 # The import of scipy's takes as long as hundreds of tables.
@@ -389,8 +395,15 @@ def read_quantiles(path: str, field: str, unit: str = "", round_trip: bool = Fal
     them; times are microseconds unless `unit` or the first line says otherwise. Raises InputError
     naming the line that is wrong."""
     lines = read_lines(path, field, lambda cells: all(map(is_number, cells[:2])))
+    return _quantiles_of(percentiles(lines) or lines, path, field, unit, round_trip)
+
+
+def _quantiles_of(
+    lines: Lines, path: str, field: str, unit: str, round_trip: bool, column: str = ""
+) -> Empirical:
     names = lines.names
     share, time = _share_and_time(names)
+    time = next((at for at, name in enumerate(names) if column and column == name), time)
     name = names[time] if len(names) > 1 else ""
     scale = unit_us(unit, name, field, "us") / (2 if round_trip else 1)
     points, places = [], []
@@ -411,7 +424,8 @@ def read_quantiles(path: str, field: str, unit: str = "", round_trip: bool = Fal
                 f" line; {high[1] / scale:g} at {high[0]:g} is below the line before"
             )
     whole = 100 if max((share for share, _ in points), default=0) > 1 else 1
-    found = Empirical(points=without_ties([(share / whole, at) for share, at in points]))
+    points = _to_both_ends([(share / whole, at) for share, at in points], f"{field}: {path}")
+    found = Empirical(points=without_ties(points))
     if problems := found.problems():
         raise InputError(f"{field}: {path}: {problems[0]}")
     if not unit and not unit_in(name):
@@ -421,6 +435,20 @@ def read_quantiles(path: str, field: str, unit: str = "", round_trip: bool = Fal
         )
     _note_round_trips(name, round_trip, field)
     return found
+
+
+def _to_both_ends(points: list[tuple[float, float]], place: str) -> list[tuple[float, float]]:
+    """Percentiles that begin late or end early: no time is shorter than the first, none longer than
+    the last, which is said."""
+    if len(points) < 2 or not 0 <= points[0][0] < points[-1][0] <= 1:
+        return points
+    (first, least), (last, most) = points[0], points[-1]
+    if (first, last) != (0, 1):
+        note(
+            f"{place} has the percentiles from {100 * first:g} to {100 * last:g}: no time is drawn"
+            " below or above theirs"
+        )
+    return [(0.0, least)] * (first > 0) + points + [(1.0, most)] * (last < 1)
 
 
 def without_ties(points: Sequence[tuple[float, float]]) -> tuple[tuple[float, float], ...]:
@@ -457,29 +485,43 @@ def _share_and_time(names: Sequence[str]) -> tuple[int, int]:
     them the other way round, or others before them. Without names the first two."""
     columns = range(len(names))
     timed = [at for at in columns if unit_in(names[at])]
-    shares = [at for at in columns if _SHARE.search(names[at]) and at not in timed]
-    share = next((at for at in (*shares, *columns) if at not in timed), 0)
+    share = share_column(names)
+    if share is None:
+        share = next((at for at in columns if at not in timed), 0)
     called = [at for at in columns if _TIME.search(names[at])]
     time = next((at for at in (*timed, *called, *columns[share:], *columns) if at != share), 1)
     return share, time
 
 
-def read_samples(given: Samples, field: str) -> Samples:
-    """The same samples, counted in microseconds. Raises InputError naming what is wrong, and the
-    line where it is a file's."""
+def read_samples(given: Samples, field: str) -> Samples | Empirical:
+    """The same samples, counted in microseconds; of a file of percentiles, those. Raises InputError
+    naming what is wrong, and the line where it is a file's."""
     if bool(given.file) == bool(given.values):
         raise wrong(field, given.file, "a file of measured times, or values: one of them")
     name, values = "", list(given.values)
     if given.file:
-        name, values = read_column(given.file, given.column, field)
+        lines = read_samples_lines(given.file, field)
+        if shares := percentiles(lines):
+            return _in_place_of_samples(shares, given, field)
+        name, values = column_of(lines, given.file, given.column, field)
     elif not all(0 <= value < float("inf") for value in values):
         raise wrong(f"{field}.values", min(values), "numbers, 0 or more")
-    halved = given.round_trip or name == "round trip (ms)"  # as ping prints them
+    halved = given.round_trip or name == ROUND_TRIP
     scale = unit_us(given.unit, name, field) / (2 if halved else 1)
     _note_round_trips(name, halved, field)
     if max(values) * scale > CEILING_US:
         raise wrong(field, max(values), f"times of at most {CEILING_US} microseconds")
     return _counted(np.sort(np.rint(np.array(values) * scale).astype(np.int64)))
+
+
+def _in_place_of_samples(lines: Lines, given: Samples, field: str) -> Empirical:
+    """Percentiles in a file that was named as one of samples. Raises InputError."""
+    names, time = lines.names, _share_and_time(lines.names)[1]
+    if given.column and given.column not in names:
+        raise wrong(f"{field}.column", given.column, "one of " + ", ".join(names))
+    unit_us(given.unit, given.column or names[time], field)  # which samples must have
+    note(f"{field}: {given.file} has percentiles, no samples: it is read with the shape empirical")
+    return _quantiles_of(lines, given.file, field, given.unit, given.round_trip, given.column)
 
 
 def _counted(ordered: np.ndarray) -> Samples:

@@ -8,10 +8,8 @@ lines, empty columns and lines that begin with # are passed over, as is a spread
 first line of names may tell the unit: `rtt_ms`, `rtt (ms)`, `rttMillis`, `ms`; also one that begins
 with #, as numpy's savetxt writes it, or that has the units in a line of their own.
 
-What HdrHistogram, wrk2 and ping print is read as it is. A line of totals is no measurement, and
-neither is one of a message that was lost: both are passed over, and that is said.
-Sources: HdrHistogram's outputPercentileDistribution; wrk2, which prints the same in milliseconds;
-ping of iputils, BSD and Windows.
+What tools print is read as it is (printed.py). A line of totals is no measurement, and neither is
+one of a message that was lost: both are passed over, and that is said.
 """
 
 from __future__ import annotations
@@ -20,20 +18,35 @@ import csv
 import math
 import re
 from collections.abc import Callable, Sequence
+from contextlib import suppress
 from itertools import pairwise, zip_longest
-from typing import NamedTuple
+from unicodedata import normalize
 
 from capray.errors import UNITS_US, InputError, note, wrong
-from capray.text import Unreadable, is_title, read_text, unit_in, without_unit
+from capray.scenario.printed import Cells, Lines, printed, summary
+from capray.text import (
+    Unreadable,
+    as_typed,
+    free_bytes,
+    gigabytes,
+    has_decimal_commas,
+    is_title,
+    read_text,
+    split_unit,
+    unframed,
+    unit_in,
+    with_point,
+    without_unit,
+)
 
 UNITS = {"ns": 0.001, **UNITS_US}
 # A spreadsheet's errors begin like a remark, and are none.
 _REMARK = re.compile(r"\s*#(?!N/A|REF!|VALUE!|DIV/0!|NUM!|NAME\?|NULL!)")
 _BLANKS_BETWEEN = re.compile(r"(?m)^ *[-+.0-9eE]+(?: +[-+.0-9eE]+)+ *$")
-_HISTOGRAM = re.compile(r"(?m)^\s*Value\s+Percentile\s+TotalCount.*$")
-_ECHO = re.compile(r"(?i)icmp_seq|\bttl=")  # a line of ping's about one answer, in any language
-_PING = re.compile(r"(?i)[=<] ?([0-9]+(?:[.,][0-9]+)?) ?(?:ms|\u043c\u0441)\b")
-_WITH_UNIT = re.compile(r"([-+]?[0-9][0-9.,]*)\s*([^\W\d_]+)")  # `182.5 ms`
+_SHARE = re.compile(r"(?i)prob|quantile|percent|pctl|cdf|share|cumul|fraction|^(?:[pq%]|pct)$")
+_NAMED_SHARE = re.compile(r"(?i)p([0-9]+(?:\.[0-9]+)?)|([0-9]+(?:\.[0-9]+)?) ?(?:%|th)")
+_WORD_SHARES = {"min": "0", "median": "50", "max": "100"}
+BYTES_A_CELL = 350  # measured
 _TOTAL = re.compile(
     r"(?i)(?:grand |sub)?total|sum(?:me|ma)?|average|avg|mean|median|min(?:imum)?|max(?:imum)?"
     r"|count|std ?dev|stdev|gesamt|mittelwert"
@@ -65,57 +78,43 @@ _COUNTS = frozenset(("count", "counts", "frequency", "weight"))
 _LOST = frozenset(("", "nan", "null", "none", "n/a", "-", "*", "lost", "timeout", "timed out"))
 
 
-Cells = list[tuple[int, list[str]]]  # of each line, by its number
-
-
-class Lines(NamedTuple):
-    """A file's first line of names (empty: it has none), and its other lines by their number."""
-
-    names: list[str]
-    cells: Cells
-
-
 def read_lines(path: str, field: str, is_data: Callable[[Sequence[str]], bool]) -> Lines:
     """The lines of a file. The first is its names unless `is_data`. Raises InputError."""
+    text = _text(path, field)
+    if lines := printed(text):
+        return _in_one_unit(lines)
+    if what := summary(text):
+        raise wrong(field, path, f"measured times, or percentiles; this is {what}")
+    found, remark = _cells(unframed(text))
+    while len(found) > 1 and is_title(found[0][1], found[1][1]):
+        del found[0]
+    is_open = len(found) > 2 and not text.endswith("\n")
+    if is_open and len(found[-1][1]) < min(len(cells) for _, cells in found[:-1]):
+        note(f"{path}: the last line is cut off, as while it is written: passed over")
+        del found[-1]
+    first = found[0][1] if found else []
+    if not found or is_data([_bare(cell) if len(first) == 1 else cell for cell in first]):
+        return _in_one_unit(Lines(remark if len(remark) == len(first) else [], found))
+    names, rows = first, found[1:]
+    units = rows[0][1] if rows else []
+    if any(map(unit_in, units)) and not any(is_number(_bare(unit)) for unit in units):
+        names = [f"{name} {unit}" for name, unit in zip_longest(names, units, fillvalue="")]
+        del rows[0]
+    return _in_one_unit(Lines(names, rows))
+
+
+def _text(path: str, field: str) -> str:
+    """A file's text. Raises InputError, also where there is no room for its cells."""
     try:
         text = read_text(path)
     except Unreadable as error:
         raise wrong(field, path, f"a readable text file ({error.problem})") from None
-    printed = _printed(text)
-    if printed is not None:
-        return printed
-    found, remark = _cells(text)
-    while len(found) > 1 and is_title(found[0][1], found[1][1]):
-        del found[0]
-    if not found or is_data(found[0][1]):
-        return Lines(remark if found and len(remark) == len(found[0][1]) else [], found)
-    names, lines = found[0][1], found[1:]
-    units = lines[0][1] if lines else []
-    if any(map(unit_in, units)) and not any(map(is_number, units)):
-        names = [f"{name} {unit}" for name, unit in zip_longest(names, units, fillvalue="")]
-        del lines[0]
-    return Lines(names, lines)
-
-
-def _printed(text: str) -> Lines | None:
-    """What a tool printed, as columns; None where it is a table already."""
-    head = _HISTOGRAM.search(text)
-    if head is not None:
-        lines: Cells = []
-        first = text.count("\n", 0, head.end()) + 2
-        for number, line in enumerate(text[head.end() + 1 :].split("\n"), first):
-            cells = line.split()
-            if len(cells) < 3 or not all(map(is_number, cells[:3])):
-                if lines:
-                    break
-                continue
-            lines.append((number, cells[:2]))
-        unit = " (ms)" if "Latency Distribution (HdrHistogram" in text else ""
-        return Lines([f"value{unit}", "percentile"], lines)
-    numbered = enumerate(text.split("\n"), 1)
-    echoes = [(number, _PING.search(line)) for number, line in numbered if _ECHO.search(line)]
-    times = [(number, [echo[1].replace(",", ".")]) for number, echo in echoes if echo]
-    return Lines(["round trip (ms)"], times) if times else None
+    lines = text.count("\n")
+    needed = BYTES_A_CELL * lines + BYTES_A_CELL // 3 * sum(map(text.count, ";\t,"))
+    if needed > (free := free_bytes()):
+        room = f"{lines:,} take some {gigabytes(needed)} of memory, and {gigabytes(free)} are free"
+        raise wrong(field, path, f"fewer lines, such as every tenth: {room}")
+    return text if text.isascii() else normalize("NFC", as_typed(text))
 
 
 def _cells(text: str) -> tuple[Cells, list[str]]:
@@ -123,80 +122,88 @@ def _cells(text: str) -> tuple[Cells, list[str]]:
     lines = [(number, line) for number, line in enumerate(text.splitlines(), 1) if line.strip()]
     if lines and lines[0][1].startswith("sep="):
         del lines[0]
-    data = [line for _, line in lines if not _REMARK.match(line)]
-    separator = next((one for one in ";\t," if data and one in data[-1]), ",")
+    data = [one for one in lines if not _REMARK.match(one[1])] if "#" in text else lines
+    if not data:
+        return [], []
+    separator = next((one for one in ";\t," for _, line in data[-2:] if one in line), ",")
     if separator == "," and _BLANKS_BETWEEN.search(text):
         separator = " "
-    found: Cells = []
-    names: list[str] = []
-    for number, line in lines:
-        if not _REMARK.match(line):
-            found.append((number, _split(line, separator)))
-        elif not found:
-            names = _split(line.lstrip(" #"), separator)
-    filled = {at for _, cells in found for at, cell in enumerate(cells) if cell}
-    rows = [(number, cells) for number, cells in found if any(cells)]
-    kept = [(number, [cell for at, cell in enumerate(row) if at in filled]) for number, row in rows]
-    # a sentence names nothing
-    return _with_points(_units_above(kept)), names if all(
-        len(name.split()) <= 2 for name in names
-    ) else []
+    split = _split if '"' in text or separator == " " else _split_plain
+    found = [(number, split(line, separator)) for number, line in data]
+    found = [one for one in found if any(one[1])]
+    width = max((len(cells) for _, cells in found), default=0)
+    empty = {at for at in range(width) if not any(any(cells[at : at + 1]) for _, cells in found)}
+    if empty:
+        found = [(n, [one for at, one in enumerate(row) if at not in empty]) for n, row in found]
+    above = [line for _, line in lines[: lines.index(data[0])]]
+    names = _split(above[-1].lstrip(" #"), separator) if above else []
+    is_sentence = any(len(name.split()) > 2 for name in names)
+    has_commas = "," in text and (separator != "," or '"' in text)
+    return _with_points(found) if has_commas else found, [] if is_sentence else names
 
 
 def _split(line: str, separator: str) -> list[str]:
-    cells = next(csv.reader([line.strip(" ")], delimiter=separator, skipinitialspace=True))
+    cells = next(csv.reader([line.strip(" ")], delimiter=separator, skipinitialspace=True), [])
     return [cell.strip() for cell in cells if cell or separator != " "]
 
 
-def _units_above(lines: Cells) -> Cells:
-    """The same lines, with the unit that all cells of a column have in its name instead."""
-    width = max((len(cells) for _, cells in lines), default=0)
-    columns = [[cells[at] if at < len(cells) else "" for _, cells in lines] for at in range(width)]
-    if not any(map(_unit_of_all, columns)):
+def _split_plain(line: str, separator: str) -> list[str]:
+    """The same, quicker, where nothing is quoted."""
+    return [cell.strip() for cell in line.split(separator)]
+
+
+def _bare(cell: str) -> str:
+    """The number of a cell that has its unit beside it; another cell as it is."""
+    number, unit = split_unit(cell)
+    return repr(number) if unit else cell
+
+
+def _in_one_unit(lines: Lines) -> Lines:
+    """The same lines, where cells have their units (`850us`, `1.2ms`) in that of the first of them,
+    which the column's name then has. A cell without one has that of its column."""
+    names, rows = list(lines.names), lines.cells
+    width = max((len(cells) for _, cells in rows), default=0)
+    if not names and width > 1:  # 0,4 ms may be one number or two
         return lines
-    if any(_unit_of_all(column) and _WITH_UNIT.fullmatch(column[0]) for column in columns):
-        if width > 1:  # without names 0,4 ms may be one number or two
-            return lines
-        columns, lines = [["", *columns[0]]], [(0, []), *lines]
-    for column in columns:
-        if unit := _unit_of_all(column):
-            column[0] += "" if unit_in(column[0]) else f" ({unit})"
-            column[1:] = [
-                one[1] if (one := _WITH_UNIT.fullmatch(cell)) else cell for cell in column[1:]
-            ]
-    return [(number, list(row)) for (number, _), row in zip(lines, zip(*columns))]
-
-
-def _unit_of_all(column: Sequence[str]) -> str:
-    """The unit that is written in each cell of a column below the first; "" where none is, or there
-    are several."""
-    cells = [cell for cell in column[1:] if cell.lower() not in _LOST]
-    units = {unit_in(one[2]) if (one := _WITH_UNIT.fullmatch(cell)) else "" for cell in cells}
-    return units.pop() if len(units) == 1 else ""
+    common = ""  # all columns come to one unit, as a square table needs them
+    for at in range(width):
+        timed = [cells for _, cells in rows if at < len(cells) and cells[at].endswith(("s", "sec"))]
+        times = [(cells, *split_unit(cells[at])) for cells in timed]
+        units = {unit for _, _, unit in times if unit}
+        if not units:
+            continue
+        names += [""] * (at + 1 - len(names))
+        if not unit_in(names[at]):
+            has_bare = any(is_number(cells[at]) for _, cells in rows if at < len(cells))
+            if has_bare and len(units) > 1:
+                continue  # those with a unit are refused
+            own = next(unit for _, _, unit in times if unit)
+            common = common or own
+            names[at] += f" ({own if has_bare else common})"
+        for cells, number, unit in times:
+            if number is not None and unit:
+                cells[at] = repr(number * (UNITS[unit] / UNITS[unit_in(names[at])]))
+    return Lines(names, rows)
 
 
 def _with_points(lines: Cells) -> Cells:
     """The same lines, with a decimal point where the file writes a decimal comma: 0,5 is a half.
     Where 1,234 is the only kind of comma it may be a thousand and more: such a file is refused."""
-    numbers = [
-        cell for _, cells in lines for cell in cells if re.fullmatch(r"-?[0-9][0-9.,]*", cell)
-    ]
-    clear = any(re.fullmatch(r"-?(?:0,[0-9]+|[0-9]+,(?![0-9]{3}$)[0-9]+)", one) for one in numbers)
-    if not clear or any("." in number for number in numbers):
+    cells = [cell for _, row in lines for cell in row]
+    if not has_decimal_commas(cells) or any("." in one and is_number(one) for one in cells):
         return lines
-    return [
-        (number, [cell.replace(",", ".") if cell in numbers else cell for cell in cells])
-        for number, cells in lines
-    ]
+    return [(number, list(map(with_point, row))) for number, row in lines]
 
 
 def without_units(names: Sequence[str]) -> tuple[list[str], str]:
-    """The names of columns that all have one unit (`oslo (ms)`), without it, and the unit."""
-    parts = [name.rpartition(" (") for name in names]
-    units = {unit_in(f"({unit}") for _, _, unit in parts}
-    if len(units) != 1 or units == {""}:
+    """The names of columns of which none has another unit (`oslo (ms)`), without it, and the
+    unit."""
+    own = [unit_in(name) if name.endswith(")") else "" for name in names]
+    units = set(own) - {""}
+    if len(units) != 1:
         return list(names), ""
-    return [name for name, _, _ in parts], units.pop()
+    bare = [name.rpartition("(")[0].strip() if unit else name for name, unit in zip(names, own)]
+    return bare, units.pop()
 
 
 def is_number(cell: str) -> bool:
@@ -211,14 +218,17 @@ def measurements(lines: Lines, columns: Sequence[int], path: str) -> Cells:
     """The lines but those of totals and of lost messages, which are said. `columns`: which hold
     numbers."""
     kept, totals, lost = [], list[str](), 0
-    for number, cells in lines.cells:
-        named = next((cell for cell in cells if _TOTAL.fullmatch(cell.rstrip(":"))), "")
-        if named:
-            totals.append(f"line {number} ({named})")
-        elif any(at < len(cells) and cells[at].lower() in _LOST for at in columns):
+    words = {cell for _, cells in lines.cells for cell in cells if not cell[:1].isdecimal()}
+    sums = {word for word in words if _TOTAL.fullmatch(word.rstrip(":"))}
+    gaps = {word for word in words if word.lower() in _LOST}
+    for line in lines.cells:
+        number, cells = line
+        if sums and not sums.isdisjoint(cells):
+            totals.append(f"line {number} ({next(cell for cell in cells if cell in sums)})")
+        elif gaps and any(at < len(cells) and cells[at] in gaps for at in columns):
             lost += 1
         else:
-            kept.append((number, cells))
+            kept.append(line)
     if totals:
         note(f"{path}: {', '.join(totals)} is no measurement, and is passed over")
     if lost:
@@ -251,10 +261,18 @@ def time_in(cells: Sequence[str], at: int, place: str) -> float:
 
 def read_column(path: str, column: str, field: str) -> tuple[str, list[float]]:
     """One column of numbers, 0 or more, with its name. Raises InputError naming file and line."""
-    lines = read_lines(path, field, lambda cells: any(map(is_number, cells)))
+    return column_of(read_samples_lines(path, field), path, column, field)
+
+
+def read_samples_lines(path: str, field: str) -> Lines:
+    """The lines of a file whose first is its names unless it has a number. Raises InputError."""
+    return read_lines(path, field, lambda cells: any(map(is_number, cells)))
+
+
+def column_of(lines: Lines, path: str, column: str, field: str) -> tuple[str, list[float]]:
+    """One column of numbers, 0 or more, with its name. Raises InputError naming file and line."""
     at = _place(lines, column, field)
-    rows = measurements(lines, [at], path)
-    values = [time_in(cells, at, f"{field}: {path} line {number}") for number, cells in rows]
+    values = times_in(measurements(lines, [at], path), at, f"{field}: {path}")
     if not values:
         raise wrong(field, path, "a file with at least one number")
     counts = next((i for i, name in enumerate(lines.names) if name.lower() in _COUNTS), at)
@@ -266,6 +284,50 @@ def read_column(path: str, column: str, field: str) -> tuple[str, list[float]]:
             " a table of shares and times has the shape empirical",
         )
     return lines.names[at] if lines.names else "", values
+
+
+def times_in(rows: Cells, at: int, place: str) -> list[float]:
+    """The numbers of a column. Raises InputError, which begins with `place`."""
+    with suppress(ValueError, IndexError):
+        times = [float(cells[at].replace("_", "?")) for _, cells in rows]
+        if math.isfinite(sum(times)) and min(times, default=0) >= 0:
+            return times
+    return [time_in(cells, at, f"{place} line {number}") for number, cells in rows]
+
+
+def share_column(names: Sequence[str]) -> int | None:
+    """Which column is called after probabilities."""
+    called = (at for at, name in enumerate(names) if _SHARE.search(name) and not unit_in(name))
+    return next(called, None)
+
+
+def percentiles(lines: Lines) -> Lines | None:
+    """The lines of a table of percentiles, `p99` and `99%` as numbers; None for another table."""
+    names, rows = lines
+    at = share_column(names) or 0
+    if len(rows) < 2 or any(len(cells) < max(2, at + 1) for _, cells in rows):
+        return None
+    if not is_number(rows[0][1][at]):
+        named = [(number, cells, _percent(cells[at])) for number, cells in rows]
+        rows = [(n, [*cells[:at], share, *cells[at + 1 :]]) for n, cells, share in named if share]
+        if len(rows) < 2 or 2 * len(rows) < len(named):
+            return None
+        # as shares, since percentiles up to 1 % would be taken for those
+        rows = [(n, [*row[:at], repr(float(row[at]) / 100), *row[at + 1 :]]) for n, row in rows]
+        names = [*names[:at], "percentile", *(names[at + 1 :] or [""])]
+    elif share_column(names) is None:
+        return None
+    if not all(is_number(cells[at]) for _, cells in rows):
+        return None
+    shares = [float(cells[at]) for _, cells in rows]
+    is_rising = shares == sorted(shares) and 2 * len(set(shares)) > len(shares)
+    return Lines(names, rows) if is_rising and 0 <= shares[0] < shares[-1] <= 100 else None
+
+
+def _percent(cell: str) -> str:
+    """`p99`, `99%` and `max` as a number; "" for another cell."""
+    found = _NAMED_SHARE.fullmatch(cell)
+    return found[1] or found[2] if found else _WORD_SHARES.get(cell.lower(), "")
 
 
 def _place(lines: Lines, column: str, field: str) -> int:

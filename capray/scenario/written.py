@@ -9,13 +9,14 @@ from __future__ import annotations
 import re
 import sys
 import tomllib
+from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
 from capray.errors import duration_us, note_bare, wrong
-from capray.scenario.regions import read_regions
+from capray.scenario.regions import OPTIONS, read_regions
 from capray.scenario.shapes import joined
-from capray.text import Unreadable, ending, read_text
+from capray.text import Unreadable, as_typed, ending, read_text
 
 _DURATION = re.compile(
     "rto|duration|quiet|service|at|for|period|delay|deadline|ttl|floor|value|low|high|mean|median"
@@ -26,6 +27,7 @@ _BARE_WORD = re.compile(
     r"([\w.-]+)\s*=\s*(?!(?:true|false|inf|nan)\b)([0-9.]*[A-Za-z][\w:-]*)\s*(?:$|[,}\]])"
 )
 _YAML = re.compile(r"(?:\s*(?:#[^\n]*|---[^\n]*)?\n)*\s*[\w.-]+:(?:\s|$)")
+_HISTORY = re.compile(r'\s*\[?\s*\{\s*(?::|.*"(?:process|invoke|client|op)"\s*:)')
 _RATE = re.compile(r"([0-9]+(?:\.[0-9]+)?) *([kMG]?)(bit|B)(?:/s)?")
 
 
@@ -103,11 +105,7 @@ def read_toml(path: str | Path) -> dict[str, Any]:
         text = read_text(path)
     except Unreadable as error:
         raise wrong("file", str(path), f"a readable TOML file ({error.problem})") from None
-    try:
-        raw = tomllib.loads(text)
-    except tomllib.TOMLDecodeError as error:
-        hint = _no_toml(text, ending(path)) or str(error)
-        raise wrong("file", str(path), f"TOML ({hint})") from None
+    raw = _parsed(text, path)
     _note_matrices(raw)
     if (folder := str(Path(path).resolve().parent)) not in sys.path:
         sys.path.append(folder)  # a policy of the user's own may stand beside it
@@ -115,8 +113,22 @@ def read_toml(path: str | Path) -> dict[str, Any]:
     return found
 
 
+def _parsed(text: str, path: str | Path) -> dict[str, Any]:
+    """TOML as data; what was copied from a page may have other quotes and blanks. Raises
+    InputError."""
+    with suppress(tomllib.TOMLDecodeError):
+        return tomllib.loads(text)
+    try:
+        return tomllib.loads(as_typed(text))
+    except tomllib.TOMLDecodeError as error:
+        hint = _no_toml(as_typed(text), ending(path)) or str(error)
+        raise wrong("file", str(path), f"TOML ({hint})") from None
+
+
 def _no_toml(text: str, kind: str) -> str:
     """The mistake that people make most where a file is no TOML; "" where it is none of those."""
+    if kind in (".edn", ".jsonl", ".csv") or _HISTORY.match(text):
+        return "this looks like a history, which `capray check` judges"
     if kind in (".yml", ".yaml") or _YAML.match(text):
         policies = "`capray policies` has each store's settings, which stand under [settings]"
         return f"this is YAML, perhaps a store's own settings: {policies}"
@@ -139,7 +151,7 @@ def _beside(raw: Any, folder: Path) -> Any:
         found["regions"] = _beside({"file": found["regions"]}, folder)
     file = found.get("file")
     if (
-        ("shape" in found or found.keys() <= {"file", "unit", "round_trip"})
+        ("shape" in found or found.keys() <= OPTIONS)
         and isinstance(file, str)
         and (folder / file).is_file()
     ):

@@ -27,6 +27,7 @@ from __future__ import annotations
 import json
 import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
+from datetime import datetime, time
 from pathlib import Path
 from typing import Any
 
@@ -38,6 +39,7 @@ from capray.measures.allowed import Placement
 from capray.measures.measure import count_nodes, measure
 from capray.measures.phases import Groups
 from capray.measures.registers import as_registers, initial_of
+from capray.record.foreign.times import DAY_NS, is_of_a_day, nanoseconds
 from capray.record.history import HistoryFile, read_file, read_history
 from capray.record.record import FaultWindow, Operation, Record
 from capray.scenario.faults import Fault
@@ -242,7 +244,7 @@ def _from_table(table: dict[str, Any], source: Path) -> tuple[Path, Run]:
         raise InputError("nodes: is missing, and neither history nor faults name a node")
     if not isinstance(nodes, int) or isinstance(nodes, bool) or nodes < 1:
         raise wrong("nodes", nodes, "a whole number of 1 or more")
-    faults = [_window(raw, nodes) for raw in described]
+    faults = [_window(_by_the_clock(raw, history), nodes) for raw in described]
     named = [op.node for op in history if op.node is not None and not 0 <= op.node < nodes]
     if named:
         raise wrong("nodes", nodes, f"more nodes than that: the history names node {named[0]}")
@@ -313,6 +315,23 @@ def _named(described: list[Any]) -> int:
             written = f"{fault.get('shape')} {fault.get('links')}"
             named += [int(node) + 1 for node in re.findall(r"\d+", written)]
     return max(named)
+
+
+def _by_the_clock(raw: Any, history: Sequence[Operation]) -> Any:
+    """A fault whose `at` is a date or a time of day, as histories have them, with that in
+    microseconds. A time of day is on the day that puts it nearest to the history's beginning."""
+    at = raw.get("at") if isinstance(raw, dict) else None
+    at = at.isoformat() if isinstance(at, (datetime, time)) else at
+    if not isinstance(at, str) or ":" not in at:
+        return raw
+    try:
+        at_ns = nanoseconds([at], "at", "us")[0] or 0
+    except ValueError:
+        raise wrong("faults: at", at, "10s, 23:59:59.125 or 2026-01-31T23:59:59.125Z") from None
+    if is_of_a_day(at):
+        begins_ns = 1000 * min((op.invoke for op in history), default=0)
+        at_ns += (begins_ns - at_ns + DAY_NS // 2) // DAY_NS * DAY_NS
+    return {"at_us": at_ns // 1000} | {name: raw[name] for name in raw if name != "at"}
 
 
 def _window(raw: Any, nodes: int) -> FaultWindow:

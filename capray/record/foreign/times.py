@@ -1,4 +1,4 @@
-"""Times as histories have them: since any start, since 1970, in any unit, or as ISO 8601.
+"""Times as histories have them: since any start, since 1970, in any unit, as ISO 8601 or of a day.
 
 Decides: how many nanoseconds a column's cells mean.
 May not know: what happened then.
@@ -17,11 +17,14 @@ from typing import Any
 
 from capray.errors import InputError, note, wrong
 from capray.record.foreign.table import Table
-from capray.text import split_unit, unit_in, whole
+from capray.text import has_decimal_commas, split_unit, unit_in, whole, with_point
 
 NS = {"ns": 1, "us": 1_000, "ms": 1_000_000, "s": 1_000_000_000}
 _FIRST_S, _LAST_S = 1_200_000_000, 2_500_000_000
 _STAMP = re.compile(r"(\d{4}-?\d\d-?\d\d[T ]\d\d:?\d\d(?::?\d\d)?)(?:[.,](\d+))?(.*)")
+_OF_A_DAY = re.compile(r"(?i)(\d\d?):([0-5]\d)(?::([0-5]\d)(?:[.,](\d+))?)? ?([ap]m)?")
+DAY_NS = 86_400 * NS["s"]
+_CLOCKS = ("invoke", "complete", "time", "duration")
 
 
 def since_1970(least: float) -> str:
@@ -43,7 +46,9 @@ def nanoseconds(cells: Sequence[Any], name: str, default: str) -> list[int | Non
     numbers = [one for one in read if one is not None and not isinstance(one, _Stamp)]
     if not numbers:
         return [None if one is None else int(one) for one in read]
-    scale = NS[_unit(numbers, name, default)]
+    units = {split_unit(cell)[1] for cell, one in zip(cells, read) if isinstance(one, _Stamp)}
+    told = units.pop() if len(units) == 1 and not unit_in(name) else ""  # `10 ms`, then 20, 30
+    scale = NS[told or _unit(numbers, name, default)]
     return [one if one is None or isinstance(one, _Stamp) else _scaled(one, scale) for one in read]
 
 
@@ -57,16 +62,46 @@ def _unit(numbers: Sequence[int | float], name: str, default: str) -> str:
 
 def read_times(table: Table, name: str, called: str, default: str, file: str) -> list[int | None]:
     """The column `name`, which the file calls `called`, in nanoseconds. Raises InputError."""
-    cells = table.cells(name)
+    if name not in table.columns:
+        return [None] * len(table.lines)
+    cells = _with_points(table, name)
     try:
-        return nanoseconds(cells, called, default)
+        times = nanoseconds(cells, called, default)
     except ValueError as error:
         place = f"{file}:{table.lines[cells.index(error.args[0])]}"
         raise InputError(
             f"{place}: {called}: {error.args[0]!r} is not accepted; it takes a number, or a date "
-            "and"
-            " time as 2026-01-31T23:59:59.125Z"
+            "and time as 2026-01-31T23:59:59.125Z or 23:59:59.125"
         ) from None
+    first = next(filter(None, cells), None)
+    if not is_of_a_day(first):
+        return times
+    begin = next(filter(None, table.cells("invoke")), first)
+    return _over_midnight(times, int(_number(begin if is_of_a_day(begin) else first) or 0))
+
+
+def is_of_a_day(cell: Any) -> bool:
+    """Whether a cell is a time without its date."""
+    return isinstance(cell, str) and bool(_OF_A_DAY.fullmatch(cell.strip()))
+
+
+def _over_midnight(times: Sequence[int | None], last: int) -> list[int | None]:
+    """Times of a day, each on the day that puts it nearest to the one before; `last`: the first."""
+    days: list[int | None] = []
+    for time in times:
+        if time is not None:
+            time = last = time + (last - time + DAY_NS // 2) // DAY_NS * DAY_NS
+        days.append(time)
+    return days
+
+
+def _with_points(table: Table, name: str) -> list[Any]:
+    """A column, with decimal points where the table's times have decimal commas."""
+    cells = table.cells(name)
+    if not any(cell.__class__ is str and "," in cell for cell in cells):
+        return cells
+    has_commas = any(has_decimal_commas(table.cells(clock)) for clock in _CLOCKS)
+    return list(map(with_point, cells)) if has_commas else cells
 
 
 def read_lengths(
@@ -74,10 +109,11 @@ def read_lengths(
 ) -> list[int | None]:
     """How long each operation took, in nanoseconds: the column `duration`, in the unit that its
     name or its cells have, else in that of the column `clock`. Raises InputError."""
-    name, cells = called.get("duration", "duration"), table.cells("duration")
-    clocks = [_number(cell) for cell in table.cells(clock)]
+    name, cells = called.get("duration", "duration"), _with_points(table, "duration")
+    clocks = [_number(cell) for cell in _with_points(table, clock)]
     numbers = [one for one in clocks if one is not None and not isinstance(one, _Stamp)]
-    unit = unit_in(name)
+    units = {split_unit(cell)[1] for cell in cells if cell.__class__ is str} - {""}
+    unit = unit_in(name) or (units.pop() if len(units) == 1 else "")
     if not unit and numbers:
         unit = _unit(numbers, called.get(clock, clock), default)
     lengths: list[int | None] = []
@@ -125,6 +161,8 @@ def _number(cell: Any) -> int | float | None:
         number, unit = split_unit(value)
         if number is not None and unit:  # `100 ms`
             return _Stamp(round(number * NS[unit]))
+        if clock := _OF_A_DAY.fullmatch(value.strip()):
+            return _Stamp(_of_a_day(*clock.groups("")))
         stamp = _STAMP.fullmatch(value.strip())
         try:
             return _Stamp(_stamp(*stamp.groups())) if stamp else _refuse(cell)
@@ -141,6 +179,12 @@ def _finite(number: float) -> float:
 
 def _refuse(cell: Any) -> int:
     raise ValueError(cell)
+
+
+def _of_a_day(hours: str, minutes: str, seconds: str, fraction: str, half: str) -> int:
+    hour = int(hours) % 12 + 12 * (half.lower() == "pm") if half else int(hours)
+    whole_s = 3600 * hour + 60 * int(minutes) + int(seconds or 0)
+    return whole_s * NS["s"] + int(fraction.ljust(9, "0")[:9])
 
 
 def _stamp(seconds: str, fraction: str | None, zone: str) -> int:

@@ -1,0 +1,100 @@
+"""What tools that measure times print, as columns.
+
+Decides: which tool's words a text is, which of its numbers are times, and what they are: single
+measurements, percentiles, or a summary from which nothing can be drawn.
+May not know: distributions, files.
+Sources: ping of iputils, BSD and Windows; fping; HdrHistogram's outputPercentileDistribution, and
+wrk2 and vegeta, which print the same; the percentiles of wrk, hey, ab and redis-benchmark; k6's
+JSON output.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+from typing import NamedTuple
+
+Cells = list[tuple[int, list[str]]]  # of each line, by its number
+ROUND_TRIP = "round trip (ms)"  # the column of what ping prints
+
+_NUMBER = r"[0-9]+(?:\.[0-9]+)?"
+_HISTOGRAM = re.compile(r"(?m)^ *Value ?(\(\w+\))?\s+Percentile\s+TotalCount.*$")
+_OF_HISTOGRAM = re.compile(rf"\s*({_NUMBER})\s+({_NUMBER})\s+[0-9]+\b")
+_ECHO = re.compile(r"(?i)icmp_seq|\bttl=")  # a line of ping's about one answer, in any language
+_PING = re.compile(r"(?i)[=<] ?([0-9]+(?:[.,][0-9]+)?) ?(?:ms|\u043c\u0441)\b")
+_FPING = re.compile(rf"(?m)^.* : \[[0-9]+\], [0-9]+ bytes, ({_NUMBER}) ms")
+_K6 = re.compile(rf'(?m)^(?=.*"metric": ?"http_req_duration")(?=.*"Point").*"value": ?({_NUMBER})')
+_PERCENTILE = re.compile(
+    rf"(?m)^ *({_NUMBER})%+ +(?:in |<= )?({_NUMBER}) ?([num\u00b5]?s|secs|milliseconds)?(?: +\(.*)?$"
+)
+_AB = "served within a certain time (ms)"
+# What sums up, and how to get what was measured.
+_SUMMARIES = (
+    (r"(?m)^traceroute to |^HOST: .*Loss%", "a route's hops (traceroute, mtr); ping its end"),
+    (r"_bucket\{.*le=", "Prometheus' buckets; write their shares as probability,time_ms"),
+    (r"(?m)^Bucket +# +%", "vegeta's buckets; `vegeta report -type=hdrplot` has percentiles"),
+    (r"Thread Stats +Avg", "wrk's averages; `wrk --latency` prints percentiles"),
+    (r"(?m)^Latency \S+ percentile", "cassandra-stress' summary; write it as probability,time_ms"),
+    (r"min: \d+, max: \d+, avg: ", "redis-cli's averages; redis-benchmark prints percentiles"),
+    (r"(?m)^progress: .* tps, lat ", "pgbench's averages; `pgbench --log` notes each time"),
+    (r"http_req_duration\.{3}", "k6's summary; `k6 run --out json=FILE` notes each time"),
+    (r'\A\s*\[?\s*\{\s*"', "JSON; save its times one a line, or as a column of a CSV file"),
+)
+
+
+class Lines(NamedTuple):
+    """A file's first line of names (empty: it has none), and its other lines by their number."""
+
+    names: list[str]
+    cells: Cells
+
+
+def printed(text: str) -> Lines | None:
+    """What a tool printed, as columns; None where it is a table already, or has no times."""
+    if head := _HISTOGRAM.search(text):
+        return _histogram(text, head)
+    if _ECHO.search(text):
+        numbered = enumerate(text.split("\n"), 1)
+        echoes = [(number, _PING.search(line)) for number, line in numbered if _ECHO.search(line)]
+        if times := [(number, [echo[1].replace(",", ".")]) for number, echo in echoes if echo]:
+            return Lines([ROUND_TRIP], times)
+    for sign, pattern, name in ((" : [", _FPING, ROUND_TRIP), ('"Point"', _K6, "duration (ms)")):
+        if sign in text and (times := list(_found(pattern, text))):
+            return Lines([name], times)
+    shares = list(_found(_PERCENTILE, text)) if "%" in text else []
+    if len(shares) < 2:
+        return None
+    # redis-benchmark prints two tables
+    count = next((i for i in range(1, len(shares)) if _falls(shares[i - 1], shares[i])), None)
+    rows = [(number, [f"{share}%", f"{time}{unit}"]) for number, (share, time, unit) in shares]
+    return Lines(["percentile", "time (ms)" if _AB in text else "time"], rows[:count])
+
+
+def summary(text: str) -> str:
+    """What a text is that holds no single times; "" where nobody knows."""
+    return next((what for sign, what in _SUMMARIES if re.search(sign, text[:20_000])), "")
+
+
+def _falls(one: tuple[int, list[str]], other: tuple[int, list[str]]) -> bool:
+    return float(other[1][0]) < float(one[1][0])
+
+
+def _found(pattern: re.Pattern[str], text: str) -> Iterator[tuple[int, list[str]]]:
+    """The groups of each match, with the number of its line."""
+    counted, line = 0, 1
+    for match in pattern.finditer(text):
+        line += text.count("\n", counted, match.start())
+        counted = match.start()
+        yield line, [group.replace("milliseconds", "ms") for group in match.groups("")]
+
+
+def _histogram(text: str, head: re.Match[str]) -> Lines:
+    lines: Cells = []
+    first = text.count("\n", 0, head.end()) + 2
+    for number, line in enumerate(text[head.end() + 1 :].split("\n"), first):
+        if row := _OF_HISTOGRAM.match(line):
+            lines.append((number, list(row.groups())))
+        elif lines:
+            break
+    unit = "(ms)" if "Latency Distribution (HdrHistogram" in text else head[1] or ""
+    return Lines([f"value {unit}".strip(), "percentile"], lines)
