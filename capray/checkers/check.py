@@ -92,15 +92,8 @@ def infer_initial(ops: Sequence[Operation], model: Model, real_time: bool = True
 
 
 def initial_for(ops: Sequence[Operation], model: Model, consistency: str) -> Any:
-    """What each key held at first, for a consistency. Where a history is linearizable from what was
-    seen before anything wrote it, it keeps every weaker one, too: then that is taken for all."""
-    by_clock = infer_initial(ops, model)
-    start = infer_initial(ops, model, real_time=False)
-    if consistency == "linearizable" or canonical(by_clock) == canonical(start):
-        return by_clock
-    known = understood(in_words_of(ops, model.functions), model)
-    verdict = CHECKERS["linearizable"](known, model, by_clock, DEFAULT_BUDGET)
-    return by_clock if verdict.status == "valid" else start
+    """What each key held at first, for a consistency."""
+    return infer_initial(ops, model, real_time=consistency == "linearizable")
 
 
 def _unwritten(ops: Sequence[Operation], real_time: bool) -> list[Operation]:

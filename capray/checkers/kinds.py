@@ -34,6 +34,7 @@ _TELLING: tuple[tuple[str, set[str]], ...] = (
 
 # An operation that only these workloads have, and what no model says of them.
 _UNJUDGED: Mapping[str, str] = {
+    "range": "the reports of etcd's robustness tests (range, txn): transactions over revisions",
     "txn": "transactions (Jepsen's append and wr, Maelstrom's txn-*): Jepsen's Elle judges them",
     "broadcast": "Maelstrom's broadcast: it asks that messages arrive, not for an order",
     "echo": "Maelstrom's echo",
@@ -66,8 +67,10 @@ def infer_model(ops: Sequence[Operation], file: str = "history") -> str:
             return name
     if functions <= {"read", "add"}:
         return "set" if _adds_elements(happened) else "counter"
+    strange = sorted(functions - {f for model in MODELS.values() for f in model.functions})
+    way = f"; --columns read={strange[0]} says that one is a read, and so on" if strange else ""
     raise InputError(
-        f"{file}: no model has the operations {', '.join(sorted(functions))}; {_accepted()}"
+        f"{file}: no model has the operations {', '.join(sorted(functions))}; {_accepted()}{way}"
     )
 
 

@@ -14,6 +14,7 @@ from __future__ import annotations
 import json
 import re
 from collections.abc import Callable, Iterator, Sequence
+from operator import attrgetter
 from typing import Any
 from unicodedata import normalize
 
@@ -21,6 +22,7 @@ import msgspec
 
 from capray.checkers.contract import REGISTERS, Call, Model
 from capray.checkers.values import canonical
+from capray.checkers.verdict import LONG_AGO_US, NEVER_US, end_of
 from capray.checkers.weaker import asked_elsewhere
 from capray.errors import show_us
 from capray.record.record import Operation
@@ -31,6 +33,7 @@ _CLOCKS_MS = (1, 2, 5, 10, 20, 50)
 _MOST_INITIAL = 4
 _MOST_FAILED = 12
 _MOST_OPERATIONS = 100_000
+_ADDING = ("append", "add", "increment", "decrement", "enqueue")
 _FAIL = "fail is for what certainly did not happen, and what timed out is info"
 _NUMBER = re.compile(r"-?(?:0|[1-9][0-9]*)(?:\.[0-9]+)?")
 
@@ -52,6 +55,8 @@ def excuses(
         changes += _clocks(ops, helps)
     if model.name in REGISTERS:
         changes += [*_initial(one, initial, helps), *_unknown_reads(one, helps)]
+    else:
+        changes += _tried_again(one, max(op.process for op in ops) + 1, helps)
     asked = asked_elsewhere(ops, model.name)
     return [*changes, f"no more were asked than by {asked}"] if asked else changes
 
@@ -137,6 +142,21 @@ def _happened(ops: Ops, model: Model, helps: Helps) -> Iterator[str]:
     yield f"some of the {len(failed)} updates that are told to have failed had happened: {_FAIL}"
 
 
+def _tried_again(ops: Ops, process: int, helps: Helps) -> Iterator[str]:
+    """An update that a client's library sent twice; those that took longest are tried. `process`:
+    one that has asked nothing."""
+    updates = [op for op in ops if op.type == "ok" and op.f in _ADDING]
+    for op in sorted(updates, key=lambda op: op.invoke - (op.complete or 0))[:_MOST_FAILED]:
+        again = msgspec.structs.replace(op, process=process, result=None)
+        if helps(lambda some, again=again: sorted([*some, again], key=attrgetter("invoke"))):
+            asked = "" if op.value is None else f" {op.value!r}"
+            yield (
+                f"the {op.f}{asked} at {op.invoke} had happened twice: where a request is tried "
+                "again, each try is an operation, and one without an answer is info"
+            )
+            return
+
+
 def _updates(op: Operation, model: Model) -> bool:
     call = Call(op.f, op.value, None, False)
     return not model.problem(call) and not model.pure(model.prepare(call))
@@ -183,11 +203,12 @@ def widened(ops: Ops, by_us: int) -> Ops:
 
 
 def _initial(ops: Ops, initial: Any, helps: Helps) -> Iterator[str]:
-    """Values that were read and that nothing wrote."""
-    written = {canonical(op.value) for op in ops if op.f == "write"}
-    read = {canonical(op.result): op.result for op in ops if op.f == "read" and op.type == "ok"}
-    written.add(canonical(initial))
-    others = [value for name, value in read.items() if name not in written]
+    """Values that were read before anything wrote them."""
+    begun = {canonical(op.value): op.invoke for op in reversed(ops) if op.f == "write"}
+    begun[canonical(initial)] = LONG_AGO_US
+    reads = [op for op in ops if op.f == "read" and op.type == "ok"]
+    early = [op for op in reads if end_of(op) < begun.get(canonical(op.result), NEVER_US)]
+    others = list({canonical(op.result): op.result for op in early}.values())
     for value in others[:_MOST_INITIAL]:
         if helps(lambda some: some, value):
             yield (

@@ -40,12 +40,14 @@ from capray.record.foreign.functions import in_words_of, usual_words
 from capray.record.foreign.names import parse_columns
 from capray.record.history import HistoryFile, read_file, read_together
 from capray.record.record import Operation
+from capray.record.room import IN_PARTS
 from capray.report.told_history import Told, tell
 from capray.report.told_log import tell_log
 from capray.text import read_text
 
 # states for each question that is asked of an invalid history, beside the verdict
 _EXCUSE_BUDGET = 20_000
+_PICTURES = (".svg", ".png", ".pdf")
 _MOST_LOGGED = 100_000  # operations of a file that may be one client's log
 # updates that are legal in every state: answers to them alone contradict nothing
 _BLIND = frozenset(
@@ -146,6 +148,7 @@ def _check_each(
     """Print each history's answer; `figure` is drawn of the first that is invalid. Returns how many
     got which answer."""
     (out, err), logs = streams, Logs()
+    beside, wants_figure = err if json else out, figure is not None
     counts = {"valid": 0, "invalid": 0, "unknown": 0, "refused": 0}
     for group in groups:
         name = " ".join(map(str, group))
@@ -162,15 +165,16 @@ def _check_each(
         if json:
             print(as_json(checked, out), file=out)
         else:
-            print_answer(checked, told, proof, len(groups) == 1, out)
+            print_answer(checked, told, proof, len(groups) == 1, out, wants_figure)
         out.flush()
         logs.take(name, ops, checked.evidence)
         if figure is not None and told is not None:
             from capray.report.figures.evidence import write_told
 
             write_told(told, " ".join(Path(one).name for one in group), len(ops), Path(figure))
+            kind = "Picture" if Path(figure).suffix.lower() in _PICTURES else "Page"
+            print(f"{kind}: {figure}", file=beside)
             figure = None
-    beside = err if json else out
     for line in logs.of_one_run():
         print(line, file=beside)
     if len(groups) > 1:
@@ -201,12 +205,15 @@ def _told(
         return by_time and isinstance(answer, Verdict) and answer.status == "valid"
 
     words = checked.model if by_time else ""
-    return tell(ops, found, words, checked.initial, is_valid, history.names, history.timed)
+    start, is_known = checked.initial, checked.sources["initial"] != "inferred"
+    return tell(ops, found, words, start, is_valid, history.names, history.timed, is_known)
 
 
 def _refusal(file: str | Path, error: Exception) -> str:
     if isinstance(error, InputError):
         return str(error)
+    if isinstance(error, MemoryError):
+        return f"{file}: cannot be checked: there is not enough memory; {IN_PARTS}"
     told = " ".join(str(error).split())
     return f"{file}: cannot be checked: {type(error).__name__}: {told}"
 
@@ -273,6 +280,7 @@ def judge(file: str, history: HistoryFile, request: Request) -> tuple[Checked, l
         checked.levels = {level.consistency: level.status for level in answer.levels}
     if verdict.status == "invalid":
         checked.valid_if = _excuses(ops, model, start, consistency, verdict)
+        checked.valid_if += _cut_off(history, ops, verdict, model, start)
     return checked, ops
 
 
@@ -363,6 +371,19 @@ def _excuses(
 
     key = verdict.evidence.key if verdict.evidence is not None else None
     return excuses(ops, model, start, key, is_valid, asked == "linearizable")
+
+
+def _cut_off(
+    history: HistoryFile, ops: list[Operation], verdict: Verdict, model: Model, start: Any
+) -> list[str]:
+    """A last line without an end may have been cut within its last cell."""
+    last = history.open_line and len(ops) == len(history.operations) and history.line(len(ops) - 1)
+    if not last or last != history.open_line:
+        return []
+    answer = _ask(ops[:-1], model, start, verdict.consistency, _EXCUSE_BUDGET, None)
+    if isinstance(answer, Verdict) and answer.status == "valid":
+        return ["the last line, which has no end, were cut off, as while a file is written"]
+    return []
 
 
 def _accepted(consistency: str, budget: int, model: str | None) -> None:

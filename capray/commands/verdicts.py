@@ -31,17 +31,26 @@ _GAVE_UP = "Nothing wrong was found, but the search gave up."
 
 
 def print_answer(
-    checked: Any, told: Told | None, proof: str, is_one: bool, out: TextIO | None = None
+    checked: Any,
+    told: Told | None,
+    proof: str,
+    is_one: bool,
+    out: TextIO | None = None,
+    is_drawn: bool = False,
 ) -> None:
     """Print what was found of a history. `told`: why it is invalid; `proof`: the formal evidence,
-    where it was asked for; `is_one`: no other file is checked."""
+    where it was asked for; `is_one`: no other file is checked; `is_drawn`: a figure was asked for."""
     console = Console(file=out or sys.stdout, highlight=False, soft_wrap=True, markup=False)
     ascii = not _can_write(console.encoding, GUILTY)
-    for line in _lines(checked, told, proof, is_one, ascii):
+    for line in _lines(checked, told, proof, ascii):
         console.print(line)
+    if is_one or told is not None:
+        more = ("  Picture: --figure FILE.html" * (not is_drawn), "  Proof: --proof")
+        see = "".join(more) if told is not None and not proof else ""
+        console.print(Text(_size(checked) + see, TERMINAL["faint"]))
 
 
-def _lines(checked: Any, told: Told | None, proof: str, is_one: bool, ascii: bool) -> list[Text]:
+def _lines(checked: Any, told: Told | None, proof: str, ascii: bool) -> list[Text]:
     lines = [Text(line, TERMINAL["answer"]) for line in _answer(checked, told)]
     if checked.note and (told is None or not checked.note.startswith("key ")):
         lines.append(Text(checked.note))
@@ -53,8 +62,6 @@ def _lines(checked: Any, told: Told | None, proof: str, is_one: bool, ascii: boo
     lines += [Text(f"It would be valid if {excuse}") for excuse in checked.valid_if]
     if proof:
         lines += map(Text, proof.splitlines())
-    if is_one or told is not None:
-        lines.append(Text(_size(checked, told is not None and not proof), TERMINAL["faint"]))
     return lines
 
 
@@ -90,15 +97,14 @@ def _table(told: Told, ascii: bool) -> list[Text]:
     return lines
 
 
-def _size(checked: Any, more: bool) -> str:
+def _size(checked: Any) -> str:
     held = json.dumps(checked.initial, ensure_ascii=False)
     at_first = "" if checked.initial is None else f", {held} at first"
     size = (
         f"{_count(checked.ops, 'request')}, {_count(checked.keys, 'key')} "
         f"({checked.model}{at_first})"
     )
-    see = "  Picture: --figure FILE.html  Proof: --proof" if more else ""
-    return f"{size}, in {took(1000 * checked.check_ms)}.{see}"
+    return f"{size}, in {took(1000 * checked.check_ms)}."
 
 
 def formal(checked: Any, ops: Sequence[Operation], names: Mapping[int, str]) -> str:

@@ -12,6 +12,7 @@ from __future__ import annotations
 import gc
 import gzip
 from collections.abc import Callable, Mapping, Sequence
+from contextlib import suppress
 from itertools import pairwise
 from pathlib import Path
 from typing import Any, NamedTuple
@@ -31,26 +32,41 @@ from capray.record.foreign.events import (
 )
 from capray.record.foreign.fields import EXTRAS
 from capray.record.foreign.intervals import end_unknown, operations_of, since_1970_us
-from capray.record.foreign.names import renamed
+from capray.record.foreign.names import note_idle, renamed
+from capray.record.foreign.outcomes import outcome
 from capray.record.foreign.rows import read_table
 from capray.record.foreign.table import Table
+from capray.record.foreign.times import since_1970
 from capray.record.record import Operation
-from capray.record.room import refuse_too_long
+from capray.record.room import BYTES_A_FOREIGN_LINE, refuse_too_long
 from capray.text import ending, read_text, whole
 
-_DECODER = msgspec.json.Decoder(Operation)
+
+class _Sparse(Operation, kw_only=True):
+    """An operation as it is read: what is null may be left out. Defaults in Operation itself would
+    change what is written."""
+
+    key: str | None = None
+    value: Any = None
+    result: Any = None
+    complete: int | None = None
+
+
+_DECODER, _SPARSE = msgspec.json.Decoder(Operation), msgspec.json.Decoder(_Sparse)
+_OF_A_RUN = ("history.edn", "history.jsonl", "history.json", "history.csv", "history.txt")
 Where = Callable[[int], str]
 NO_COLUMNS: Mapping[str, str] = {}
 
 
 class HistoryFile(NamedTuple):
     """A file's operations, the line on which each begins, the names of processes that have one, and
-    whether it tells the time."""
+    whether it tells the time. `open_line`: the last, where it is a table's and has no end."""
 
     operations: list[Operation]
     line: Callable[[int], int]
     names: dict[int, str]
     timed: bool = True
+    open_line: int = 0
 
 
 def read_history(path: str | Path, columns: Mapping[str, str] = NO_COLUMNS) -> list[Operation]:
@@ -187,39 +203,93 @@ def _take_turns(former: Operation, op: Operation, where: Where, before: int, i: 
 
 
 def _read(path: str | Path, columns: Mapping[str, str]) -> HistoryFile:
+    path = _within(Path(path)) if Path(path).is_dir() else path
     text = read_text(path)
     refuse_too_long(text, path)
-    if not columns:
-        try:
-            ops = _DECODER.decode_lines(text)
-        except msgspec.MsgspecError:
-            pass
-        else:
-            since_1970_us(ops)
-            for op in ops:
-                if op.type == "info":
-                    end_unknown(op)
-            _answers_in_place(ops)
-            lines: list[int] = []
-            history = HistoryFile(ops, lambda i: (lines or _written_lines(text, lines))[i], {})
-            validate(ops, lambda i: f"{path}:{history.line(i)}")
-            return history
-    table, called = renamed(read_table(text, path), columns, str(path))
+    ops = None if columns else _as_ours(text)
+    if ops is None:
+        refuse_too_long(text, path, BYTES_A_FOREIGN_LINE)
+        return _read_foreign(text, str(path), columns)
+    since_1970_us(ops)
+    for op in ops:
+        if op.type == "info":
+            end_unknown(op)
+    _answers_in_place(ops)
+    lines: list[int] = []
+    history = HistoryFile(ops, lambda i: (lines or _written_lines(text, lines))[i], {})
+    validate(ops, lambda i: f"{path}:{history.line(i)}")
+    return history
+
+
+def _within(folder: Path) -> Path:
+    """The history in the folder of a Jepsen run. Raises InputError for another folder."""
+    for name in _OF_A_RUN:
+        for file in (folder / name, folder / f"{name}.gz"):
+            if file.is_file():
+                return file
+    raise InputError(
+        f"{folder}: cannot be read: Is a directory, and has no history.edn; it takes the file of a"
+        " history"
+    )
+
+
+def _as_ours(text: str) -> list[Operation] | None:
+    """The operations of lines that are written as ours; None for others."""
+    with suppress(msgspec.MsgspecError):
+        return _DECODER.decode_lines(text)
+    try:
+        ops: list[Operation] = list(_SPARSE.decode_lines(text))
+    except msgspec.MsgspecError:
+        return None
+    is_plain = all(f == f.strip().lstrip(":") for f in {op.f for op in ops})
+    if not is_plain or since_1970(min(op.invoke for op in ops)) in ("s", "ns"):
+        return None
+    if '"result"' not in text:
+        _note_no_results(ops)
+    for op in ops:
+        op.__class__ = Operation  # which has the same fields
+    return ops
+
+
+def _read_foreign(text: str, file: str, columns: Mapping[str, str]) -> HistoryFile:
+    table, called, idle = renamed(read_table(text, file), columns, file)
     if _are_events(table):
-        ops, places = operations(table, str(path), called)
+        _refuse_single_times(table, called.get("time", "time"), file)
+        ops, places = operations(table, file, called)
     else:
-        ops, places = operations_of(table, str(path), called)
-        if "result" not in table.columns and any(
-            op.f in ASK_NOTHING and op.value is None for op in ops
-        ):
-            note(
-                "no field has what reads found (result): those without are taken to have found null"
-            )
+        ops, places = operations_of(table, file, called)
+        if "result" not in table.columns:
+            _note_no_results(ops)
         _answers_in_place(ops)
-        validate(ops, lambda i: f"{path}:{places[i]}")
-    times = table.columns.get("time", table.columns.get("invoke", []))
-    timed = any(time not in (None, -1, UNSET) for time in times)
-    return HistoryFile(ops, places.__getitem__, _names(table), timed)
+        validate(ops, lambda i: f"{file}:{places[i]}")
+    note_idle(idle, any(op.key is not None for op in ops))
+    clocks = (table.columns.get(name, ()) for name in ("time", "invoke", "complete"))
+    timed = any(time not in (None, -1, UNSET) for times in clocks for time in times)
+    is_open = not text.endswith(("\n", "}", "]", ")"))
+    open_line = text.count("\n") + 1 if is_open else 0
+    return HistoryFile(ops, places.__getitem__, _names(table), timed, open_line)
+
+
+def _note_no_results(ops: Sequence[Operation]) -> None:
+    if any(op.f in ASK_NOTHING and op.value is None for op in ops):
+        note("no field has what reads found (result): those without are taken to have found null")
+
+
+def _refuse_single_times(table: Table, clock: str, file: str) -> None:
+    """Raise InputError where a line is a whole operation with one time, and no event."""
+    if not {"time", "process", "f"} <= table.columns.keys():
+        return
+    if any(outcome(kind) == "invoke" for kind in table.given("type")):
+        return
+    if "duration" in table.columns:
+        raise InputError(
+            f"{file}: {clock} may be when an operation ended, as loggers note it (--columns "
+            f"complete={clock}), or when it began (--columns invoke={clock}): say which"
+        )
+    raise InputError(
+        f"{file}: an operation has one time ({clock}), and it takes its start and its end, or a "
+        f"duration; --columns invoke={clock},complete={clock} says that it took no time"
+    )
 
 
 def _are_events(table: Table) -> bool:

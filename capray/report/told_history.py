@@ -10,8 +10,7 @@ the history judged again, up to that instant.
 
 from __future__ import annotations
 
-import re
-from collections.abc import Callable, Container, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from typing import Any, NamedTuple
 
 from msgspec.structs import replace
@@ -20,60 +19,22 @@ from capray.checkers.evidence import named
 from capray.checkers.values import canonical
 from capray.checkers.verdict import NEVER_US, Evidence
 from capray.record.record import Operation
+from capray.report.told_requests import (
+    READS,
+    Request,
+    Told,
+    answered,
+    asked,
+    quoted,
+    requests_of,
+    shown,
+)
+
+__all__ = ["Request", "Told", "answered", "asked", "requests_of", "shown", "tell"]
 
 MOST_SHOWN = 8  # requests
 MOST_TRIED = 8  # answers that one copy might have given
-_KEYWORD = re.compile(r":[A-Za-z][\w.-]*")  # EDN's
-_LONGEST = 40  # signs of a value
-_ITEMS = 6  # of a list
-_HOUR_US = 3_600_000_000
-READS = ("read", "get")
-_ASKED = {
-    "write": "writes {key} = {value}",
-    "put": "writes {key} = {value}",
-    "read": "reads {key}",
-    "get": "reads {key}",
-    "cas": "writes {key} = {new} if {old}",
-    "delete": "deletes {key}",
-    "append": "appends {value} to {key}",
-    "acquire": "takes the lock {key}",
-    "release": "lets the lock {key} go",
-    "enqueue": "puts {value} into {key}",
-    "dequeue": "takes one out of {key}",
-    "poll": "polls {key}",
-    "add": "adds {value} to {key}",
-    "increment": "adds {value} to {key}",
-    "decrement": "takes {value} from {key}",
-    "remove": "takes {value} out of {key}",
-    "contains": "looks for {value} in {key}",
-    "generate": "asks for a number",
-    "transfer": "moves {value}",
-}
-_NAMELESS = {"dequeue": "the queue", "enqueue": "the queue"}  # where there is one object
 Judge = Callable[[Sequence[Operation]], bool]  # are these valid?
-
-
-class Request(NamedTuple):
-    """One line: when, who asks what, what they were told. `wrong`: they were told something that
-    does not fit. `end` is None where no answer came."""
-
-    when: str
-    asked: str
-    answer: str
-    begin: int
-    end: int | None
-    wrong: bool = False
-
-
-class Told(NamedTuple):
-    """`one_copy`: what it would have said; "" where nobody knows. `guilty`: which of the requests
-    is marked. `since`: from when on what was known that the guilty answer lacks."""
-
-    problem: str
-    one_copy: str
-    requests: list[Request]
-    guilty: int
-    since: tuple[int, str] | None = None
 
 
 class Found(NamedTuple):
@@ -97,6 +58,7 @@ class Case(NamedTuple):
     at: int
     start: Any
     judge: Judge
+    is_start_known: bool = False
 
     @property
     def bad(self) -> Operation:
@@ -136,17 +98,18 @@ def tell(
     judge: Judge,
     names: Mapping[int, str] = {},
     timed: bool = True,
+    is_start_known: bool = False,
 ) -> Told:
     """An invalid history in words. `model`: its name, "" where another level than linearizability
     was asked for; `start`: what a key holds at first; `names`: of processes; `timed`: whether the times
-    are times, and not the order in which requests were noted."""
+    are times, and not the order in which requests were noted; `is_start_known`: somebody said it, and it is no guess."""
     at = _guilty(ops, evidence)
     end = ops[at].complete or 0
     same = [i for i, op in enumerate(ops) if op.key == ops[at].key and i != at]
     before = [i for i in same if ops[i].invoke <= end and ops[i].type != "fail"]
-    case = Case(ops, before, at, start, judge)
+    case = Case(ops, before, at, start, judge, is_start_known)
     explain = _EXPLAINED.get(model, _any_order)
-    cause = explain(case) or _any_order(case) if model else Found(f"{evidence.problem}.")
+    cause = explain(case) or _any_order(case) if model else _as_proved(ops, evidence)
     if cause.problem == "":
         count = len(evidence.operations) or len(evidence.offending)
         these = f"these {count} requests" if count <= MOST_SHOWN else f"{count:,} requests"
@@ -164,32 +127,6 @@ def tell(
     )
 
 
-def requests_of(
-    ops: Sequence[Operation],
-    places: Sequence[int],
-    answers: Mapping[int, str],
-    wrong: Container[int],
-    names: Mapping[int, str],
-    timed: bool,
-) -> list[Request]:
-    """Some requests as lines. `answers`: what is said in place of what they were told; `wrong`:
-    those that do not fit."""
-    times = [op.invoke for op in ops]
-    counted = not timed or max(times) <= 2 * len(ops)  # a clock that counts the events
-    clocks = _clocks([ops[i].invoke for i in places], min(times), not counted)
-    return [
-        Request(
-            clock,
-            f"{_who(ops[i], names)} {asked(ops[i])}",
-            answers.get(i, answered(ops[i])),
-            ops[i].invoke,
-            ops[i].complete,
-            i in wrong,
-        )
-        for i, clock in zip(places, clocks)
-    ]
-
-
 def _guilty(ops: Sequence[Operation], evidence: Evidence) -> int:
     """The last answer that contradicts the others; one that tells something, if there is any."""
     offending = evidence.offending or evidence.operations
@@ -197,79 +134,20 @@ def _guilty(ops: Sequence[Operation], evidence: Evidence) -> int:
     return max(telling or offending, key=lambda i: (ops[i].complete or 0, i))
 
 
-# ---- words ---------------------------------------------------------------------------------------
-
-
-def shown(value: Any) -> str:
-    """A value as a person says it; one that is long is cut off."""
-    if value is None:
-        return "nothing"
-    if isinstance(value, dict):
-        return shown([f"{str(name).lstrip(':')} {shown(one)}" for name, one in value.items()])
-    if isinstance(value, (list, tuple)):
-        some = ", ".join(map(shown, value[:_ITEMS])) or "nothing"
-        return some + (f" and {len(value) - _ITEMS:,} more" if len(value) > _ITEMS else "")
-    text = " ".join(str(value).split()) or '""'
-    text = text[1:] if _KEYWORD.fullmatch(text) else text
-    return text if len(text) <= _LONGEST else text[: _LONGEST - 1] + "\u2026"
-
-
-def _quoted(value: Any) -> str:
-    """The same at the beginning of a sentence."""
-    return f'"{shown(value)}"' if isinstance(value, str) else shown(value)
-
-
-def asked(op: Operation) -> str:
-    """What somebody asked, behind their name: `writes x = 1`."""
-    if isinstance(op.value, dict) and op.f == "transfer":
-        parts = {str(name).lstrip(":"): shown(one) for name, one in op.value.items()}
-        if parts.keys() == {"from", "to", "amount"}:
-            return "moves {amount} from {from} to {to}".format(**parts)
-    pair = op.value if isinstance(op.value, (list, tuple)) and len(op.value) == 2 else (None, None)
-    form = _ASKED.get(op.f, f"asks {op.f}" + ("" if op.value is None else " {value}"))
-    if op.key is None and op.f in _NAMELESS:
-        return form.format(key=_NAMELESS[op.f], value=shown(op.value))
-    told = form.format(key="\0", value=shown(op.value), old=shown(pair[0]), new=shown(pair[1]))
-    if op.key is not None:
-        return told.replace("\0", shown(op.key))
-    return told.replace("\0 = ", "").replace(" to \0", "").replace(" \0", "").replace("\0", "it")
-
-
-def answered(op: Operation) -> str:
-    """What somebody was told."""
-    if op.type == "info" or op.complete is None:
-        return "no answer"
-    if op.type == "fail" or op.result is False:
-        return "refused"
-    return (
-        "ok"
-        if op.result is None and op.f not in (*READS, "dequeue") or op.result is True
-        else shown(op.result)
-    )
-
-
-def _who(op: Operation, names: Mapping[int, str]) -> str:
-    return names.get(op.process, f"client {op.process}")
-
-
-def _clocks(times: Sequence[int], first: int, timed: bool) -> list[str]:
-    """When each request was made, exactly enough to tell them apart; since the history's beginning,
-    where its clock counts from long ago."""
-    if not timed:
-        return [f"no. {time}" for time in times]
-    since = [time - first for time in times] if first > _HOUR_US else list(times)
-    longest = max(since)
-    unit, size = next(
-        (u, s) for u, s in (("s", 1e6), ("ms", 1e3), ("us", 1)) if longest >= s or s == 1
-    )
-    for digits in range(4):
-        told = [f"{time / size:.{digits}f} {unit}" for time in since]
-        if len(set(told)) == len(set(since)):
-            break
-    return told
-
-
 # ---- what is said of an answer, by model ---------------------------------------------------------
+
+
+def _as_proved(ops: Sequence[Operation], evidence: Evidence) -> Found:
+    """For other levels than linearizability: the checker's own words. Where its evidence has writes
+    alone, the reads of their values by one client tell their order."""
+    places = evidence.operations or evidence.offending
+    written = {(ops[i].key, canonical(_written(ops[i]))) for i in places}
+    readers: dict[int, dict[Any, int]] = {}
+    for i, op in enumerate(ops if all(ops[i].f == "write" for i in places) else ()):
+        if op.f in READS and op.type == "ok" and (op.key, canonical(op.result)) in written:
+            readers.setdefault(op.process, {}).setdefault((op.key, canonical(op.result)), i)
+    reads = max(readers.values(), key=len, default={})
+    return Found(f"{evidence.problem}.", beside=reads.values())
 
 
 def _any_order(case: Case) -> Found:
@@ -285,6 +163,8 @@ def _register(case: Case) -> Found | None:
     if bad.f not in (*READS, "cas"):
         return None
     writes = [i for i in case.before if ops[i].f in ("write", "put", "cas", "delete")]
+    if of_another_type := _of_another_type(case, writes):
+        return of_another_type
     newest = sorted(writes, key=lambda i: (ops[i].complete or ops[i].invoke, i), reverse=True)
     values = {
         canonical(value): value for value in (*map(_written, (ops[i] for i in newest)), case.start)
@@ -314,12 +194,31 @@ def _register(case: Case) -> Found | None:
         answers = {i: f"{shown(ops[i].result)}, out of date" for i in reads[: MOST_SHOWN - 3]}
         said = f"A write was lost: no read found {shown(instead)}."
         return Found(said, copy, {**answers, write: "ok, but lost"}, old, since, guilty=write)
+    if not sources and bad.result is not None and case.is_start_known:
+        said = f"A read was out of date: it said {shown(bad.result)}, which was there at first."
+        return Found(said, copy, {case.at: f"{shown(bad.result)}, out of date"}, knew[:1], since)
     if not sources and bad.result is not None:  # it is taken for the value that was there at first
         found = f"{shown(bad.result)}, which nobody wrote"
         return Found(f"A read found {found}.", copy, {case.at: found}, knew[:1], since)
     answer = {case.at: f"{shown(bad.result)}, out of date"}
     said = f"A read was out of date: it said {shown(bad.result)}."
     return Found(said, copy, answer, [*old, *knew[:1]], since)
+
+
+def _of_another_type(case: Case, writes: Sequence[int]) -> Found | None:
+    """A read of the text "7" where the number 7 was written, or the other way round."""
+    found = case.bad.result
+    alike = [i for i in writes if str(_written(case.ops[i])) == str(found)]
+    if not alike or found is None or any(_writes(case.ops[i], found) for i in alike):
+        return None
+    read, wrote = (
+        f"the {'text' if isinstance(value, str) else 'number'} {quoted(value)}"
+        for value in (found, _written(case.ops[alike[-1]]))
+    )
+    way = "These are two values: log what is written and what is read in one form."
+    return Found(
+        f"A read found {read}, where {wrote} was written.", way, {case.at: read}, alike[-1:]
+    )
 
 
 def _text(case: Case) -> Found | None:
@@ -334,10 +233,22 @@ def _text(case: Case) -> Found | None:
         i for i in appended if ops[i].invoke > since and str(ops[i].value) not in str(bad.result)
     ]
     if not missing:
-        return None
+        return _twice(case, appended, str(bad.result))
     lacks = shown(ops[missing[0]].value)
     known = (ops[missing[0]].complete or 0, f"it has {lacks}")
     return Found(f"A read missed {lacks}.", "One copy would have had it.", {}, missing[:3], known)
+
+
+def _twice(case: Case, appended: Sequence[int], answer: str | list[Any]) -> Found | None:
+    """A read that has something more often than all that was written."""
+    values = [case.ops[i].value for i in case.before if case.ops[i].f not in READS]
+    written: Any = "\0".join(map(str, values)) if isinstance(answer, str) else values
+    for i in appended[-MOST_TRIED:]:
+        value = str(case.ops[i].value) if isinstance(answer, str) else case.ops[i].value
+        if (written.count(value), answer.count(value)) == (1, 2):
+            said = f"A read found {shown(value)} twice, which was appended once."
+            return Found(said, "One copy would have had it once.", {}, [i])
+    return None
 
 
 def _conditional(case: Case, fitting: Sequence[Any]) -> Found | None:
@@ -439,7 +350,7 @@ def _queue(case: Case) -> Found | None:
     options = [*(ops[i].value for i in left[:MOST_TRIED]), None]
     instead = next((value for value in options if case.fits(value)), bad.result)
     copy = "" if instead == bad.result else f"One copy would have given {shown(instead)}."
-    value, twice = _quoted(bad.result), [i for i in taken if ops[i].result == bad.result]
+    value, twice = quoted(bad.result), [i for i in taken if ops[i].result == bad.result]
     if bad.result is None:
         missed = f"{shown(ops[left[0]].value)} was" if left else "something was"
         return Found(f"The queue seemed empty, though {missed} in it.", copy, {}, left[:3])
@@ -468,7 +379,7 @@ def _items(case: Case) -> Found | None:
         known = {canonical(ops[i].value) for i in case.before if ops[i].f in ("add", "append")}
         strange = [one for one in answer if canonical(one) not in known - gone]
         if not strange:
-            return None
+            return _twice(case, case.done("append"), answer)
         why = "which was taken out" if canonical(strange[0]) in gone else "which nobody had added"
         return Found(
             f"A read found {shown(strange[0])}, {why}.", copy, {}, [*adds[-3:], *removed[-3:]]

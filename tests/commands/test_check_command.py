@@ -99,13 +99,18 @@ def test_an_initial_value_is_not_inferred_from_a_lie() -> None:
     assert infer_initial([write(1, 0, 5), read(1, 2, 3)], MODELS["register"]) is None
 
 
-def test_every_level_begins_with_what_was_there_at_first(tmp_path: Path) -> None:
-    """7 is read before it is written: it was there before. No weaker level may say otherwise."""
-    ops = [read(7, 0, 9), write(5, 10, 19), write(7, 20, 29), read(5, 10, 19, process=2)]
-    file = save(tmp_path / "h.jsonl", ops)
-    for level in ("linearizable", "ladder", "sequential", "causal"):
+def test_only_the_clock_tells_that_a_written_value_was_there_before(tmp_path: Path) -> None:
+    """Without real time the reader has seen the writes of 3 and 8 the wrong way round."""
+    ops = [write(3, 10, 19, process=1), write(8, 20, 29, process=1)]
+    ops += [read(8, 0, 9, process=2), read(3, 10, 19, process=2)]
+    write_history(file := str(tmp_path / "h.jsonl"), ops)
+    status, out, _ = run(file)
+    assert status == 0 and "8 was found where nothing had written it" in out
+    for level in ("ladder", "sequential", "causal"):
         status, out, _ = run(file, consistency=level)
-        assert status == 0 and "7 was found where nothing had written it" in out, level
+        assert status == 1 and "valid if the initial value were 8" in out, level
+        assert run(file, consistency=level, initial="8")[0] == 0
+    assert run(file, consistency="sequential")[1].count("client 2 reads") == 2
 
 
 def test_what_is_wrong_is_one_line_and_status_two(tmp_path: Path) -> None:

@@ -307,14 +307,6 @@ def test_an_answer_that_is_passed_over_is_said(tmp_path: Path) -> None:
 # ---- initial values, several logs, what is printed -----------------------------------------------
 
 
-def test_what_was_there_before_is_so_for_every_level(tmp_path: Path) -> None:
-    """By the clock 7 was there at first; else the reader would see two writes the wrong way round."""
-    text = "process,f,value,result,invoke,complete\n"
-    text += "1,write,5,,10,19\n1,write,7,,20,29\n2,read,,7,0,9\n2,read,,5,10,19\n"
-    for level in ("linearizable", "sequential", "ladder"):
-        assert told(tmp_path, text, consistency=level)[0] == 0
-
-
 def test_logs_of_one_run_are_judged_as_one(tmp_path: Path) -> None:
     head = "process,f,value,result,invoke,complete\n"
     files = [tmp_path / "ann.csv", tmp_path / "bob.csv"]

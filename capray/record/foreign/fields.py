@@ -16,7 +16,7 @@ USUAL: Mapping[str, str] = {
     " clientname user connection tid goroutine",
     "f": "op operation function func fn method action command cmd opname operationname"
     f" {OPERATIONS}",
-    "key": "object obj item register variable keyname",
+    "key": "object obj item register variable keyname objectid itemid",
     "value": "val argument arg args input written",
     "result": "output answer response returnvalue returned reply ret read",
     "invoke": "start begin call invoked invocation started began starttime begintime calltime"
@@ -33,6 +33,10 @@ USUAL: Mapping[str, str] = {
     "error": "err reason errormessage errmsg",
 }
 
+# of a compare-and-set whose values stand in two columns
+OLD = ("old", "oldvalue", "expected", "expect", "expectedvalue", "compare", "prev", "from")
+NEW = ("new", "newvalue", "desired", "next", "to")
+LOG_LEVELS = frozenset(("level", "loglevel", "lvl", "levelname", "severity", "priority"))
 OUTCOME_COLUMNS = frozenset(("type", *USUAL["type"].split()))
 ENDS = frozenset(USUAL["complete"].split())
 ERRORS = frozenset(("error", *USUAL["error"].split(), "exception", "failure", "failed", "timedout"))

@@ -35,13 +35,13 @@ _ALIKE = (
     ("poll", "consume", "fetch"),
 )
 _GROUPS = {word: words for words in _ALIKE for word in words}
-_OURS = frozenset(words[0] for words in _ALIKE) | {"get", "put"}
+OUR_WORDS = frozenset(words[0] for words in _ALIKE) | {"get", "put"}
 
 
 def usual_words(ops: Sequence[Operation]) -> list[Operation]:
     """The operations by the names that built-in models have, so that one of those can be found."""
     functions = {op.f for op in ops}
-    words = {f: _usual_word(f) for f in functions}
+    words = {f: usual_word(f) for f in functions}
     if functions == {"insert"}:  # Jepsen's adya; SQL has something else beside it
         return list(ops)
     if "append" in words.values():  # to text, which is `put`
@@ -69,9 +69,10 @@ def _renamed(ops: Sequence[Operation], words: Mapping[str, str]) -> list[Operati
     return [msgspec.structs.replace(op, f=words.get(op.f, op.f)) for op in ops]
 
 
-def _usual_word(f: str) -> str:
+def usual_word(f: str) -> str:
+    """Our word for an operation; its own where we have none."""
     word = _letters(f)
-    return word if word in _OURS else _GROUPS.get(word, (f,))[0]
+    return word if word in OUR_WORDS else _GROUPS.get(word, (f,))[0]
 
 
 def _letters(f: str) -> str:

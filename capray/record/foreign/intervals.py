@@ -14,7 +14,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
-from capray.errors import InputError
+from capray.errors import InputError, note
 from capray.record.foreign.edn import key_text
 from capray.record.foreign.events import (
     ASK_NOTHING,
@@ -108,7 +108,19 @@ def _spread(table: Table) -> Table:
                 inner = nested(answered)
                 row["result"] = inner.get("result", inner.get("value"))
         rows.append((line, row))
-    return Table.of(rows)
+    return _numbers_as_words(Table.of(rows))
+
+
+def _numbers_as_words(table: Table) -> Table:
+    """Porcupine's key-value model numbers its operations; a get asks no value."""
+    numbers = table.numbers("f")
+    if numbers is None or not set(numbers.tolist()) <= {0, 1, 2}:
+        return table
+    if any(value not in (None, "", 0) for f, value in zip(numbers, table.cells("value")) if not f):
+        return table
+    note("operations 0, 1 and 2 are read as get, put and append, as Porcupine numbers them")
+    words = [("get", "put", "append")[f] for f in numbers]
+    return Table(table.lines, {**table.columns, "f": words})
 
 
 def _outcome(word: Any, place: str) -> Outcome:

@@ -18,6 +18,8 @@ from capray.record.foreign.fields import (
     ENDS,
     EXTRAS,
     FIELDS,
+    NEW,
+    OLD,
     OPERATIONS,
     OTHER,
     OUTCOME_COLUMNS,
@@ -26,10 +28,13 @@ from capray.record.foreign.fields import (
     TOLD,
     USUAL,
 )
+from capray.record.foreign.functions import OUR_WORDS, usual_word
 from capray.record.foreign.outcomes import as_words, outcome
 from capray.record.foreign.table import Table
 from capray.record.foreign.unused import refuse_telling
 from capray.text import unit_in, without_unit
+
+_ASKS = frozenset(USUAL["f"].split())
 
 
 def parse_columns(text: str | None) -> dict[str, str]:
@@ -37,40 +42,83 @@ def parse_columns(text: str | None) -> dict[str, str]:
     columns: dict[str, str] = {}
     for pair in text.split(",") if text else ():
         ours, equals, theirs = map(str.strip, pair.partition("="))
-        if not equals or ours not in {*TOLD, *OWN} or not theirs:
-            accepts = f"FIELD=COLUMN,..., of the fields {', '.join(TOLD)}"
+        if not equals or ours not in {*TOLD, *OWN, *OUR_WORDS} or not theirs:
+            accepts = f"FIELD=COLUMN,..., of the fields {', '.join(TOLD)}; or read=NAME, write=NAME"
             raise wrong("columns", pair, accepts)
         several = ours == OTHER and OTHER in columns
         columns[ours] = f"{columns[OTHER]}|{theirs}" if several else theirs
     return columns
 
 
-def renamed(table: Table, columns: Mapping[str, str], file: str) -> tuple[Table, dict[str, str]]:
-    """The table by our names, and what the file calls them, where that is another name. `columns`:
-    those that were told. What is not looked at is said. Raises InputError."""
+def renamed(
+    table: Table, columns: Mapping[str, str], file: str
+) -> tuple[Table, dict[str, str], list[str]]:
+    """The table by our names; what the file calls them, where that is another name; and the columns
+    that are not looked at. `columns`: those that were told. Raises InputError."""
     there = table.columns
+    if "valid?" in there:
+        raise InputError(
+            f"{file}: no history: these are Jepsen's results, and the history is history.edn beside"
+            " them"
+        )
     if (
         not columns
         and OWN.issuperset(there)
         and "f" in there
         and not {"invoke", "time"} <= {*there}
     ):
-        return table, {}
-    told = _told(columns, list(there), file)
+        return table, {}, []
+    words = {theirs: word for word, theirs in columns.items() if word in OUR_WORDS}
+    fields = {field: name for field, name in columns.items() if field not in OUR_WORDS}
+    told = _told(fields, list(there), file)
     ours = {name: field for name, field in told.items() if field != OTHER}
     ours |= _usual_names(table, told)
     others = [name for name in there if name not in {**ours, **told}]
-    if idle := refuse_telling(table, ours, others, file):
-        missing = next((field for field in FIELDS if field not in ours.values()), "key")
-        taken = f"--columns {missing}={idle[0]} takes one"
-        note(f"fields that are not looked at: {', '.join(idle)} ({taken})")
+    table, pair = _with_pairs(table, ours, others)
+    others = [name for name in others if name not in pair]
+    idle = refuse_telling(table, ours, others, file, told)
     called = {field: name for name, field in ours.items() if name != field}
     left_out = {name for name in others if name in called} | {*told} - {*ours}
     table = table.renamed({name: field for field, name in called.items()}, left_out)
+    changed = {}
     if "type" in called:
-        words = list(as_words(called["type"], table.cells("type")))
-        table = Table(table.lines, {**table.columns, "type": words})
-    return table, called
+        changed["type"] = list(as_words(called["type"], table.cells("type")))
+    if words:
+        changed["f"] = [words.get(str(f).lstrip(":"), f) for f in table.cells("f")]
+    if "invoke" in fields and fields["invoke"] == fields.get("complete"):  # it took no time
+        changed["invoke"], called["invoke"] = table.cells("complete"), fields["invoke"]
+    return Table(table.lines, {**table.columns, **changed}), called, idle
+
+
+def note_idle(idle: Sequence[str], has_key: bool) -> None:
+    """Say which columns are not looked at."""
+    if idle:
+        way = "" if has_key else " (--columns key=NAME says which one names the object)"
+        note(f"fields that are not looked at: {', '.join(idle)}{way}")
+
+
+def _with_pairs(
+    table: Table, ours: dict[str, str], others: Sequence[str]
+) -> tuple[Table, tuple[str, ...]]:
+    """Where a compare-and-set has its old and its new value in two columns: the table with [old,
+    new] as its value, which `ours` then has, and the columns that went into it."""
+    fields = {field: name for name, field in ours.items()}
+    old, new = (
+        next((name for word in words for name in others if without_unit(name) == word), "")
+        for words in (OLD, NEW)
+    )
+    if not old or "f" not in fields:
+        return table, ()
+    functions = [str(f).lstrip(":") for f in table.cells(fields["f"])]
+    swaps = {f for f in set(functions) if usual_word(f) == "cas"}
+    if not swaps:
+        return table, ()
+    name, values = fields.get("value", "value"), []
+    for f, value, before, after in zip(functions, *map(table.cells, (name, old, new))):
+        value = after if value is None else value
+        values.append([before, value] if f in swaps and not isinstance(value, list) else value)
+    ours[name] = "value"
+    return Table(table.lines, {**table.columns, name: values}), (old, new)
 
 
 def _told(columns: Mapping[str, str], there: Sequence[str], file: str) -> dict[str, str]:
@@ -109,6 +157,8 @@ def _use_of(name: str, table: Table) -> str:
         return name  # `server_ms` is no server
     if word in OUTCOME_COLUMNS and _holds_operations(table.cells(name)):
         return OPERATIONS
+    if word in _ASKS and _holds_events(table.cells(name)):
+        return "event"  # `action`: call or return
     if word in ENDS and set(map(type, table.cells(name))) <= {bool, type(None)}:
         return "success"  # `done`: yes or no
     return word
@@ -120,19 +170,23 @@ def _holds_operations(cells: Iterable[Any]) -> bool:
     return bool(words) and not any(map(outcome, words))
 
 
+def _holds_events(cells: Sequence[Any]) -> bool:
+    """Whether a column of operations' names says instead which rows begin and end one."""
+    if not cells or not outcome(cells[0]):
+        return False
+    kinds = set(map(outcome, set(map(str, cells))))
+    return "invoke" in kinds and "" not in kinds
+
+
 def nested(cells: Mapping[str, Any]) -> dict[str, Any]:
     """A map within a row by our names: f, key, value, result."""
     usual = {one: field for field in FIELDS[1:5] for one in (field, *USUAL[field].split())}
+    usual |= dict.fromkeys(("type", "kind", "optype"), "f")
     return {usual.get(without_unit(name.lstrip(":")), name): cell for name, cell in cells.items()}
 
 
 def refuse_missing(row: Mapping[str, Any], names: Iterable[str], place: str) -> None:
     """Raise InputError where a row lacks one of these fields."""
-    if "valid?" in row:
-        raise InputError(
-            f"{place}: not an operation: these are Jepsen's results, and the history is history.edn"
-            " beside them"
-        )
     for name in names:
         if row.get(name) is None:
             raise InputError(

@@ -13,6 +13,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any
 
+from capray.record.foreign.fields import LOG_LEVELS
 from capray.text import whole, without_unit
 
 _WORDS = {
@@ -43,6 +44,7 @@ CODES = frozenset(
         "rc",
     ]
 )
+_GRAVE = frozenset(("error", "err", "fatal", "critical", "severe", "panic"))  # levels of a log
 _TIMED_OUT = (408, 499)  # of HTTP's 4xx: the server or the client gave up
 
 
@@ -62,6 +64,8 @@ def outcome_of_error(error: Any) -> str:
 def as_words(name: str, cells: Sequence[Any]) -> Sequence[Any]:
     """The cells of a column of outcomes, with words in place of codes, and of 1 and 0."""
     plain, numbers = without_unit(name), set(map(whole, cells)) if _are_plain(cells) else set()
+    if plain in LOG_LEVELS:
+        return ["info" if str(cell).lower() in _GRAVE else "ok" for cell in cells]
     if plain in FLAGS and numbers <= {0, 1, None}:
         return [None if cell is None else "ok" if whole(cell) else "info" for cell in cells]
     codes = [one for one in numbers if one.__class__ is int]

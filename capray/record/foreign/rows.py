@@ -20,11 +20,12 @@ from typing import Any
 import msgspec
 import numpy as np
 
-from capray.errors import InputError
+from capray.errors import InputError, note
+from capray.record.foreign.documents import rows_of_array, rows_of_object
 from capray.record.foreign.edn import EdnError, forms
 from capray.record.foreign.edn_lines import read_lines
 from capray.record.foreign.table import Column, Row, Table
-from capray.text import ending, is_title, separator_of
+from capray.text import as_typed, ending, is_title, separator_of, unframed
 
 READS = "it takes JSON Lines, a table (CSV) or a Jepsen history.edn, either gzipped or not"
 _BEGINS_AS_EDN = re.compile(r"(?:[\s,]|;[^\n]*\n)*(?:[\[(]\s*)?(?:\{\s*:|#[a-z_])")
@@ -45,11 +46,30 @@ _VECTORS = re.compile(
 )  # Knossos' short form
 
 
+# Files that lie beside a history: how they begin, and what they are.
+_OTHERS = (
+    (
+        re.compile(r"(?i)\s*<(?:!doctype|html|head|svg|\?xml)"),
+        "a web page or a picture; the history of a Jepsen run is history.edn beside it",
+    ),
+    (
+        re.compile(r"(?:\s*#.*\n)*\s*(?:[\w.-]+ *= *[\"'\d{\[].*\n|\[\[?[a-z_.]+\]\]? *\n)"),
+        "TOML: `capray run` takes a scenario or a story, `capray import` runs of a real store",
+    ),
+    (
+        re.compile(r'(?:.*\n){0,6}?[\w.:-]+ \{"[^"]+": ?\d+(?:, ?"[^"]+": ?\d+)*\}'),
+        "a log of messages with vector clocks (ShiViz); it takes what clients asked and were told",
+    ),
+)
+
+
 def read_table(text: str, path: str | Path) -> Table:
     """What stands in a file. Raises InputError naming the line, and the form where it is
     another."""
     if _BEGINS_AS_EDN.match(text):
         return read_lines(text) or Table.of(_edn(text, path))
+    if '"' not in text and text.lstrip().startswith(("{", "[")):
+        text = as_typed(text)
     rows = _rows(text, path)
     return rows if isinstance(rows, Table) else Table.of(rows)
 
@@ -57,6 +77,9 @@ def read_table(text: str, path: str | Path) -> Table:
 def _rows(text: str, path: str | Path) -> list[Row] | Table:
     if _VECTORS.match(text.lstrip()):
         return list(_log(_VECTORS.sub(r"\1", text)))
+    for begin, kind in _OTHERS:
+        if begin.match(text[:4000]):
+            raise InputError(f"{path}: no history: this is {kind}")
     if _ASIDE.match(text.lstrip()):
         text = _ASIDE.sub("", text)
     if _BEGINS_AS_JSON.match(text) or text.lstrip().startswith(("[", "{")):
@@ -65,7 +88,7 @@ def _rows(text: str, path: str | Path) -> list[Row] | Table:
         return list(_log(text))
     if ending(path) == ".edn":
         return _edn(text, path)
-    return _table(text, path)
+    return _table(unframed(text), path)
 
 
 def _is_only_edn(text: str, path: str | Path) -> bool:
@@ -111,16 +134,23 @@ def _log(text: str) -> Iterator[Row]:
 
 
 def _json(text: str, path: str | Path) -> list[Row]:
-    """The objects of JSON Lines, or of one array, with their lines."""
+    """The objects of JSON Lines, or of one document, with their lines."""
     if text.lstrip().startswith("["):
-        return _array(text, path)
-    rows = []
-    for number, line in enumerate(text.split("\n"), 1):
+        try:
+            return rows_of_array(text)
+        except msgspec.MsgspecError as error:
+            raise _no_row(text, str(path), str(error)) from None
+    if within := rows_of_object(text, path):
+        return within
+    rows, lines = [], text.split("\n")
+    for number, line in enumerate(lines, 1):
         if line.strip():
             try:
                 row = _value(line)
             except msgspec.MsgspecError as error:
-                raise _no_row(line, f"{path}:{number}", str(error)) from None
+                is_cut = number == len(lines) and "truncated" in str(error)
+                cause = "; the last line has no end: is the file still being written?"
+                raise _no_row(line, f"{path}:{number}", f"{error}{cause * is_cut}") from None
             if not isinstance(row, dict):
                 raise _no_row(line, f"{path}:{number}", "it is no JSON object")
             rows.append((number, row))
@@ -134,27 +164,12 @@ def _value(line: str) -> Any:
     except msgspec.MsgspecError:
         try:
             return json.loads(
-                line, parse_constant=lambda name: None if name == "NaN" else float(name)
+                line.replace("\u00a0", " "),
+                parse_constant=lambda name: None if name == "NaN" else float(name),
             )
         except ValueError:
             pass
         raise
-
-
-def _array(text: str, path: str | Path) -> list[Row]:
-    """A file that is one JSON array: what stands on a line of its own is found there."""
-    try:
-        items = msgspec.json.decode(text, type=list[msgspec.Raw])
-        rows = [msgspec.json.decode(item, type=dict[str, Any]) for item in items]
-    except msgspec.MsgspecError as error:
-        raise _no_row(text, str(path), str(error)) from None
-    data, lines, position, line = text.encode(), [], 0, 1
-    for item in items:
-        start = data.index(bytes(item), position)
-        line += data.count(b"\n", position, start)
-        lines.append(line)
-        position = start
-    return list(zip(lines, rows))
 
 
 def _no_row(line: str, place: str, problem: str) -> InputError:
@@ -189,9 +204,27 @@ def _table(text: str, path: str | Path) -> Table:
         )
     parts, known = [], dict[str, Any]()
     rows = chain([(number, below)] if below else (), rows)
+    if not text.endswith("\n"):
+        rows = _without_cut_end(rows, len(names), path)
     while some := list(islice(rows, _LINES_AT_ONCE)):
         parts.append(_part(names, some, known, path))
     return Table.join(parts)
+
+
+def _without_cut_end(
+    rows: Iterator[tuple[int, list[str]]], width: int, path: str | Path
+) -> Iterator[tuple[int, list[str]]]:
+    """The lines of a file whose last has no end, but that one if it has fewer cells than all."""
+    last, before = next(rows, None), 0
+    for row in rows:
+        assert last is not None
+        width, before = min(width, len(last[1])), before + 1
+        yield last
+        last = row
+    if last is not None and before and len(last[1]) < width:
+        note(f"{path}:{last[0]}: the last line is cut off, as while it is written: passed over")
+    elif last is not None:
+        yield last
 
 
 def _cells(text: str, separator: str) -> Iterator[tuple[int, list[str]]]:

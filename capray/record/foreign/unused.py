@@ -1,7 +1,7 @@
 """Columns that nobody took: one that might change the verdict is refused, and never passed over.
 
 Decides: which columns those are: a second outcome that tells of a failure, a second answer, a clock
-that has the operations in another order.
+that has the operations in another order, the name of the object where there is no key.
 May not know: what an operation is, how a history is judged.
 """
 
@@ -17,7 +17,8 @@ import numpy.typing as npt
 from msgspec import UNSET
 
 from capray.errors import InputError, Note
-from capray.record.foreign.fields import ANSWERS, CLOCKS, ERRORS, OUTCOME_COLUMNS
+from capray.record.foreign.fields import ANSWERS, CLOCKS, ERRORS, LOG_LEVELS, OUTCOME_COLUMNS
+from capray.record.foreign.objects import second_object
 from capray.record.foreign.outcomes import as_words, outcome, outcome_of_error
 from capray.record.foreign.table import Table
 from capray.record.foreign.times import nanoseconds
@@ -32,21 +33,28 @@ Times = npt.NDArray[np.float64]
 
 
 def refuse_telling(
-    table: Table, ours: Mapping[str, str], others: Sequence[str], file: str
+    table: Table,
+    ours: Mapping[str, str],
+    others: Sequence[str],
+    file: str,
+    told: Mapping[str, str] = {},
 ) -> list[str]:
     """The names of the `others` that are worth saying. `ours`: the columns that were taken -> the
-    fields that they are. Raises InputError for one that might change the verdict."""
+    fields that they are; `told`: the same, of those that `--columns` names. Raises InputError for
+    one that might change the verdict."""
     fields = {field: name for name, field in ours.items()}
     for name in others:
         word, cells = without_unit(name), table.cells(name)
         if all(cell is None for cell in cells):
             continue
         field, at = _telling(word, name, cells, table, fields)
-        if field:
+        is_settled = field in told.values()
+        if field and not (is_settled and field in ("invoke", "time")):  # the clock was chosen
+            so_far = "".join(f"{theirs}={column}," for column, theirs in told.items())
+            takes = "" if is_settled else f"{so_far}{field}={name} takes it, "
             raise InputError(
                 f"{file}:{table.lines[at]}: {name}: {cells[at]!r} might change the verdict, and is "
-                "not"
-                f" looked at: --columns {field}={name} takes it, other={name} passes it over"
+                f"not looked at: --columns {takes}{so_far}other={name} passes it over"
             )
     known = {*IDLE, "exception"}
     return [name for name in others if name not in _OF_POLLS and without_unit(name) not in known]
@@ -61,6 +69,8 @@ def _telling(
     if whole and get_close_matches(word, ["result"], 1, 0.8):  # a slip of the pen
         return "result", next(i for i, cell in enumerate(cells) if cell is not None)
     at = -1
+    if word in LOG_LEVELS:
+        return "", -1
     if word in ERRORS or word in OUTCOME_COLUMNS or _are_outcomes(cells):
         field = "error" if word in ERRORS else "type"
         at = _first_failure(field, name, cells, table, fields)
@@ -69,14 +79,18 @@ def _telling(
     elif word in CLOCKS or unit_in(name):
         field = "invoke" if "invoke" in fields else "time"
         at = _first_in_another_order(name, cells, table, fields)
+    elif "key" not in fields:
+        field, at = "key", second_object(word, cells, table, fields)
     return (field, at) if at >= 0 else ("", -1)
 
 
 def _are_outcomes(cells: Cells) -> bool:
-    """Whether a column of another name holds nothing but words for how something ended."""
+    """Whether a column of another name holds nothing but words for how something ended.
+    `INFO` and `ERROR` alone are the levels of a log."""
     words = {cell for cell in cells if cell.__class__ is str}
     return (
         bool(words)
+        and not ("info" in (small := set(map(str.lower, words))) and small <= {"info", "error"})
         and all(cell is None or cell.__class__ is str for cell in cells)
         and all(outcome(word) in ("ok", "fail", "info") for word in words)
     )

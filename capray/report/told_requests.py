@@ -1,0 +1,159 @@
+"""Requests of a history as lines: when, who asked what, what they were told.
+
+Decides: the words for a request, a value and an instant.
+May not know: which requests are shown, and why.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Container, Mapping, Sequence
+from typing import Any, NamedTuple
+
+from capray.record.record import Operation
+
+_KEYWORD = re.compile(r":[A-Za-z][\w.-]*")  # EDN's
+_LONGEST = 40  # signs of a value
+_ITEMS = 6  # of a list
+_HOUR_US = 3_600_000_000
+READS = ("read", "get")
+_ASKED = {
+    "write": "writes {key} = {value}",
+    "put": "writes {key} = {value}",
+    "read": "reads {key}",
+    "get": "reads {key}",
+    "cas": "writes {key} = {new} if {old}",
+    "delete": "deletes {key}",
+    "append": "appends {value} to {key}",
+    "acquire": "takes the lock {key}",
+    "release": "lets the lock {key} go",
+    "enqueue": "puts {value} into {key}",
+    "dequeue": "takes one out of {key}",
+    "poll": "polls {key}",
+    "add": "adds {value} to {key}",
+    "increment": "adds {value} to {key}",
+    "decrement": "takes {value} from {key}",
+    "remove": "takes {value} out of {key}",
+    "contains": "looks for {value} in {key}",
+    "generate": "asks for a number",
+    "transfer": "moves {value}",
+}
+_NAMELESS = {"dequeue": "the queue", "enqueue": "the queue"}  # where there is one object
+
+
+class Request(NamedTuple):
+    """One line: when, who asks what, what they were told. `wrong`: they were told something that
+    does not fit. `end` is None where no answer came."""
+
+    when: str
+    asked: str
+    answer: str
+    begin: int
+    end: int | None
+    wrong: bool = False
+
+
+class Told(NamedTuple):
+    """`one_copy`: what it would have said; "" where nobody knows. `guilty`: which of the requests
+    is marked. `since`: from when on what was known that the guilty answer lacks."""
+
+    problem: str
+    one_copy: str
+    requests: list[Request]
+    guilty: int
+    since: tuple[int, str] | None = None
+
+
+def requests_of(
+    ops: Sequence[Operation],
+    places: Sequence[int],
+    answers: Mapping[int, str],
+    wrong: Container[int],
+    names: Mapping[int, str],
+    timed: bool,
+) -> list[Request]:
+    """Some requests as lines. `answers`: what is said in place of what they were told; `wrong`:
+    those that do not fit."""
+    times = [op.invoke for op in ops]
+    counted = not timed or max(times) <= 2 * len(ops)  # a clock that counts the events
+    clocks = clocks_of([ops[i].invoke for i in places], min(times), not counted)
+    return [
+        Request(
+            clock,
+            f"{who(ops[i], names)} {asked(ops[i])}",
+            answers.get(i, answered(ops[i])),
+            ops[i].invoke,
+            ops[i].complete,
+            i in wrong,
+        )
+        for i, clock in zip(places, clocks)
+    ]
+
+
+def shown(value: Any) -> str:
+    """A value as a person says it; one that is long is cut off."""
+    if value is None:
+        return "nothing"
+    if isinstance(value, dict):
+        return shown([f"{str(name).lstrip(':')} {shown(one)}" for name, one in value.items()])
+    if isinstance(value, (list, tuple)):
+        some = ", ".join(map(shown, value[:_ITEMS])) or "nothing"
+        return some + (f" and {len(value) - _ITEMS:,} more" if len(value) > _ITEMS else "")
+    text = " ".join(str(value).split()) or '""'
+    text = text[1:] if _KEYWORD.fullmatch(text) else text
+    return text if len(text) <= _LONGEST else text[: _LONGEST - 1] + "\u2026"
+
+
+def quoted(value: Any) -> str:
+    """The same at the beginning of a sentence."""
+    return f'"{shown(value)}"' if isinstance(value, str) else shown(value)
+
+
+def asked(op: Operation) -> str:
+    """What somebody asked, behind their name: `writes x = 1`."""
+    if isinstance(op.value, dict) and op.f == "transfer":
+        parts = {str(name).lstrip(":"): shown(one) for name, one in op.value.items()}
+        if parts.keys() == {"from", "to", "amount"}:
+            return "moves {amount} from {from} to {to}".format(**parts)
+    pair = op.value if isinstance(op.value, (list, tuple)) and len(op.value) == 2 else (None, None)
+    form = _ASKED.get(op.f, f"asks {op.f}" + ("" if op.value is None else " {value}"))
+    if op.key is None and op.f in _NAMELESS:
+        return form.format(key=_NAMELESS[op.f], value=shown(op.value))
+    told = form.format(key="\0", value=shown(op.value), old=shown(pair[0]), new=shown(pair[1]))
+    if op.key is not None:
+        return told.replace("\0", shown(op.key))
+    return told.replace("\0 = ", "").replace(" to \0", "").replace(" \0", "").replace("\0", "it")
+
+
+def answered(op: Operation) -> str:
+    """What somebody was told."""
+    if op.type == "info" or op.complete is None:
+        return "no answer"
+    if op.type == "fail" or op.result is False:
+        return "refused"
+    return (
+        "ok"
+        if op.result is None and op.f not in (*READS, "dequeue") or op.result is True
+        else shown(op.result)
+    )
+
+
+def who(op: Operation, names: Mapping[int, str]) -> str:
+    return names.get(op.process, f"client {op.process}")
+
+
+def clocks_of(times: Sequence[int], first: int, timed: bool) -> list[str]:
+    """When each request was made, exactly enough to tell them apart; since the history's beginning,
+    where its clock counts from long ago."""
+    if not timed:
+        return [f"no. {time}" for time in times]
+    since = [time - first for time in times] if first > _HOUR_US else list(times)
+    longest = max(since)
+    unit, size = next(
+        (u, s) for u, s in (("s", 1e6), ("ms", 1e3), ("us", 1)) if longest >= s or s == 1
+    )
+    for digits in range(4):
+        told = [f"{time / size:.{digits}f} {unit}" for time in since]
+        if len(set(told)) == len(set(since)):
+            break
+    return told
