@@ -1,0 +1,122 @@
+"""The pages that need the engine: play.html, own.html, and a course's page.
+
+Decides: what stands on them, and what they may load: engine.js beside them, and nothing else.
+May not know: how the engine is built, where files are written.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping, Sequence
+from html import escape
+from pathlib import Path
+from string import Template
+from urllib.parse import urlencode
+
+import msgspec
+
+from capray import look
+from capray.browser.engine import LICENCES
+from capray.browser.exercise import OURS, Exercise, folders_in, read_exercise
+from capray.play.cast import MOST_NODES, stage_of, stage_of_raw
+from capray.play.incidents import chapters
+from capray.play.page import page
+from capray.policies import POLICIES
+
+WEB = Path(__file__).parent / "web"
+SHARED = ("address", "carrier", "player")  # modules; each after those that it imports
+ALLOWED = (
+    "default-src 'none'; style-src 'unsafe-inline'; img-src data:; worker-src blob:; "
+    "script-src 'self' file: 'unsafe-inline' 'wasm-unsafe-eval'; base-uri 'none'; form-action 'none'"
+)
+GALLERY = {"index.html": "capray", "play.html": "Touch a cluster"}
+OWN_TASK = """This store promises one truth, and has a mistake. “Break it” looks for the cut that shows
+it. Mend the code, or write a store of your own: it runs in your browser, and nowhere else."""
+
+
+def gallery_pages() -> dict[str, str]:
+    """The pages that stand beside the gallery's films, by their names."""
+    sample = Exercise(
+        name="",
+        title="A store of your own",
+        task=OWN_TASK,
+        code=(OURS / "sample.py").read_text(encoding="utf-8"),
+        claims=[],
+        faults=["cut"],
+        sizes=[],
+        checks=[],
+    )
+    tasks = [sample, *map(read_exercise, folders_in(OURS))]
+    return {"play.html": _touch_page(tasks), "own.html": own_page(tasks, GALLERY)}
+
+
+def _touch_page(tasks: Sequence[Exercise]) -> str:
+    stories = [
+        f'<optgroup label="{escape(chapter.title)}">'
+        + _options({one.file: one.title for one in chapter.incidents})
+        + "</optgroup>"
+        for chapter in chapters()
+    ]
+    names = {name: look.policy_name(name, 3).replace("all 3", "all") for name in POLICIES}
+    lesson = stage_of(None, [], [], {}).show()
+    body = Template(_text("touch.html")).substitute(
+        STORIES="".join(stories),
+        POLICIES=_options(dict(sorted(names.items(), key=lambda one: one[1].lower()))),
+        MOST=MOST_NODES,
+        FILMS=_json(msgspec.structs.replace(lesson, live=True)),
+    )
+    links = _links(GALLERY, "play.html") + _task_links(tasks, "own.html")
+    return _page("Touch a cluster", links, body, "touch")
+
+
+def own_page(tasks: Sequence[Exercise], beside: Mapping[str, str] = {}) -> str:
+    """A page with a text field, which opens with the first of these. `beside`: pages that it leads
+    to, with what each link says."""
+    body = Template(_text("own.html")).substitute(TASKS=_json(tasks), MOST=MOST_NODES)
+    return _page(tasks[0].title, _links(beside) + _task_links(tasks), body, "editor", "own")
+
+
+def _page(title: str, links: str, body: str, *modules: str) -> str:
+    empty = stage_of_raw({"policy": "rdbms", "nodes": 1, "workload": {"rate": 0}}).show()
+    script = "\n".join(_text(f"{name}.js") for name in (*SHARED, *modules))
+    return Template(_text("page.html")).substitute(
+        POLICY=ALLOWED,
+        TITLE=escape(title),
+        STYLE=f"{look.css()}\n{_text('style.css')}",
+        LINKS=links,
+        LICENCES=LICENCES,
+        BODY=body,
+        PLAYER=_json(page(empty)),
+        SCRIPT=re.sub(r"^import [^;]*;\n|^export ", "", script, flags=re.MULTILINE),
+    )
+
+
+def _links(pages: Mapping[str, str], here: str = "") -> str:
+    current = {here: ' aria-current="page"'}
+    return "".join(
+        f'<a href="{escape(to)}"{current.get(to, "")}>{escape(says)}</a>'
+        for to, says in pages.items()
+    )
+
+
+def _task_links(tasks: Sequence[Exercise], file: str = "") -> str:
+    return "".join(
+        f'<a href="{file}#{escape(urlencode({"do": one.name}))}" data-task="{escape(one.name)}">'
+        f"{escape(one.title)}</a>"
+        for one in tasks
+    )
+
+
+def _options(names: Mapping[str, str]) -> str:
+    return "".join(
+        f'<option value="{escape(value)}">{escape(says)}</option>' for value, says in names.items()
+    )
+
+
+def _json(data: object) -> str:
+    """As it may stand within a script element."""
+    return msgspec.json.encode(data).decode().replace("<", "\\u003c")
+
+
+def _text(name: str) -> str:
+    return (WEB / name).read_text(encoding="utf-8")

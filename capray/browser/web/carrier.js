@@ -1,0 +1,100 @@
+// Carries questions to capray in a worker of this page, which engine.js beside the page brings.
+
+const SILENT_MS = 15_000; // after so long without a word, code of one's own is taken never to end
+const STARTING = "The databases are starting in your browser…";
+const MISSING = "engine.js is missing beside this page, or could not be loaded";
+// Once the engine is there, neither the page nor code in its worker may load anything more.
+const NOTHING_MORE = "script-src 'unsafe-inline' 'wasm-unsafe-eval'";
+
+/** An answer that the worker did not give. */
+const refusal = (says, line = 0) => ({status: 422, kind: "application/json", body: JSON.stringify({says, line})});
+
+export class Carrier {
+  /** `tell` is told how far an answer is, and "" when there is nothing to wait for. */
+  constructor(tell) {
+    this.tell = tell;
+    this.turn = Promise.resolve();
+  }
+
+  /** Status, kind and body of the answer, after those to earlier questions. `cast` names the stage. */
+  ask(path, cast, question) {
+    this.turn = this.turn.then(() => this._ask(path, cast, question));
+    return this.turn;
+  }
+
+  /** Start the worker, if it is not there: resolves to why it cannot start, or to "". */
+  start() {
+    if (!this.started) {
+      this.tell(STARTING);
+      this.started = this._start().catch((error) => String(error.message ?? error)).then((why) => {
+        if (why) this.started = undefined;
+        this.tell("");
+        return why;
+      });
+    }
+    return this.started;
+  }
+
+  async _start() {
+    const {source, parts} = await engine();
+    this.worker = new Worker(URL.createObjectURL(new Blob([source], {type: "text/javascript"})));
+    return new Promise((done) => {
+      const cannot = (why) => done(`The databases cannot start: this browser, or who serves this page, does not let them (${why})`);
+      this.worker.onerror = (error) => cannot(error.message ?? "no workers");
+      this.worker.onmessage = ({data}) => (data.failed ? cannot(data.failed) : data.started && done(""));
+      this.worker.postMessage(parts);
+    });
+  }
+
+  async _ask(path, cast, question) {
+    const why = await this.start();
+    if (why) return refusal(why);
+    return new Promise((done) => {
+      let line = 0, patience;
+      const wait = () => {
+        clearTimeout(patience);
+        if (cast.code === undefined) return;
+        patience = setTimeout(() => this.stop(`This never ends: it was stopped after ${SILENT_MS / 1000} s`, line), SILENT_MS);
+      };
+      this.answer = (answer) => {
+        clearTimeout(patience);
+        this.answer = this.worker.onmessage = null;
+        done(answer);
+      };
+      this.worker.onmessage = ({data}) => {
+        line = data.line ?? 0;
+        wait();
+        if (data.news) this.tell(String(data.news));
+        else if (data.failed) this.stop(`Python has ended: ${data.failed}`);
+        else if (data.status) this.answer(data);
+      };
+      wait();
+      this.worker.postMessage([path, JSON.stringify(cast), question]);
+    });
+  }
+
+  /** End the worker with what it was asked. The next question starts another. */
+  stop(why, line = 0) {
+    if (!this.answer) return;
+    this.worker.terminate();
+    this.started = undefined;
+    this.answer(refusal(why, line));
+  }
+}
+
+/** The worker's source and the engine's parts. A page that was opened as a file may load a script too. */
+async function engine() {
+  if (!globalThis.caprayEngine) {
+    await new Promise((onload, fail) => document.head.append(
+      Object.assign(document.createElement("script"), {src: "engine.js", onload, onerror: () => fail(new Error(MISSING))})));
+    if (!globalThis.caprayEngine) throw new Error(MISSING);
+    document.head.append(Object.assign(document.createElement("meta"), {httpEquiv: "Content-Security-Policy", content: NOTHING_MORE}));
+  }
+  return globalThis.caprayEngine;
+}
+
+/** What an answer that is no success says, and at which line of the code; 0: at none. */
+export function slipOf({status, body}) {
+  const {says, line} = status === 422 ? JSON.parse(body) : {says: body, line: 0};
+  return {says: String(says), line: Number(line) || 0};
+}

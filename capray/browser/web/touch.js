@@ -1,0 +1,76 @@
+// play.html: any incident, any two databases, any number of machines. The address names them as
+// `capray play` does, and keeps the clicks.
+
+import {NOT_WHOLE, address, copyLink, keep, unpacked} from "./address.js";
+import {Carrier} from "./carrier.js";
+import {$, Player} from "./player.js";
+
+const LESSON = "lesson", USUAL = ["etcd", "redis"];
+
+class Touch {
+  constructor() {
+    this.carrier = new Carrier((news) => this.tell(news));
+    this.player = new Player(this.carrier, () => this.keep());
+    this.words = address();
+    this.words.delete("steps");
+    for (const id of ["story", "first", "second", "nodes"]) $(id).addEventListener("change", () => this.choose(id));
+    $("cluster").addEventListener("submit", (event) => event.preventDefault());
+    $("link").addEventListener("click", async () => this.tell(await copyLink("these databases and your clicks")));
+    $("change").addEventListener("click", () => $("change").setAttribute("aria-expanded", document.body.classList.toggle("choosing")));
+  }
+
+  tell(text, isWrong = false) {
+    $("news").textContent = text;
+    $("news").classList.toggle("wrong", isWrong);
+  }
+
+  /** The stage that the address names. */
+  get cast() {
+    const {words} = this, isBare = !words.has("policy") && !words.has("nodes");
+    const cast = {story: words.get("story") ?? (isBare ? LESSON : ""), policy: words.getAll("policy"), set: words.getAll("set")};
+    if (!cast.story && !cast.policy.length) cast.policy = USUAL;
+    for (const name of ["variant", "link"]) if (words.has(name)) cast[name] = words.get(name);
+    for (const name of ["nodes", "seed"]) if (words.has(name)) cast[name] = /^\d{1,9}$/.test(words.get(name)) ? Number(words.get(name)) : words.get(name);
+    return cast;
+  }
+
+  async open() {
+    this.carrier.start();
+    const steps = await unpacked(address().get("steps")).catch(() => undefined);
+    await this.stage(steps?.split("\n") ?? null);
+    if (steps === undefined) this.tell(`${NOT_WHOLE}: its clicks are left out`, true);
+  }
+
+  async stage(steps) {
+    const {cast} = this;
+    this._form(cast);
+    if (!steps && ["", `story=${LESSON}`].includes(String(this.words))) return this.player.show(cast, $("first-films").textContent);
+    const slip = await this.player.stage(cast, steps);
+    if (slip && !this.player.page) $("stage").textContent = "Choose something else above.";
+    return this.tell(slip?.says ?? "", Boolean(slip));
+  }
+
+  _form({story, policy, nodes = 3}) {
+    $("story").value = story;
+    [$("first").value, $("second").value] = [policy[0] ?? "", policy[1] ?? ""];
+    $("first").options[0].hidden = !story;
+    $("second").options[0].textContent = policy.length ? "none" : "as in the story";
+    $("nodes").value = story ? "" : nodes;
+  }
+
+  /** Somebody has changed this field. A story has its own machines: who names a number leaves it. */
+  choose(id) {
+    const story = id === "nodes" ? "" : $("story").value;
+    const [first, second] = [$("first").value, $("second").value];
+    const policies = story && (id === "story" || (id === "first" && !first)) ? [] : [first, second].filter(Boolean);
+    this.words = new URLSearchParams([...policies.map((name) => ["policy", name]), story ? ["story", story] : ["nodes", $("nodes").value || 3]]);
+    return this.stage(null);
+  }
+
+  keep() {
+    return keep(this.words, {steps: this.player.steps?.join("\n") ?? null});
+  }
+}
+
+globalThis.touch = new Touch();
+await globalThis.touch.open();

@@ -1,0 +1,57 @@
+// The worker: starts Python from the engine's parts, which come as its first message, and then
+// answers questions one after the other (worker.py). It fetches nothing from anywhere.
+
+const MOST_PRINTED = 100; // lines that go with an answer: the last ones
+const START = `
+import sys
+sys.path.insert(0, "/capray")
+from capray.browser.stand_in import in_place_of_numpy
+in_place_of_numpy()
+from capray.browser.worker import Worker
+Worker`;
+let printed = [], answering, turn = Promise.resolve();
+
+/** A part of the engine, as if it had been fetched. */
+function part(text, type = "application/octet-stream") {
+  const bytes = Uint8Array.fromBase64?.(text) ?? bytesOf(atob(text));
+  const plain = new Blob([bytes]).stream().pipeThrough(new DecompressionStream("gzip"));
+  return new Response(plain, {headers: {"Content-Type": type}});
+}
+
+function bytesOf(text) {
+  const bytes = new Uint8Array(text.length);
+  for (let at = 0; at < text.length; at += 1) bytes[at] = text.charCodeAt(at);
+  return bytes;
+}
+
+function print(line) {
+  if (printed.push(line.slice(0, 500)) > MOST_PRINTED) printed.shift();
+}
+
+async function start(parts) {
+  const wasm = await WebAssembly.compileStreaming(part(parts.wasm, "application/wasm")); // says so where it is forbidden
+  WebAssembly.instantiateStreaming = async (_, imports) => ({module: wasm, instance: await WebAssembly.instantiate(wasm, imports)});
+  globalThis.fetch = async (url) => (String(url).endsWith("python_stdlib.zip") ? part(parts.stdlib) : new Response(""));
+  const python = await loadPyodide({indexURL: NOWHERE, createPyodideModule, jsglobals: {},
+    lockFileContents: await part(parts.lock).text(), stdin: () => null, stdout: print, stderr: print});
+  python.unpackArchive(await part(parts.capray).arrayBuffer(), "zip", {extractDir: "/capray"});
+  return python.runPython(START)((news) => postMessage({news}), (line) => postMessage({line}));
+}
+
+onmessage = ({data}) => {
+  turn = turn.then(async () => {
+    try {
+      if (answering) {
+        const answer = answering.ask(...data), [status, kind, body] = answer.toJs();
+        answer.destroy();
+        postMessage({status, kind, body, printed});
+        printed = [];
+      } else {
+        answering = await start(data);
+        postMessage({started: true});
+      }
+    } catch (error) {
+      postMessage({failed: String(error.message ?? error).trim().split("\n").at(-1)});
+    }
+  });
+};
