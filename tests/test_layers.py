@@ -30,7 +30,8 @@ MAY_IMPORT = {
     "searching": "errors files record replica policies scenario simulation engines checkers measures sweep report studies",
     "play": "errors files look record replica policies scenario simulation engines checkers measures",
     "choose": "errors files look record policies scenario engines measures sweep report play",
-    "commands": "errors text files look record replica policies scenario engines checkers measures sweep report studies why searching play choose",
+    "browser": "errors text files look record replica policies scenario engines measures searching play",
+    "commands": "errors text files look record replica policies scenario engines checkers measures sweep report studies why searching play choose browser",
 }
 # They offer what the folders hold, whichever it is.
 FACES = {"__init__", "__main__", "_old_names"}
