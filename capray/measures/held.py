@@ -9,6 +9,7 @@ from typing import Any
 
 import msgspec
 
+from capray.measures.books import books_of, is_try
 from capray.measures.holdings import Tombstone, holdings
 from capray.measures.phases import CRASHES, nodes_with
 from capray.measures.reigns import leading
@@ -26,6 +27,8 @@ def held_at(record: Record, key: str, at_us: int) -> dict[int, list[Any]] | None
     """
     if not record.versions:
         return None
+    if any(is_try(op) and key in op.value["rows"] for op in record.history):
+        return _row_at(record, key, at_us)
     known = [one for one in record.versions if one.at <= at_us and one.key in (key, "")]
     asked = [op for op in record.history if op.key == key and op.invoke <= at_us]
     part = msgspec.structs.replace(record, versions=known, history=asked)
@@ -39,6 +42,14 @@ def held_at(record: Record, key: str, at_us: int) -> dict[int, list[Any]] | None
     if of_key is not None and of_key.merges and counted:  # its updates are a counter's
         return {node: [sum(values)] for node, values in held.items()}
     return held
+
+
+def _row_at(record: Record, row: str, at_us: int) -> dict[int, list[Any]] | None:
+    """The same of a row of transactions; null where nobody ever wrote it."""
+    first = next((one.superseded[0] for one in record.versions or () if one.key == row), None)
+    up = [node for node in record.placement["k0"] if not is_down(record, node, at_us)]
+    held = {node: [books_of(record, node, at_us).now.get(row, first)] for node in up}
+    return None if first is None else held
 
 
 def logs_at_end(record: Record) -> dict[str | None, dict[int, Any]]:

@@ -22,8 +22,8 @@ from capray.measures.staleness import StaleRead, doubtful_reads, gamma_us, stale
 from capray.record.record import Operation, Record
 
 LOCKS = frozenset(("acquire", "release", "lost"))
-# these leave a value that nobody wrote: a total, or nothing after a while
-UNWRITTEN = frozenset(("increment", "write-for"))
+# these leave a value that nobody wrote, or many did: a total, a balance, nothing after a while
+UNWRITTEN = frozenset(("increment", "write-for", "txn"))
 REGISTER = frozenset(("read", "write", "delete", "cas"))
 LOG = frozenset(("append", "poll"))
 Needs = tuple[int | str, int | str]  # of replicas, by a read and a write: a number or a level

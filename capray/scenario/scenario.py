@@ -18,8 +18,10 @@ import msgspec
 from capray.clients import load_library, own_library
 from capray.clients.calls import MESSAGES as CALLS
 from capray.clients.served import Served
+from capray.clients.transactions.application import Application
 from capray.errors import InputError, complaint, complaints, note, show_us, wrong
 from capray.policies import load, newest
+from capray.policies.transactions.messages import MESSAGES as SESSIONS
 from capray.replica.messages import Message, Settings
 from capray.replica.replica import Replica
 from capray.replica.streams import Stream
@@ -31,6 +33,7 @@ from capray.scenario.faults import Fault
 from capray.scenario.links import Link, disk_preset, link_preset, load_files, region_names
 from capray.scenario.members import outsiders, unknown_change
 from capray.scenario.settings import fields_of, settings_of
+from capray.scenario.transactions import applications, groups_of, transaction_problems
 from capray.scenario.triggers import unknown_messages
 from capray.scenario.workload import FOR_THE_NAMED, OF_LOGS, Ask, Workload
 from capray.scenario.written import with_units
@@ -88,6 +91,8 @@ class Scenario(
     trace_us: tuple[int, ...] = ()
     # who asks in place of a client beside each node: clients that know several servers
     clients: tuple[Clients, ...] = ()
+    # what these do in place of single reads and writes (capray/clients/transactions/settings.py)
+    transactions: dict[str, Any] = {}
 
     def resolved(self) -> Scenario:
         """The same scenario with presets, files and settings resolved and everything validated.
@@ -130,6 +135,7 @@ class Scenario(
         yield from complaints([members])
         found = self.policy_settings.problems(nodes)
         yield from [found] if isinstance(found, str) else found  # a list, but who has one forgets
+        yield from transaction_problems(self)
         yield from self._request_problems()
         yield from self._load_problems()
         yield from self._too_many_copies()
@@ -260,7 +266,7 @@ class Scenario(
     @cached_property
     def visitors(self) -> tuple[Visitor, ...]:
         """The machines of clients that know several servers."""
-        return visitors(self.clients, self.first_members, self.policy)
+        return visitors(groups_of(self), self.first_members, self.policy)
 
     @cached_property
     def hosts(self) -> int:
@@ -270,7 +276,8 @@ class Scenario(
     @cached_property
     def messages(self) -> tuple[type[Message], ...]:
         """All that travels."""
-        return self.policy_class.MESSAGES + (CALLS if self.clients else ())
+        sessions = SESSIONS if applications(self) else ()
+        return self.policy_class.MESSAGES + (CALLS if self.clients else ()) + sessions
 
     @cached_property
     def rates(self) -> tuple[float, ...]:
@@ -296,6 +303,8 @@ class Scenario(
             answers = self.policy_class.answers(self.policy_settings)
             library.checks = self.workload.updates == "checked" and "cas" in answers
             library.store_adds = "increment" in answers
+            if isinstance(library, Application):
+                library.deadline_us = self.workload.deadline_us
             return library
         replica = self.policy_class(host, self.nodes, self.policy_settings, stream)
         return Served(replica) if self.clients else replica
@@ -434,7 +443,8 @@ def from_dict(raw: dict[str, Any]) -> Scenario:
         if isinstance(raw.get(name), dict):
             raise wrong(f"[{name}]", "one table", f"[[{name}]], with two brackets, above each")
     try:
-        plain = with_units(raw)
+        plain = with_units({**raw, "transactions": {}})  # those are settings, and names of rows
+        plain["transactions"] = raw.get("transactions", {})
         return msgspec.convert(plain, Scenario).resolved()
     except msgspec.ValidationError as error:
         raise complaint("scenario", plain, str(error), _KNOWN, _CHOICES) from None

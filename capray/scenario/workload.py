@@ -34,6 +34,8 @@ LEADER = -1  # among the nodes' numbers: whoever leads
 OF_LOGS = {"write": "append", "read": "poll"}  # what a read and a write are where keys are logs
 # asked by clients on machines of their own
 FOR_THE_NAMED = ("cas", "acquire", "release", "increment", "write-for")
+# transactions (capray/clients/transactions/programs.py) -> how many rows each is about; 0: any number
+TRANSACTS = {"pay": 2, "leave": 2, "count": 1, "check": 0}
 
 
 class Workload(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
@@ -103,8 +105,12 @@ class Ask(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True)
         "write-for",
         "append",
         "poll",
+        "pay",
+        "leave",
+        "count",
+        "check",
     ] = "read"
-    key: str = "x"
+    key: str = "x"  # of a transaction its rows, with commas between them: payer,payee
     # what is written or added; of a set, the element that is removed; of a cas, what is expected, what
     # is set; of a write-for, what is written, for how many microseconds; of a poll, from where on
     value: int | str | tuple[int | str | None, int | str] | None = None
@@ -121,13 +127,18 @@ class Ask(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True)
         known = operations if logs else ("read", "write", *operations)
         asks = f"what these clients can ask: {', '.join(known)}"
         asks += " (a story's steps: send x 1 at A, poll x at A)" if logs else ""
-        without = self.f in ("read", "delete", "acquire", "release")
+        without = self.f in ("read", "delete", "acquire", "release", "leave", "count", "check")
         whole = self.f == "poll" or (self.value is None) == without
+        rows, wanted = self.key.split(","), TRANSACTS.get(self.f)
+        named = all(rows) and len(set(rows)) == len(rows) == (wanted or len(rows))
+        amount = self.f != "pay" or (isinstance(self.value, int) and 0 < self.value <= 10**12)
         somewhere = f"a node from 0 to {nodes - 1}, or {LEADER}: beside the leader"
         checks = [
             ("at", self.at_us, self.at_us >= 0, "a duration of 0 or more"),
             ("node", self.node, LEADER <= self.node < nodes, somewhere),
-            ("f", self.f, self.f in known, asks),
+            ("f", self.f, self.f in known or self.f in TRANSACTS, asks),
+            ("key", self.key, named or wanted is None, f"{wanted or 'some'} different rows"),
+            ("value", self.value, amount, "an amount to pay, from 1 to 10^12"),
             ("level", self.level, self.level in ("", *levels), at),
             ("value", self.value, whole, "a number or text to write or remove, else nothing"),
         ]

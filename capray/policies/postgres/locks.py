@@ -45,6 +45,7 @@ class Write(msgspec.Struct):
     adds: bool = False
     keeps: bool = False
     connection: str = ""
+    wakes: bool = False  # a transaction's commit that waits for nothing but a processor
 
 
 class Row(msgspec.Struct):

@@ -101,7 +101,7 @@ class Postgres(Replica):
         return "increment", "acquire", "release"
 
     def peek(self, key: str) -> Any:
-        return self.server.log.value(key)
+        return self.server.peek(key)
 
     def doing(self) -> Doing:
         server = self.server

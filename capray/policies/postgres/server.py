@@ -9,7 +9,7 @@ May not know: who watches over it (repmgr.py; capray/policies/patroni), which co
 - Its parts are sessions (queries and commits), senders (its standbys), receiver (the server that it
   follows) and replay.
 
-Simplified: one statement a transaction; LSNs count records; a rewind takes no time.
+Simplified: LSNs count records; a rewind takes no time.
 """
 
 from __future__ import annotations
@@ -87,9 +87,20 @@ class Server:
             Wal: self._on_wal,
             Status: self._on_status,
             Keepalive: self._on_keepalive,
+            **self.sessions.database.handlers,
         }
 
     # ---- what it is ------------------------------------------------------------------------------
+    @property
+    def is_primary(self) -> bool:
+        """Whether it takes writes."""
+        return self.state == PRIMARY
+
+    def peek(self, key: str) -> Any:
+        """What a key holds here, or a row of transactions."""
+        value = self.log.value(key)
+        return self.sessions.database.peek(key) if value is None else value
+
     def take_first_role(self) -> None:
         """Take the role that the settings give this server as the trial begins."""
         first = self.settings.server
@@ -182,6 +193,7 @@ class Server:
                 last[self.log.entries[lsn - 1][1]] = self.log.show(lsn)[1]
         for key, (timeline, lsn, value) in self.log.rows.items():
             self.owner.applied(key, value, (timeline, lsn), last[key])
+        self.sessions.show_transactions(self.log.lsn)
         self._all_is_applied()
 
     def _change(self, what: str, timeline: int, body: Any, sync: bool = True) -> None:
@@ -338,6 +350,8 @@ class Server:
         """The connection with this name stands."""
         if name == self.receiver.name:
             self.receiver.connected()
+        else:
+            self.sessions.database.kernel.connected(name)
 
     def lost(self, peer: int, name: str) -> None:
         """It has ended, or was refused."""
@@ -345,6 +359,8 @@ class Server:
             self.receiver.lost()
         elif name == log_for(peer):
             self.senders.lost(peer)
+        else:
+            self.sessions.database.disconnected(name)
 
     @property
     def streams(self) -> bool:

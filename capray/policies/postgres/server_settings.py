@@ -9,13 +9,13 @@ from typing import Annotated, Literal
 from msgspec import Meta
 
 from capray.policies.postgres.standby_names import Names
-from capray.replica import Settings
+from capray.policies.transactions.settings import TransactionSettings
 
 Time = Annotated[int, Meta(ge=1)]  # microseconds
 Check = tuple[str, bool, str]  # a setting, whether its value is accepted, what is
 
 
-class ServerSettings(Settings, frozen=True):
+class ServerSettings(TransactionSettings, frozen=True):
     """Names and defaults of postgresql.conf in version 15.
 
     server: the node that is primary at first; an index from 0; by choice: node 0

@@ -8,6 +8,9 @@ May not know: standbys, but for how far they have confirmed the log.
   then is answered; the row's lock passes on with it.
 - `synchronous_commit = off` waits for nothing: visible and answered at once, flushed by the log
   writer's next turn.
+- A transaction of several statements (capray/policies/transactions) commits by one record. It is
+  visible when its own process has woken, so two may become visible against the order of the log,
+  which standbys keep: the long fork (seen on 15.18; Jepsen, Amazon RDS for PostgreSQL 17.4).
 """
 
 from __future__ import annotations
@@ -16,7 +19,10 @@ from typing import TYPE_CHECKING
 
 from capray.policies.driver import TERMINATED, Cancel, Result
 from capray.policies.postgres.locks import Row, Write
+from capray.policies.postgres.replay import REPLAY_US
 from capray.policies.postgres.wal import NO_ROW
+from capray.policies.transactions.database import Database
+from capray.policies.transactions.rows import Commit
 
 if TYPE_CHECKING:
     from capray.policies.postgres.server import Server
@@ -30,6 +36,7 @@ class Sessions:
     """The requests of this server's clients that are not answered yet."""
 
     def __init__(self, server: Server) -> None:
+        self.server = server
         self.owner = server.owner
         self.on_disk = server.on_disk
         self.log = server.log
@@ -39,6 +46,45 @@ class Sessions:
         self.commits: dict[int, Write] = {}  # by LSN: logged, not visible yet
         self.queries: dict[tuple[int, int], Write] = {}  # by client node and query
         self.unwritten = 0  # how many of the log's last records no disk has been given yet
+        self.database = Database(self.owner, server.settings, self)
+        self.log.on_cut = self.show_transactions
+
+    # ---- transactions ----------------------------------------------------------------------------
+    def takes_writes(self) -> bool | None:
+        """False at a standby; None where no server runs."""
+        return self.server.is_primary if self.server.state else None
+
+    def log_commit(self, commit: Commit) -> None:
+        """COMMIT of a transaction that has written."""
+        self._write_ahead(Write(CALLER, 0, NO_ROW, commit))
+
+    def stop_waiting(self, commit: Commit) -> bool:
+        """Its client cancels it; whether it would have waited for a standby."""
+        write = next(write for write in self.commits.values() if write.value is commit)
+        write.cancelled = not self.standbys.reached(write.lsn)
+        if write.flushed:
+            self.commit(write)
+        return write.cancelled
+
+    def _wake(self, write: Write) -> None:
+        """A process wakes as the one does that replays the log."""
+        if not write.wakes:
+            write.wakes = True
+            took = REPLAY_US[self.owner.stream.below(len(REPLAY_US))]
+            self.owner.later(took, self._woken, write.lsn)
+
+    def _woken(self, lsn: int) -> None:
+        if lsn in self.commits and self.commits[lsn].wakes:
+            del self.commits[lsn]
+            self.show(lsn)
+
+    def show_transactions(self, lsn: int) -> None:
+        """Those of the log up to here are visible, and no others."""
+        self.database.table.become(
+            ((timeline, at), value)
+            for at, (timeline, key, value) in enumerate(self.log.entries[:lsn], 1)
+            if key == NO_ROW and isinstance(value, dict)
+        )
 
     # ---- a write ---------------------------------------------------------------------------------
     def ask_for_row(self, write: Write) -> None:
@@ -128,6 +174,9 @@ class Sessions:
 
     def commit(self, write: Write) -> None:
         """Visible from now on; then the answer; then the row's next writer."""
+        if write.key == NO_ROW:
+            self._wake(write)
+            return
         owner = self.owner
         order, superseded = self.log.show(write.lsn)
         owner.applied(write.key, write.value, order, superseded)
@@ -188,6 +237,7 @@ class Sessions:
             self._answer(write, "info" if write.lsn else "fail", TERMINATED)
         self.queries.clear()
         self.locks.clear()
+        self.database.terminate()
 
     def show_up_to(self, lsn: int) -> None:
         """Make commits visible that waited for a standby."""
@@ -197,11 +247,13 @@ class Sessions:
 
     def show(self, lsn: int) -> None:
         """A record of the log becomes visible, whoever wrote it."""
-        _, key, value = self.log.entries[lsn - 1]
+        timeline, key, value = self.log.entries[lsn - 1]
         if key != NO_ROW:
             order, superseded = self.log.show(lsn)
             self.owner.applied(key, value, order, superseded)
+        elif isinstance(value, dict):
+            self.database.show((timeline, lsn), value)
 
     def waits(self) -> bool:
         """Whether a commit waits for standbys."""
-        return any(write.flushed for write in self.commits.values())
+        return any(write.flushed and not write.wakes for write in self.commits.values())

@@ -9,13 +9,15 @@ A log sequence number (LSN) counts records here, not bytes.
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from typing import Any
 
 from capray.replica import ACK, WRITE, Message, messages_in
 
 Entry = tuple[int, str, Any]  # the timeline it was written on, key, value
-NO_ROW = ""  # the key of a record that changes no row; its value says what it is
+# The key of a record that is no single write. Its value says what it is; a dict is a transaction's
+# commit (capray/policies/transactions/rows.py).
+NO_ROW = ""
 VACUUM, CHECKPOINT = "vacuum", "checkpoint"
 Fork = tuple[int, int]  # a timeline, and the last LSN that it shares with the one before
 
@@ -72,6 +74,7 @@ class Log:
         self.timeline = 1
         self.forks: tuple[Fork, ...] = ()
         self.rows: dict[str, tuple[int, int, Any]] = {}  # key -> timeline, LSN, value
+        self.on_cut: Callable[[int], None] = lambda shown: None  # up to where it is visible then
 
     @property
     def lsn(self) -> int:
@@ -144,6 +147,7 @@ class Log:
         for lsn in range(1, min(keep, shown) + 1):
             if self.entries[lsn - 1][1] != NO_ROW:
                 self.show(lsn)
+        self.on_cut(min(keep, shown))
         return dropped
 
     def _is_visible(self, key: str, lsn: int) -> bool:

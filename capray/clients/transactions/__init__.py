@@ -1,0 +1,1 @@
+"""An application with transactions: application.py."""

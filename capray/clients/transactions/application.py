@@ -1,0 +1,252 @@
+"""An application that runs transactions on one connection, through libpq: PostgreSQL 15 manual 34.1.
+
+Decides: which server it has a session with, what becomes of each try, what is tried again.
+May not know: what a transaction's statements are (programs.py), who is the primary.
+
+- One transaction at a time: the next waits for the connection, up to the workload's deadline.
+- A try whose connection ends is not done, unless its COMMIT was sent: then nobody knows.
+- Hosts are tried in their order, as for single reads and writes (capray/clients/libpq.py), which
+  have a connection of their own.
+"""
+
+from __future__ import annotations
+
+from collections import deque
+from typing import Any
+
+from capray.clients.libpq import NO_HOST, Libpq
+from capray.clients.transactions.programs import PROGRAMS, THINK, Order, Program, order_of
+from capray.clients.transactions.settings import ApplicationSettings
+from capray.policies.transactions import messages as sql
+from capray.policies.transactions.sockets import CLOSED, Kernel, Socket
+from capray.replica.messages import Request
+from capray.replica.tcp import ORPHAN_US
+
+TIMEOUT = "timeout"
+MOST_CLIENTS = 1 << 20  # a transaction's number is its client's machine, and multiples of this
+
+
+class Try:
+    """One transaction: one try of what was ordered."""
+
+    def __init__(self, request: int, order: Order, number: int, to: int, tries: int = 1) -> None:
+        """`to`: the server that was named (-1: none); `tries`: so far, with this one."""
+        self.request, self.order, self.number, self.to, self.tries = (
+            request,
+            order,
+            number,
+            to,
+            tries,
+        )
+        self.server: int | None = None
+        self.steps: list[sql.Step] = []
+        self.awaits = ""  # the answer to such a statement
+        self.sent_at = self.waited_us = 0
+        self.again: Try | None = None  # the next try
+
+    def told(self, now: int) -> dict[str, Any]:
+        """What a history has as its value, where it ends or is given up `now`."""
+        waits = now - self.sent_at if self.awaits in sql.LOCKING else 0
+        return {
+            "do": self.order.do,
+            "rows": list(self.order.rows),
+            "amount": self.order.amount,
+            "id": self.number,
+            "first_try": self.order.number,
+            "waited_us": self.waited_us + waits,
+        }
+
+    @property
+    def may_be_done(self) -> bool:
+        """Whether its COMMIT is under way."""
+        return self.awaits == sql.COMMIT
+
+
+class Application(Libpq):
+    """Transactions, and libpq's single reads and writes."""
+
+    name = "transactions"
+    claims = "runs transactions, one at a time, on a connection of libpq's"
+    Settings = ApplicationSettings  # type: ignore[assignment]
+    settings: ApplicationSettings
+
+    def __init__(self, *given: Any) -> None:
+        super().__init__(*given)
+        self.deadline_us = 0  # the workload's
+        self.kernel = Kernel(self, self.settings.patience)
+        self.tries: dict[int, Try] = {}  # by request, until its history has it
+        self.queue: deque[Try] = deque()  # the first is under way
+        self.program: Program | None = None  # its statements, once it has a session
+        self.socket: Socket | None = None
+        self.is_open = False  # the session has been taken
+        self.named = -1  # the server that was named when it was opened
+        self.hosts: list[int] = []  # those that are still to be tried
+        self.begun = self.sessions = 0
+
+    # ---- tries -----------------------------------------------------------------------------------
+    def on_request(self, request: Request) -> None:
+        if request.f not in PROGRAMS:
+            super().on_request(request)
+            return
+        number = self._next_number()
+        order = order_of(request.f, request.key, request.value, number)
+        one = self.tries[request.id] = Try(request.id, order, number, request.to)
+        self.queue.append(one)
+        if len(self.queue) > 1 or not self.settings.patient:
+            self.later(self.deadline_us, self._overdue, one)
+        if len(self.queue) == 1:
+            self._begin()
+
+    def _next_number(self) -> int:
+        self.begun += 1
+        return self.begun * MOST_CLIENTS + self.node
+
+    def _begin(self) -> None:
+        """The first of the queue has the connection."""
+        one = self.queue[0]
+        if self.socket is not None and one.to != self.named:
+            self._close()
+        if self.socket is None:
+            known = [host for host in self.servers if host in self.replicas_of("")]
+            self.named, self.hosts = one.to, [one.to] if one.to >= 0 else known or [self.servers[0]]
+            self._try_host()
+        else:
+            one.server = self.socket.peer
+            self.program = PROGRAMS[one.order.do](one.order, self.settings)
+            self._proceed(None)
+
+    def _proceed(self, found: Any = None) -> None:
+        """Send the next statement, or let time pass."""
+        if self.program is None or self.socket is None:
+            return
+        try:
+            wanted = self.program.send(found)
+        except StopIteration:
+            self._end("ok")
+            return
+        if isinstance(wanted, str):
+            how = self.settings
+            thinks = how.think_us + self.stream.below(how.jitter_us + 1)
+            self.later(thinks if wanted == THINK else how.pause_us, self._proceed)
+            return
+        one, socket = self.queue[0], self.socket
+        one.awaits, one.sent_at, socket.watched = wanted.does, self.now, True
+        rows = {row: self.settings.opening(row) for row in wanted.rows}
+        socket.send(sql.Statement(socket.name, one.number, wanted.does, rows, *wanted[2:]))
+        if self.settings.cancel_after_us:
+            self.later(self.settings.cancel_after_us, self._cancel)
+
+    def _cancel(self) -> None:
+        if self.socket is not None and self.program is not None and self.queue[0].awaits:
+            self.socket.send(sql.Interrupt(self.socket.name))
+
+    def _on_outcome(self, socket: Socket, outcome: sql.Outcome) -> None:
+        if outcome.error in (sql.IDLE, sql.READ_ONLY):
+            self._close()
+        if self.program is None:
+            return
+        one = self.queue[0]
+        one.awaits, socket.watched = "", False
+        one.steps += outcome.steps
+        one.waited_us += outcome.waited_us
+        if outcome.error or outcome.warning:
+            self._end("fail" if outcome.error else "ok", outcome.error or outcome.warning)
+        else:
+            self._proceed([step[2] for step in outcome.steps])
+
+    def _overdue(self, one: Try) -> None:
+        """The workload's deadline has come."""
+        if one not in self.queue:
+            return
+        if one is not self.queue[0]:
+            self.queue.remove(one)
+            self.reply(one.request, "fail", None, TIMEOUT)
+        elif not self.settings.patient:
+            self._close()
+            self._broke_off(TIMEOUT)
+
+    def _broke_off(self, why: str) -> None:
+        self._end("info" if self.queue[0].may_be_done else "fail", why)
+
+    def _end(self, outcome: str, error: str | None = None) -> None:
+        """The try under way is over; the next begins."""
+        one, how, self.program = self.queue.popleft(), self.settings, None
+        self.never(self._proceed)
+        retries = {"fail": how.retry != "never", "info": how.retry in ("blindly", "with_key")}
+        if retries.get(outcome) and error != sql.DUPLICATE and one.tries < how.tries:
+            one.again = Try(0, one.order, self._next_number(), one.to, one.tries + 1)
+            self.queue.appendleft(one.again)
+            if not how.patient:
+                self.later(self.deadline_us, self._overdue, one.again)
+        self.reply(one.request, outcome, None, error)
+        if self.queue:
+            self._begin()
+
+    # ---- the session -----------------------------------------------------------------------------
+    def _try_host(self) -> None:
+        """The next host's turn."""
+        self._close()
+        if not self.hosts:
+            self._end("fail", NO_HOST)
+            return
+        host = self.queue[0].server = self.hosts.pop(0)
+        self.sessions += 1
+        self.socket = self.kernel.open(host, f"session{self.node}.{self.sessions}", self._lost)
+        self.socket.send(sql.Open(self.socket.name))
+        self.later(self.settings.connect_timeout_us, self._try_host)
+
+    def _on_opened(self, opened: sql.Opened) -> None:
+        if opened.standby and self.named < 0 and self.settings.target_session_attrs != "any":
+            self._try_host()
+        else:
+            self.is_open = True
+            self.never(self._try_host)
+            self._begin()
+
+    def _close(self) -> None:
+        """Close the connection. Its kernel goes on sending what it holds, for a while."""
+        socket, self.socket = self.socket, None
+        self.never(self._try_host)
+        if socket is not None and self.is_open:
+            socket.send(sql.Terminate(socket.name))
+            socket.forget()
+            self.later(ORPHAN_US, socket.close)
+        elif socket is not None:
+            socket.close()
+        self.is_open = False
+
+    def _lost(self, why: str) -> None:
+        """The connection has ended, or was refused."""
+        was_open, self.is_open, self.socket = self.is_open, False, None
+        if not was_open:
+            self._try_host()
+        elif self.program is not None:
+            self._broke_off(why)
+
+    def on_message(self, src: int, message: Any) -> None:
+        if not isinstance(message, (sql.Opened, sql.Outcome)):
+            super().on_message(src, message)
+        elif self.socket is None or self.socket.name != message.session:
+            self.kernel.reset(src, message.session)
+        else:
+            self.socket.heard()
+            if isinstance(message, sql.Opened):
+                self._on_opened(message)
+            else:
+                self._on_outcome(self.socket, message)
+
+    def on_connected(self, peer: int, name: str = "") -> None:
+        if name:
+            self.kernel.connected(name)
+        else:
+            super().on_connected(peer)
+
+    def on_disconnected(self, peer: int, name: str = "") -> None:
+        socket = self.socket
+        if not name:
+            super().on_disconnected(peer)
+        elif socket is not None and socket.name == name:
+            socket.forgotten = True
+            if not socket.is_overdue():
+                socket.close()
+                self._lost(CLOSED)

@@ -1,0 +1,97 @@
+"""The transactions that people write, each as the statements that it sends.
+
+Decides: what each reads, what it makes of that, what it writes.
+May not know: connections, errors: a transaction that is refused is simply not asked to go on.
+
+A program yields a statement, and is handed the values that it found; or THINK or PAUSE, which take time.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Generator
+from typing import NamedTuple
+
+from capray.clients.transactions.settings import ApplicationSettings
+from capray.policies.transactions.messages import ADD, COMMIT, FOR_UPDATE, INSERT, SELECT, SET
+
+THINK, PAUSE = "think", "pause"
+KEY = "payment"  # with its number, the row that a payment inserts
+
+
+class Order(NamedTuple):
+    """What somebody wants done: a name of PROGRAMS, about these rows. `number`: that of its first
+    try."""
+
+    do: str
+    rows: tuple[str, ...]
+    amount: int
+    number: int
+
+
+def order_of(f: str, key: str, amount: int | None, number: int) -> Order:
+    """That of a request, whose key names the rows with commas between them."""
+    return Order(f, tuple(key.split(",")), amount or 0, number)
+
+
+class Sql(NamedTuple):
+    """A statement, as in capray.policies.transactions.messages."""
+
+    does: str
+    rows: tuple[str, ...] = ()
+    value: int = 0
+    alone: bool = False
+
+
+Program = Generator[Sql | str, list[int], None]
+
+
+def pay(order: Order, how: ApplicationSettings) -> Program:
+    """Move money from the first account to the second, if the first has enough."""
+    payer, payee = order.rows
+    changes = {payer: -order.amount, payee: order.amount}
+    rows = sorted(order.rows) if how.in_order else order.rows
+    in_place = how.style == "in_place"
+    seen = {}
+    for row in (payer,) if in_place else rows:
+        [seen[row]] = yield Sql(FOR_UPDATE if how.style == "for_update" else SELECT, (row,))
+    if seen[payer] < order.amount:
+        yield Sql(COMMIT)
+        return
+    yield THINK
+    for row in rows:
+        change = changes[row]
+        yield Sql(ADD, (row,), change) if in_place else Sql(SET, (row,), seen[row] + change)
+    if how.retry == "with_key":
+        yield Sql(INSERT, (f"{KEY} {order.number}",), order.amount)
+    yield PAUSE
+    yield Sql(COMMIT)
+
+
+def leave(order: Order, how: ApplicationSettings) -> Program:
+    """The first doctor goes home if the second is on call too."""
+    on_call = yield Sql(SELECT, order.rows)
+    yield THINK
+    if all(on_call):
+        yield Sql(SET, order.rows[:1], 0)
+        yield PAUSE
+    yield Sql(COMMIT)
+
+
+def count(order: Order, how: ApplicationSettings) -> Program:
+    """Raise a counter by one."""
+    yield Sql(ADD, order.rows, 1)
+    yield PAUSE
+    yield Sql(COMMIT)
+
+
+def check(order: Order, how: ApplicationSettings) -> Program:
+    """Read some rows in one statement."""
+    yield Sql(SELECT, order.rows, alone=True)
+
+
+PROGRAMS: dict[str, Callable[[Order, ApplicationSettings], Program]] = {
+    "pay": pay,
+    "leave": leave,
+    "count": count,
+    "check": check,
+}

@@ -1,0 +1,75 @@
+"""A scenario's `[transactions]`: which clients have them, and what is refused.
+
+Decides: that every client without a library of its own then is an application with these settings.
+May not know: how a transaction is carried out.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import TYPE_CHECKING
+
+from msgspec.structs import replace
+
+from capray.clients.transactions.application import Application
+from capray.clients.transactions.settings import ApplicationSettings
+from capray.errors import complaints
+from capray.policies.transactions.settings import TransactionSettings
+from capray.scenario.clients import Clients
+from capray.scenario.workload import TRANSACTS
+
+if TYPE_CHECKING:
+    from capray.scenario.scenario import Scenario
+
+STORES = "a store with transactions: rdbms, postgres or patroni"
+SOMEBODY = "[[clients]] beside it, who run them: those beside a node only read and write"
+APART = "a key that no transaction names: those have a table of their own, which `checks` reads"
+
+
+def groups_of(scenario: Scenario) -> tuple[Clients, ...]:
+    """A scenario's clients; with transactions each has their settings below its own."""
+    asked = {one.f for one in scenario.requests}
+    if not scenario.transactions and asked.isdisjoint(TRANSACTS):
+        return scenario.clients
+    shared = {"work": "on_call"} if "leave" in asked else {}
+    shared |= scenario.transactions
+    return tuple(
+        replace(group, library=Application.name, settings=shared | group.settings)
+        if group.library in ("", Application.name)
+        else group
+        for group in scenario.clients
+    )
+
+
+def applications(scenario: Scenario) -> dict[int, ApplicationSettings]:
+    """The machines that run transactions, and how."""
+    settings = enumerate((one.settings for one in scenario.visitors), scenario.nodes)
+    return {host: one for host, one in settings if isinstance(one, ApplicationSettings)}
+
+
+def transaction_problems(scenario: Scenario) -> Iterator[str]:
+    """Complaints, each naming field, value and what it takes."""
+    running, load = applications(scenario), scenario.workload
+    named = [one for one in scenario.requests if one.f in TRANSACTS]
+    if not (running or named or scenario.transactions):
+        return
+    able = isinstance(scenario.policy_settings, TransactionSettings)
+    mode = scenario.effective_cut_mode
+    rows = {row for one in named for row in one.key.split(",")}
+    pays = any(how.work == "transfers" and scenario.rates[host] for host, how in running.items())
+    plain = not (load.delete_share or load.update_share or load.increments or load.ttl_us)
+    works = sorted({how.work for how in running.values()})
+    checks = [
+        ("policy", scenario.policy, able, STORES),
+        ("transactions", scenario.transactions, bool(running), SOMEBODY),
+        ("transactions.work", works, len(works) < 2, "the same for all clients"),
+        ("cut_mode", mode, mode in ("tcp", "hold"), "tcp or hold: a session is a byte stream"),
+        ("workload.keys", load.keys, load.keys > 1 or not pays, "2 accounts or more"),
+        ("transactions", scenario.transactions, plain, "a workload of reads and writes alone"),
+    ]
+    for one in scenario.requests:
+        if one.f in TRANSACTS:
+            checks.append(("request.node", one.node, one.node in running, "one with transactions"))
+        else:
+            checks.append(("request.key", one.key, one.key not in rows, APART))
+    yield from complaints(checks)
