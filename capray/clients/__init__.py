@@ -20,6 +20,7 @@ LIBRARIES = {
     "libpq": "capray.clients.libpq:Libpq",
     "redlock": "capray.clients.redlock:Redlock",
     "redis": "capray.clients.redis:SentinelClient",
+    "transactions": "capray.clients.transactions.application:Application",
     "zookeeper": "capray.clients.zookeeper:Kazoo",
 }
 # policy -> its library
