@@ -4,7 +4,7 @@ const SILENT_MS = 15_000; // after so long without a word, code of one's own is 
 const STARTING = "The databases are starting in your browser…";
 const MISSING = "engine.js is missing beside this page, or could not be loaded";
 // Once the engine is there, neither the page nor code in its worker may load anything more.
-const NOTHING_MORE = "script-src 'unsafe-inline' 'wasm-unsafe-eval'";
+const NOTHING_MORE = "script-src 'unsafe-inline' 'wasm-unsafe-eval'; worker-src blob:";
 
 /** An answer that the worker did not give. */
 const refusal = (says, line = 0) => ({status: 422, kind: "application/json", body: JSON.stringify({says, line})});
