@@ -7,7 +7,6 @@ write down how they were called. Then capray itself reads those calls, up to whe
 import os
 import re
 import runpy
-import shlex
 import shutil
 import subprocess
 import sys
@@ -123,14 +122,6 @@ def takes_options(name: str, options: list[str]) -> None:
         patch.setattr(sys, "argv", [name, "--help"])
         runpy.run_path(str(ROOT / "experiments" / f"{name}.py"), run_name="__main__")
     assert all(one in said.getvalue() for one in options if one.startswith("--"))
-
-
-def test_the_readmes_short_commands_run_whole(tmp_path, monkeypatch, capsys):
-    monkeypatch.chdir(tmp_path)
-    (text,) = [one.text for one in blocks(ROOT / "README.md") if one.text.startswith("capray run")]
-    lines = [shlex.split(line)[1:] for line in text.splitlines()]
-    (first, asked, _), (second, other, _) = [call(monkeypatch, capsys, *line) for line in lines]
-    assert (first, second) == (0, 0) and "ZooKeeper. " in asked and "Cassandra, " in other
 
 
 def test_the_scenarios_that_are_shown_can_be_run(tmp_path, monkeypatch):

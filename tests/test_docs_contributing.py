@@ -24,7 +24,7 @@ def test_the_study_runs_and_imports_what_its_folder_may(
     assert ours and ours <= {"studies", *MAY_IMPORT["studies"].split()}
     options = ("--scale", "ci", "--seeds", "1", "--engine", "local")
     status, answer, _ = call(monkeypatch, capsys, "experiment", "./larger.py", *options)
-    assert status == 0 and answer.startswith("2 trials")
+    assert status == 0 and "\n2 trials, digest " in answer
 
 
 def test_the_shape_cuts_as_it_says() -> None:

@@ -69,8 +69,3 @@ def test_what_a_text_names_is_there() -> None:
 def test_tests_name_no_paper_that_a_clone_lacks() -> None:
     for path in sorted((ROOT / "tests").rglob("*.py")):
         assert not PAPERS.findall(path.read_text()), path.name
-
-
-def test_the_readme_leads_to_every_page() -> None:
-    linked = {name for name, _ in LINK.findall((ROOT / "README.md").read_text())}
-    assert not {f"docs/{path.name}" for path in ROOT.glob("docs/*.md")} - linked

@@ -1,7 +1,6 @@
-"""Tables of docs/ that stand in the source too, and what the README says of the committed results:
-the pages show what the source says.
+"""Tables of docs/ that stand in the source too: the pages show what the source says.
 
-`python tests/test_docs_tables.py` writes them and the README's pictures anew.
+`python tests/test_docs_tables.py` writes them and the lesson's pictures anew.
 """
 
 import ast
@@ -21,11 +20,7 @@ from capray.errors import show_us
 from capray.measures.measure import DEFINED, definition_of
 from capray.play.cast import stage_of
 from capray.policies import POLICIES, load
-from capray.report.cut import Cut, cut_at
-from capray.report.figures.dots import draw_cut
-from capray.report.figures.points import tidy
 from capray.report.figures.svg import four_looks
-from capray.report.headline import headline
 from capray.scenario.distributions import AnyDistribution
 from capray.scenario.distributions import table as table_of
 from capray.scenario.fault_kinds import KINDS
@@ -34,9 +29,7 @@ from capray.scenario.members import CHANGES
 from capray.scenario.scenario import from_dict
 from capray.scenario.shapes import NAMED, complete, resolve
 from capray.simulation.trial import simulate
-from capray.studies.partition_sweep import VARIANTS
 from capray.studies.real_servers import RUNS, measured_servers
-from capray.sweep.results import Results
 from capray.sweep.run import measured
 
 ROOT = Path(__file__).parents[1]
@@ -76,25 +69,6 @@ STORES = {
     "two-phase commit": ("write-all", "prepare_timeout"),
     "Omni-Paxos 0.2.2": ("omnipaxos", "election_timeout"),
 }
-# Of each kind of store one, for the README.
-FEW = (
-    "cassandra ONE, RF n",
-    "zookeeper, leader in majority",
-    "cassandra QUORUM, RF n",
-    "rdbms, server in majority",
-    "write-all",
-)
-PICTURE = """**{bold}**
-
-<picture>
-<source media="(max-width: 600px) and (prefers-color-scheme: dark)" srcset="docs/headline-narrow-dark.svg">
-<source media="(max-width: 600px)" srcset="docs/headline-narrow.svg">
-<source media="(prefers-color-scheme: dark)" srcset="docs/headline-dark.svg">
-<img src="docs/headline.svg" alt="{bold} {proof}">
-</picture>
-"""
-ANSWER = re.compile(r"(<!-- headline -->\n)(.*?</picture>\n)?", re.DOTALL)
-PROOF = re.compile(r"(<!-- proof -->\n)((?:- .*\n)*)")
 READ_FROM = {"H": "history", "V": "versions", "C": "counters"}
 CONTRIBUTING = DOCS / "contributing.md"
 SHOWN_FILE = re.compile(r"^(<!-- (capray/.*) -->\n```python\n)(?:.*\n)*?```\n", re.MULTILINE)
@@ -241,32 +215,10 @@ def near(us: int) -> int:
 
 
 @cache
-def measured_cut() -> Cut:
-    """What the committed results say of a few stores on five machines, cut for 20 s."""
-    names = {variant.label: variant.name_at(5) for variant in VARIANTS}
-    found = Results(ROOT / "results/ci-partition-sweep").rows()
-    kept = [{**row, "name": names[row["label"]]} for row in found if row["label"] in FEW]
-    return cut_at(tidy(kept), 5, "20s", 1_000_000)
-
-
-def with_answer(readme: str) -> str:
-    """The README with what was measured: its first screen proves the sentence that stands above the
-    figure."""
-    bold, proof = headline(measured_cut())
-    lines = "".join(f"- {line}\n" for line in proof.splitlines())
-    picture = PICTURE.format(bold=bold, proof=proof.replace("\n", " "))
-    readme = PROOF.sub(lambda found: found[1] + lines, readme)
-    return ANSWER.sub(lambda found: found[1] + picture, readme)
-
-
-@cache
 def pictures() -> dict[str, str]:
-    """The README's pictures, by their names in docs/."""
+    """The lesson's pictures, by their names in docs/."""
     lesson = msgspec.to_builtins(stage_of(None, [], [], {}).show())
-    return {
-        **four_looks("headline", lambda *look: draw_cut(measured_cut(), *look, titled=False)),
-        **four_looks("lesson", lambda *look: draw_lesson(lesson, *look)),
-    }
+    return four_looks("lesson", lambda *look: draw_lesson(lesson, *look))
 
 
 def rows(heading: tuple[str, ...], body: list[tuple[str, ...]]) -> str:
@@ -305,13 +257,7 @@ def test_a_page_shows_what_the_source_says(page: str, count: int) -> None:
         assert there == table(mark), "run: python tests/test_docs_tables.py"
 
 
-def test_the_readme_shows_what_the_committed_results_say() -> None:
-    text = (ROOT / "README.md").read_text()
-    assert ANSWER.search(text) and PROOF.search(text)
-    assert with_answer(text) == text, "run: python tests/test_docs_tables.py"
-
-
-def test_the_readmes_pictures_are_those_that_capray_draws() -> None:
+def test_the_lessons_pictures_are_those_that_capray_draws() -> None:
     for name, text in pictures().items():
         assert (DOCS / name).read_text() == text, "run: python tests/test_docs_tables.py"
 
@@ -342,7 +288,5 @@ if __name__ == "__main__":
     for name in PAGES:
         path = ROOT / name
         path.write_text(BETWEEN.sub(lambda found: found[1] + table(found[2]), path.read_text()))
-    readme = ROOT / "README.md"
-    readme.write_text(with_answer(readme.read_text()))
     for name, text in pictures().items():
         (DOCS / name).write_text(text)

@@ -416,7 +416,7 @@ def test_a_dead_head_is_told_in_one_line_and_the_sweep_goes_on_elsewhere(tmp_pat
     ), said
     cluster.shutdown()
     done = subprocess.run(
-        [*arguments, "--engine", "local"],
+        [*arguments, "--engine", "local", "--all"],
         cwd=tmp_path,
         check=True,
         capture_output=True,

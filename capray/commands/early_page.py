@@ -4,7 +4,8 @@ Decides: when the page is drawn, and what share of a processor that may take.
 May not know: how a page looks, how trials are run.
 
 The first page waits for no engine: one trial of each policy, the one that the page shows anyway, is
-run here, with the very row that the sweep will have of it. Another one is drawn as soon as every
+run here, with the very row that the sweep will have of it. Where they take long, the first
+few are shown meanwhile. Another page is drawn as soon as every
 point has a trial. The next pages are drawn less and less often, so that drawing takes at most SHARE
 of a processor.
 The sweep's process tells where the sweep stands, a line of JSON at a time, and at last that all trials
@@ -16,10 +17,12 @@ from __future__ import annotations
 
 import html
 import json
+import math
 import os
 import signal
 import sys
 import time
+from collections.abc import Callable
 from contextlib import suppress
 from pathlib import Path
 from select import select
@@ -41,6 +44,7 @@ from capray.sweep.run import run_one
 
 ALONE_S = 10.0  # a trial that takes longer is left to the sweep
 MOST_AHEAD = 16  # of more variants no trial is run here: the page would take half of a sweep's time
+FIRST_S = 1.5  # then the first page is drawn, of the trials that are there
 SHARE = 0.02
 MOST_ROWS = 20_000  # the early pages of a larger sweep are drawn from its first trials
 OFTEN_S, SELDOM_S = 4.0, 60.0  # between two pages
@@ -60,10 +64,10 @@ class Drawer:
         self.sweep = sweep_of(self.manifest)
         self.missing = {_place(point) for point in points(self.sweep)}  # points without a trial
 
-    def run_ahead(self) -> None:
+    def run_ahead(self, meanwhile: Callable[[], None] = lambda: None) -> None:
         """Run the trial of each variant that the page shows, unless it is there. One that fails, or
-        takes long, is the sweep's to tell."""
-        sweep = self.sweep
+        takes long, is the sweep's to tell. `meanwhile`: is called once where that takes FIRST_S."""
+        sweep, due = self.sweep, time.monotonic() + FIRST_S
         opened = opens_with(self.manifest, ())
         by_label: dict[str, list[Point]] = {}
         for point in points(sweep):
@@ -73,6 +77,9 @@ class Drawer:
             point = min(
                 own, key=lambda p: distance(p.nodes, p.duration, duration_us(p.duration), opened)
             )
+            if self.rows and time.monotonic() >= due:
+                due = math.inf
+                meanwhile()
             if key_of(point, sweep.first_seed) not in self.rows:
                 signal.setitimer(signal.ITIMER_REAL, ALONE_S)
                 with suppress(Exception):
@@ -143,7 +150,12 @@ def watch(directory: Path, show: bool) -> None:
     """Draw until the sweep is over, or its process has ended."""
     drawer, lines = Drawer(directory), Lines()
     drawer.look()
-    drawer.run_ahead()
+
+    def first() -> None:
+        if lines.read() and lines.where["total"] and not lines.over:
+            drawer.draw(lines.where, running=True)
+
+    drawer.run_ahead(first)
     due, drawn = 0.0, -1
     while lines.read() and not lines.complete:
         if lines.over:

@@ -130,5 +130,5 @@ def run_study(name: str) -> None:
     keep_figures(directory, **found.page.figures)
     page = draw_study(found, directory)
     say(found.answers, study.columns, given.json)
-    last = f"{len(rows)} trials, digest {digest}\nreport: {page}"
+    last = f"{len(rows)} trials, digest {digest}\nOpen it: {page}"
     print(last, file=sys.stderr if given.json else sys.stdout)

@@ -27,7 +27,7 @@ from capray.sweep.results import Rows
 
 SCALES = ("ci", "default", "full")
 CHOICES = {"engine": ENGINES, "scale": SCALES}
-OF_A_FILE = ("spec", "grid", "measure", "open_")  # what a script does not take
+OF_A_FILE = ("spec", "grid", "measure", "open_", "all_")  # what a script does not take
 PLACE = ("engine", "address", "in_flight", "nodes_per_actor", "fleets", "placement")
 # options that say how, where or how large; all others say what is asked
 MEANS = {*PLACE, "scale", "out", "fresh", "json"}
@@ -142,7 +142,8 @@ def run_script(sweep: Sweep, given: argparse.Namespace) -> tuple[str, Rows, Path
 def run(sweep: Sweep, given: argparse.Namespace) -> None:
     """Run a script's sweep with its options and draw the report."""
     wanted, directory = with_directory(sweep, given)
-    sweep_and_report(wanted, directory, where(given), given.json, command_line(), fresh=given.fresh)
+    how = where(given), given.json, command_line()
+    sweep_and_report(wanted, directory, *how, fresh=given.fresh, every=True)
 
 
 def main(script: Callable[[], int | None]) -> None:

@@ -45,8 +45,8 @@ def page_of(
     width, words = min(width, WIDTH), f"{name}. {in_words(trial)}"
     rows = _rows(trial)
     ends = notes or list(filter(None, [_remark(trial, rows, record, measurement)]))
-    said = sum(len(wrapped(one, WIDTH)) for one in (words, *ends, page))
-    rows = _fitting(trial, rows, LINES - said - 3)  # an empty line, the table's head, its legend
+    said = sum(len(wrapped(one, WIDTH)) for one in (words, *ends))
+    rows = _fitting(trial, rows, LINES - said - 4)  # an empty line, head, legend, the page
     lines = [*(Text(line, TERMINAL["answer"]) for line in wrapped(words, width)), Text()]
     if rows:
         for count in DOTS:
@@ -55,7 +55,7 @@ def page_of(
                 break
         lines += [*table, Text(_legend(rows, ascii) if count else "", TERMINAL["faint"])]
     lines += [Text(line) for one in ends for line in wrapped(one, width)]
-    lines += [Text(line, TERMINAL["faint"]) for line in wrapped(page, width)]
+    lines.append(Text(page, TERMINAL["faint"]))
     return [_in_ascii(line) for line in lines] if ascii else lines
 
 

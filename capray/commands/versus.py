@@ -7,48 +7,53 @@ May not know: how anything was compared.
 from __future__ import annotations
 
 import sys
-import textwrap
+from pathlib import Path
 
 from rich.console import Console
 from rich.text import Text
 
 from capray.commands.summary import encodes
+from capray.commands.terminal_line import columns, wrapped
+from capray.commands.trial_table import NO_PAGE
 from capray.look import TERMINAL, dots, mark, percent
 from capray.report.cut import Served, Store
 from capray.report.told_comparison import DASH, MINUS, Versus
 
-WIDTH = 78
+WIDTH = 80
+KINDS = ("writes", "reads")
 DOTS = 10
+SURE = "(95% sure)"
 _WITHOUT = str.maketrans({MINUS: "-", DASH: "-"})  # in a terminal that has only ASCII
 
 
-def print_versus(told: Versus) -> None:
-    """Print what changed."""
+def print_versus(told: Versus, page: Path | None = None) -> None:
+    """Print what changed. `page`: where it was drawn."""
     console = Console(file=sys.stdout, highlight=False, soft_wrap=True, markup=False)
-    ascii = not encodes(console.encoding, mark("stale"))
-    width = min(WIDTH, console.width - 2) if console.is_terminal else WIDTH
-    lines = [Text(line, TERMINAL["answer"]) for line in textwrap.wrap(told.said, width)]
+    ascii, width = not encodes(console.encoding, mark("stale")), min(WIDTH, columns())
+    lines = [Text(line, TERMINAL["answer"]) for line in wrapped(told.said, width)]
     if told.cut is not None:
-        lines += [Text(), *_stores(told.cut.stores, ascii)]
+        table = _stores(told.cut.stores, ascii, KINDS)
+        lines += [Text(), *(table if len(table[0]) <= width else _stores(told.cut.stores, ascii))]
     if told.changes:
-        lines += [Text(), *_changes(told)]
+        lines += [Text(), *_changes(told, width)]
     unchanged = f" Unchanged: {told.same}." if told.same else ""
-    lines += [Text(), Text(f"{told.ran}{unchanged}  All: --all", TERMINAL["faint"])]
+    ends = [*wrapped(told.ran + unchanged, width), NO_PAGE if page is None else f"Open it: {page}"]
+    lines += [Text(), *(Text(line, TERMINAL["faint"]) for line in ends)]
     for line in lines:
         if ascii:
             line.plain = line.plain.translate(_WITHOUT)
         console.print(line)
 
 
-def _stores(stores: tuple[Store, ...], ascii: bool) -> list[Text]:
-    """How many were answered, ten writes, ten reads, and what was wrong, of each."""
+def _stores(stores: tuple[Store, ...], ascii: bool, kinds: tuple[str, ...] = ()) -> list[Text]:
+    """How many were answered, ten requests of each kind, and what was wrong, of each."""
     wide = max(len(store.name) for store in stores) + 2
     is_lost = any(store.lost for store in stores)
-    head = f"{'':{wide}}answered   {'writes':{DOTS}}  {'reads':{DOTS}}  out of date"
+    head = f"{'':{wide}}answered   {''.join(kind.ljust(DOTS + 2) for kind in kinds)}out of date"
     lines = [Text(head + "  writes lost" * is_lost, TERMINAL["faint"])]
     for store in stores:
         line = Text(f"{store.name:{wide}}{percent(store.answered):>8}   ")
-        for kind in ("writes", "reads"):
+        for kind in kinds:
             line.append_text(
                 _ten([(side.machines, getattr(side, kind)) for side in store.sides], ascii)
             )
@@ -75,18 +80,22 @@ def _ten(sides: list[tuple[int, Served]], ascii: bool) -> Text:
     return line.append(mark("missing", ascii) * counts.missing)
 
 
-def _changes(told: Versus) -> list[Text]:
-    """The changes, each with the range that holds it."""
+def _changes(told: Versus, width: int) -> list[Text]:
+    """The changes, each with the range that holds it: beside it, or in a line of its own."""
     one, other = (name if len(name) <= 18 else name[:17] + "." for name in told.names)
     wide = max(len(change.name) for change in told.changes)
-    first = max(len(one), *(len(change.first) for change in told.changes)) + 3
-    second = max(len(other), *(len(change.second) for change in told.changes)) + 3
-    size = max(len(change.change) for change in told.changes) + 3
-    sure = " (95% sure)" if any(change.between for change in told.changes) else ""
-    head = f"{'':{wide}}{one:>{first}}{other:>{second}}   change{sure}"
-    lines = [Text(head, TERMINAL["faint"])]
+    first = max(len(one), *(len(change.first) for change in told.changes)) + 2
+    second = max(len(other), *(len(change.second) for change in told.changes)) + 2
+    size = max(len("change"), *(len(change.change) for change in told.changes)) + 2
+    ranges = max(len(change.between) for change in told.changes)
+    is_beside = wide + first + second + size + 2 + max(ranges, len(SURE)) <= width
+    head = f"{'':{wide}}{one:>{first}}{other:>{second}}{'change':>{size}}"
+    lines = [Text(head + f"  {SURE}" * bool(ranges and is_beside), TERMINAL["faint"])]
     for change in told.changes:
         line = Text(f"{change.name:{wide}}{change.first:>{first}}{change.second:>{second}}")
-        line.append(f"{change.change:>{size}}")
-        lines.append(line.append(f"  {change.between}", TERMINAL["faint"]))
+        lines.append(line.append(f"{change.change:>{size}}"))
+        if change.between and is_beside:
+            line.append(f"  {change.between}", TERMINAL["faint"])
+        elif change.between:
+            lines.append(Text(f"{SURE} {change.between}".rjust(len(head)), TERMINAL["faint"]))
     return lines

@@ -18,29 +18,37 @@ from capray.report.story import is_partial
 class Broke(NamedTuple):
     """Words for a kind of fault. `said`: `{who}` is `1 of 5 machines, the leader,`, `{was}` is or
     are in the past, `{its}` its or their, `{manner}` how it was worse, if nothing says more;
-    `during`: the time while it lasts; `struck`: a machine that it struck, beside the others."""
+    `during`: the time while it lasts; `struck`: a machine that it struck, beside the others;
+    `state`: what follows "with" in a sweep's sentence."""
 
     said: str
     during: str = "while broken"
     struck: str = "struck"
     manner: str = ""
+    state: str = "{who} struck by {kind}"
 
 
 # kind of fault -> its words; of a kind of the user's own, OTHER
 WORDS = {
     "partition": Broke("{who} {was} cut off", "while cut"),
-    "crash-process": Broke("{who} crashed", "while down", "crashed"),
-    "crash-host": Broke("{who} lost power", "while down", "crashed"),
-    "pause": Broke("{who} stood still", "while paused", "paused"),
-    "slow": Broke("{who} {was} slow", "while slow", "slow"),
-    "skew": Broke("The clock of {who} was {manner}", "while wrong", "wrong", "wrong"),
-    "link": Broke("The links of {who} {manner}", "while slow", "slow", "were worse"),
-    "disk-full": Broke("{who} had a full disk", "while full", "full"),
-    "add": Broke("{who} {was} added"),
-    "remove": Broke("{who} {was} removed"),
-    "replace": Broke("{who} {was} replaced"),
-    "wipe": Broke("{who} lost {its} disk and {was} down", "while down", "wiped"),
-    "force-new-cluster": Broke("{who} went on alone"),
+    "crash-process": Broke("{who} crashed", "while down", "crashed", state="{who} crashed"),
+    "crash-host": Broke("{who} lost power", "while down", "crashed", state="{who} without power"),
+    "pause": Broke("{who} stood still", "while paused", "paused", state="{who} standing still"),
+    "slow": Broke("{who} {was} slow", "while slow", "slow", state="{who} slow"),
+    "skew": Broke(
+        "The clock of {who} was {manner}", "while wrong", "wrong", "wrong", "a wrong clock on {who}"
+    ),
+    "link": Broke(
+        "The links of {who} {manner}", "while slow", "slow", "were worse", "worse links at {who}"
+    ),
+    "disk-full": Broke("{who} had a full disk", "while full", "full", state="a full disk on {who}"),
+    "add": Broke("{who} {was} added", state="{who} added"),
+    "remove": Broke("{who} {was} removed", state="{who} removed"),
+    "replace": Broke("{who} {was} replaced", state="{who} replaced"),
+    "wipe": Broke(
+        "{who} lost {its} disk and {was} down", "while down", "wiped", state="{who} wiped"
+    ),
+    "force-new-cluster": Broke("{who} went on alone", state="{who} going on alone"),
 }
 OTHER = Broke("{kind} struck {who}")
 MOST_PARTS = 4  # of a cut, that are told apart

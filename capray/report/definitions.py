@@ -11,7 +11,7 @@ from typing import Any, NamedTuple
 
 from capray.measures.definition import Definition
 from capray.measures.measure import DEFINITIONS, definition_of
-from capray.report.figures.points import OF_RESULT
+from capray.report.figures.points import BROKE, OF_RESULT
 from capray.sweep.own_measures import is_own
 
 __all__ = ["DEFINITIONS", "Definition", "definition_of"]
@@ -62,7 +62,7 @@ def numbers_of(rows: Sequence[Mapping[str, Any]]) -> list[Measured]:
             "us" if name.endswith("_us") else "count",
         )
         for name in columns
-        if name != OF_RESULT and is_own(name)
+        if name not in (OF_RESULT, BROKE) and is_own(name)
     ]
     lines = [*SUMMARY, *own]
     known = {one.column for one in lines if any(row.get(one.column) is not None for row in rows)}

@@ -12,10 +12,10 @@ from html import escape
 from typing import Any, NamedTuple
 
 from capray.errors import duration_us
-from capray.report.cut import Cut, cut_at, every_cut, opens_with
+from capray.report.cut import Cut, at_each_size, cut_at, every_cut, opens_with
 from capray.report.figures.dots import draw_cut, draw_narrow
 from capray.report.figures.lengths import by_length
-from capray.report.figures.points import Row, deadline_of
+from capray.report.figures.points import Row, deadline_of, labels
 from capray.report.figures.svg import PAGE
 from capray.report.headline import headline, in_words
 from capray.report.page import embedded, folded
@@ -24,17 +24,18 @@ from capray.report.summary import numbers
 MOST_CUTS = 60  # that a page holds drawn; of more, some lengths are left out of its menu
 FIRST = """
 <section id=answer class=first>{heading}<p class=lead id=proof>{proof}</p>{menus}
-<div class=figure><p class=hint>A click on a database shows it second by second.</p>
+<div class=figure><p class=hint>The shares at the right are of the requests that were answered. A click on a database shows it second by second.</p>
 <div class=desk id=dots>{dots}</div><div class=phone id=dots-narrow>{narrow}</div></div>
 {links}{data}</section>"""
 LONGER = """
 <section id=longer><h2>When the cut is shorter, or longer</h2>
 <p class=key>Answered <i class=large></i>on the larger side <i class=small></i>on the smaller side
-<i class=old></i>reads out of date</p><div class=panels id=panels>{panels}</div></section>"""
+<i class=old></i>reads out of date <i class=lost></i>confirmed writes lost</p>
+<div class=panels id=panels>{panels}</div></section>"""
 NUMBERS = "<div id=numbers-at>{numbers}</div>"
 OTHERS = "<details class=fold><summary>The other databases</summary>{others}</details>"
 ONE_LENGTH = "<p class=faint>At this size there was one length of the cut.</p>"
-MENUS = """<p class=menus><label>Cut for <select id=length>{lengths}</select></label>
+MENUS = """<p class=menus><label{uncut}>Cut for <select id=length>{lengths}</select></label>
 <label{hidden}>on <select id=size>{sizes}</select></label>
 <span id=instead class=faint role=status></span></p>"""
 
@@ -88,6 +89,7 @@ class Answer(NamedTuple):
                 for one in in_order(every)
             ),
             sizes="".join(_option(str(one), f"{one} machines", one == nodes) for one in sizes),
+            uncut="" if any(cut.length for cut in self.cuts.values()) else " hidden",
             hidden=" hidden" if len(sizes) < 2 else "",
         )
 
@@ -119,28 +121,28 @@ def _option(value: str, said: str, chosen: bool, missing: bool = False) -> str:
 def answer(rows: Sequence[Row], manifest: Mapping[str, Any]) -> Answer:
     """The answer of a sweep at every length of the cut and every size. `rows`: tidied."""
     shown = opens_with(manifest, rows)
-    sizes = every_cut(rows)
+    sizes, deadline_us, alone = every_cut(rows), deadline_of(manifest), len(labels(rows)) == 1
     cuts: dict[tuple[int, str], Cut] = {}
     pieces: dict[tuple[int, str], dict[str, str]] = {}
     for nodes, lengths in sizes.items():
         step = -(-len(lengths) * len(sizes) // MOST_CUTS)
         kept = [one for i, one in enumerate(lengths) if not i % step or (nodes, one) == shown]
-        own = [cut_at(rows, nodes, one, deadline_of(manifest)) for one in kept]
+        own = [cut_at(rows, nodes, one, deadline_us) for one in kept]
         drawn = "".join(by_length(own)) if len(own) > 1 else ONE_LENGTH
         for length, cut in zip(kept, own):
             at = [row for row in rows if (row["nodes"], row["duration"]) == (nodes, length)]
             cuts[nodes, length] = cut
             pieces[nodes, length] = {
-                **_pieces_of(cut),
+                **_pieces_of(cut, at_each_size(rows, length, deadline_us) if alone else ()),
                 "numbers-at": numbers(at, cut),
                 "panels": drawn,
             }
     return Answer(cuts, pieces, shown)
 
 
-def _pieces_of(cut: Cut) -> dict[str, str]:
+def _pieces_of(cut: Cut, sizes: Sequence[Cut]) -> dict[str, str]:
     """The sentence, its proof and the figure."""
-    bold, proof = headline(cut)
+    bold, proof = headline(cut, sizes)
     first, others = draw_narrow(cut, PAGE)
     return {
         "heading": escape(bold),

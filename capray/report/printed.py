@@ -45,7 +45,7 @@ DOTS = tuple(  # what the dots stand for
 
 KEYS = {
     "answered": "By the length of the cut: answered on the larger side (thick) and on the smaller "
-    "side (thin); reads out of date (orange).",
+    "side (thin); reads out of date (orange), confirmed writes lost (dashed).",
     "allowed": "By the length of the cut: the most that any protocol could answer (pale), reads "
     "answered (thin), writes answered (dashed).",
 }

@@ -10,22 +10,24 @@ table.parquet), single trials within single.TRIAL_BYTES; both packed to a third 
 from __future__ import annotations
 
 import html
-from collections.abc import Callable, Mapping, Sequence
+from collections import Counter
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
 from capray.look import database_name
 from capray.record.record import Record
 from capray.report.broke import Asked
-from capray.report.cut import Cut, cut_at, opens_with
+from capray.report.cut import Cut, at_each_size, opens_with
 from capray.report.definitions import CAPTIONS
 from capray.report.figures import sweep as plots
 from capray.report.figures.lengths import what_copies_allow
 from capray.report.figures.places import LARGEST
-from capray.report.figures.points import Row, deadline_of, labels, narrow, ordered, tidy
+from capray.report.figures.points import BROKE, Row, deadline_of, labels, narrow, ordered, tidy
 from capray.report.figures.settings import against_settings
 from capray.report.figures.times import asks_for_times, times_figure
 from capray.report.opening import Answer, answer
+from capray.report.own_faults import own_faults
 from capray.report.page import INSIDE, LESSON, Status, folded, plot, write_page
 from capray.report.sections import caption, definitions_section, figure_section, run_section
 from capray.report.single import single_section
@@ -86,7 +88,9 @@ def write_report(
     further = plots.further_figures(tidied, answered.shown)
     sections = {
         **_first(tidied, manifest, answered),
-        "single": single_section(_named(trials, manifest), notes=notes, asked=asked),
+        "single": single_section(
+            _named(trials, manifest), notes=notes, asked=asked, among=_among(rows)
+        ),
         "theorem": theorem_section(tidied, manifest, answered.shown),
         "numbers": answered.numbers(),
         **{name: figure_section(name, figure, fold=True) for name, figure in further.items()},
@@ -116,6 +120,13 @@ def write_early_report(
         "run": run_section(rows, manifest),
     }
     _write(path, answered, sections, rows, manifest, (), status)
+
+
+def _among(rows: Sequence[Row]) -> dict[str, int]:
+    """How many runs the point of each trial has, by the digest of its record."""
+    places = [(row.get("label"), row.get("nodes"), row.get("duration")) for row in rows]
+    runs = Counter(places)
+    return {str(row.get("record")): runs[place] for row, place in zip(rows, places)}
 
 
 def _first(tidied: Sequence[Row], manifest: Mapping[str, Any], answered: Answer) -> dict[str, str]:
@@ -192,24 +203,34 @@ def _kicker(rows: Sequence[Row], manifest: Mapping[str, Any]) -> str:
 
 def shown_cut(rows: Sequence[Row], manifest: Mapping[str, Any]) -> Cut:
     """The databases at the size and the length of the cut that a sweep's page opens with."""
-    tidied = tidy(with_names(ordered(rows, variants_of(manifest)), manifest))
-    return cut_at(tidied, *opens_with(manifest, tidied), deadline_of(manifest))
+    return shown_cuts(rows, manifest)[0]
+
+
+def shown_cuts(rows: Iterable[Row], manifest: Mapping[str, Any]) -> tuple[Cut, list[Cut]]:
+    """The same, and that cut in clusters of each size."""
+    tidied = tidy(with_names(ordered(narrow(rows, DRAWN_FROM), variants_of(manifest)), manifest))
+    nodes, length = opens_with(manifest, tidied)
+    sizes = at_each_size(tidied, length, deadline_of(manifest))
+    return next(cut for cut in sizes if cut.nodes == nodes), sizes
 
 
 def with_names(rows: Sequence[Row], manifest: Mapping[str, Any]) -> list[Row]:
     """The rows with what their stores are called in clusters of their size, where that tells them
-    apart."""
-    names = {}
+    apart; and with what broke beside the cut."""
+    names, broke = {}, own_faults(manifest)
     for nodes in {row.get("nodes") or 0 for row in rows}:
         by_label = _names(manifest, nodes)
         called = list(by_label.values())
         names[nodes] = {label: name for label, name in by_label.items() if called.count(name) == 1}
-    return [
-        {**row, "name": name}
-        if (name := names[row.get("nodes") or 0].get(str(row.get("label"))))
-        else row
-        for row in rows
-    ]
+
+    def named(row: Row) -> Row:
+        label, nodes = str(row.get("label")), row.get("nodes") or 0
+        place = label, nodes, str(row.get("duration"))
+        words = {"name": names[nodes].get(label), BROKE: broke.get(place)}
+        more = {column: said for column, said in words.items() if said}
+        return row | more if more else row
+
+    return list(map(named, rows))
 
 
 def _names(manifest: Mapping[str, Any], nodes: int) -> dict[str, str]:

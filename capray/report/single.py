@@ -8,7 +8,7 @@ May not know: how a trial is drawn.
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import lru_cache
 from html import escape
@@ -54,13 +54,15 @@ WHY = """
 @dataclass(frozen=True)
 class Shown:
     """A trial that is shown: what was drawn of it once is known by its title and digest. `asked`:
-    what its scenario says of its fault; `alone`: the page's heading has its name and its words."""
+    what its scenario says of its fault; `alone`: the page's heading has its name and its words;
+    `among`: the runs of its point."""
 
     title: str
     digest: str
     record: Record = field(compare=False)
     asked: Asked = UNASKED
     alone: bool = False
+    among: int = 1
 
 
 def single_section(
@@ -69,14 +71,16 @@ def single_section(
     notes: Sequence[str] = (),
     asked: Sequence[Asked] = (),
     alone: bool = False,
+    among: Mapping[str, int] = {},
 ) -> str:
     """The section; empty without trials. `light`: only the one that tells most, without what is
     behind it. `notes`: what must be known of their faults; `asked`: what their scenarios say of
-    them, a trial each. `alone`: it is the page's only trial, which its heading tells."""
+    them, a trial each. `alone`: it is the page's only trial, which its heading tells. `among`: how
+    many runs the point of a trial has, by the digest of its record."""
     if not trials:
         return ""
     shown = [
-        Shown(title, record.digest(), record, own, alone)
+        Shown(title, digest := record.digest(), record, own, alone, among.get(digest, 1))
         for (title, record), own in zip(trials, chain(asked, repeat(UNASKED)))
     ]
     first = max(range(len(shown)), key=lambda i: (variety(_told_trial(shown[i])), -i))
@@ -157,8 +161,8 @@ def strips_of(trial: Shown) -> dict[str, str]:
     """Every request of a trial as a stroke, by the id of the place in the page."""
     told, name = _told_trial(trial), "" if trial.alone else trial.title
     return {
-        "strips": draw_trial(told, name, True, PAGE),
-        "strips-narrow": draw_trial(told, name, False, PAGE),
+        "strips": draw_trial(told, name, True, PAGE, trial.among),
+        "strips-narrow": draw_trial(told, name, False, PAGE, trial.among),
     }
 
 

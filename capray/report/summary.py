@@ -15,6 +15,7 @@ from capray.report.cut import Cut, Store
 from capray.report.definitions import Measured, definition_of, numbers_of
 from capray.report.figures.points import Estimate, Row, best_estimate
 from capray.report.figures.style import brief, of_trials
+from capray.report.headline import what_broke
 
 SEEN = (  # of these columns, those that were measured
     "availability_during",
@@ -36,10 +37,9 @@ def numbers(rows: Sequence[Row], cut: Cut) -> str:
     columns = numbers_of(rows)
     seen = [one for one in columns if one.column in SEEN]
     others = [one for one in columns if one not in seen]
-    length = f"cut for {cut.length}" if cut.length else "nothing cut"
     more = OTHERS.format(count=len(others), table=_table(rows, cut, others, truth=False))
     return WHOLE.format(
-        said=f"{cut.nodes} machines, {length}",
+        said=escape(f"With {what_broke(cut)}"),
         seen=_table(rows, cut, seen, truth=True),
         others=more if others else "",
     )

@@ -96,9 +96,9 @@ def _is_seen(line: Line) -> bool:
 def _nothing(rows: Sequence[Row], names: tuple[str, str], table: Sequence[Line]) -> Versus:
     """Two results that are alike wherever both were measured."""
     small = sum(line["told_apart"] is True for line in table)
-    said = f"{names[1]} or {names[0]}: no difference that these runs can show."
+    said = f"{names[0]} and {names[1]}: no difference that these runs can show."
     if small:
-        said = f"{names[1]} or {names[0]}: what differs is too small to matter."
+        said = f"{names[0]} and {names[1]}: what differs is too small to matter."
     places = {_place_of(line) for line in table}
     ran = _ran(rows, next(iter(places)), table, table)
     if len(places) > 1:
@@ -122,11 +122,14 @@ def _place(table: Sequence[Line], opened: tuple[int, str]) -> Place:
 def names_of(
     manifests: tuple[Mapping[str, Any], Mapping[str, Any]], folders: tuple[str, str]
 ) -> tuple[str, str]:
-    """What the two are called: by the setting in which they differ, else by their folders."""
-    own: list[Sequence[Any]] = [
-        (manifest.get("spec") or {}).get("variants") or () for manifest in manifests
-    ]
-    if all(len(variants) == 1 for variants in own):
+    """What the two are called: by their databases, by the setting in which they differ, else by
+    their folders."""
+    specs = [manifest.get("spec") or {} for manifest in manifests]
+    own: list[Sequence[Any]] = [spec.get("variants") or [spec.get("scenario")] for spec in specs]
+    if all(len(variants) == 1 and variants[0] for variants in own):
+        first, second = (LOOK.names.get(it[0].get("policy", ""), "") for it in own)
+        if first and second and first != second and "{" not in first + second:
+            return first, second
         one, other = ({**variants[0].get("settings", {})} for variants in own)
         apart = [name for name in {**one, **other} if one.get(name) != other.get(name)]
         values = [

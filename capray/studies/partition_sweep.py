@@ -1,14 +1,13 @@
-"""The main job: what does each policy give up while the network is cut, and for how long?
+"""The main job: what does each database give up while the network is cut, and for how long?
 
-Policies (one relational server, ZooKeeper, write-all, Cassandra at ONE and QUORUM, with three
-replicas and with one on every node, PostgreSQL under Patroni) x partition duration x cluster size x
-seeds; a clean cut into a minority and a majority, the leader on either side. The same as `capray
-sweep`.
+Set-ups x lengths of the cut x cluster sizes x seeds. One cut for all: a clean one, with the leader
+among the (n - 1) / 2 nodes that are cut off. The same as `capray sweep`. Its page opens with a
+minute, for after 20 s Redis and PostgreSQL have no new leader yet, and lose nothing.
 
-`full` has the whole grid; `default` fits a minute on two cores, `ci` half of one. Durations 43 s and
-90 s are incidents at GitHub (2018 and 2012). The cut is clean: a minority of (n - 1) / 2 nodes.
-At the default scale a point gets 3 seeds, and up to 8 where the 95 % interval of the share of requests
-that were answered during the cut is wider than 30 points: mostly short cuts, which meet few requests.
+`default` has what that page shows, and takes less than a minute on two cores. A point gets 3 seeds,
+and up to 8 where the 95 % interval of the share of requests that were answered during the cut is
+wider than 30 points: mostly short cuts, which meet few requests. `ci` is a part of it. `full` has
+further set-ups, sizes and lengths; 43 s and 90 s are incidents at GitHub (2018 and 2012).
 
     python experiments/partition_sweep.py --scale ci
 """
@@ -17,10 +16,8 @@ from __future__ import annotations
 
 from typing import Any
 
-from msgspec.structs import replace
-
 from capray.errors import wrong
-from capray.studies.plain_tables import entries, table_lines
+from capray.studies.plain_tables import entries
 from capray.studies.settings import ONE, QUORUM
 from capray.studies.study import Study
 from capray.sweep.grid import Grid, Sweep, Variant
@@ -28,19 +25,6 @@ from capray.sweep.until import Until
 
 LEVEL = {"ONE": ONE, "QUORUM": QUORUM}  # as earlier versions had them
 PATRONI = "patroni, primary in minority"
-# label | what the page calls it | policy | shape of the cut
-_VARIANTS = """
-rdbms, server in majority | A single server on the larger side | rdbms | majority
-rdbms, server in minority | A single server on the smaller side | rdbms | leader-minority
-zookeeper, leader in majority | ZooKeeper led from the larger side | zookeeper | majority
-zookeeper, leader in minority | ZooKeeper led from the smaller side | zookeeper | leader-minority
-write-all | A database writing to all {nodes} machines | write-all | majority
-cassandra ONE, RF 3 | Cassandra on 3 of {nodes}, one may answer | cassandra | majority
-cassandra QUORUM, RF 3 | Cassandra on 3 of {nodes}, 2 must agree | cassandra | majority
-cassandra ONE, RF n | Cassandra, one machine may answer | cassandra | majority
-cassandra QUORUM, RF n | Cassandra, {majority} machines must agree | cassandra | majority
-patroni, primary in minority | PostgreSQL led from the smaller side | patroni | leader-minority
-"""
 # What theory says of each, and what comes out as built; RING stands before Cassandra's with RF 3.
 _NOTES = """
 RING: Theory: with three replicas of each key, who is answered depends on where the ring puts them
@@ -48,11 +32,24 @@ RING: Theory: with three replicas of each key, who is answered depends on where 
   the coordinator asks only as many replicas as the level needs, in its dynamic snitch's order, and
   until the failure detector convicts the other side (some 20 s after the cut) a read sent across
   the cut hangs until its client gives up; the first time-outs, at 5 s, re-rank the replicas.
+redis: Theory: neither C nor A. The old leader goes on confirming, since it waits for no copy. As
+  built: the Sentinels of the larger side wait down-after-milliseconds, 30 s, and then promote a
+  replica. After heal the old leader becomes a replica, and all that it confirmed meanwhile is gone.
+kafka, leader confirms: Theory: with acks=1 the old leader confirms what no other broker has. As
+  built: the controller gives the partition to another one once the broker's session is over, and
+  the old leader cuts its log back after heal.
+kafka, all confirm: Theory, CP for writes: the old leader confirms nothing that its in-sync replicas
+  lack, so nothing is lost. As built: readers beside it are still answered, and hear nothing new.
+etcd: Theory, CP: reads and writes need a majority. So it is: the smaller side answers nobody, and
+  the larger one has a new leader after an election time-out.
+patroni, synchronous: Theory, CP: a commit waits for the synchronous standby, and only that one may
+  be promoted. As built: where it is cut off with the primary, the larger side has nobody to promote
+  and answers nobody until heal.
 rdbms, server in majority: Theory, CA: one copy, always consistent, available only to those who
   reach it: the server's side loses nothing, the other side everything. A statement that was under
   way when the cut came is unknown until its deadline.
-rdbms, server in minority: Theory, CA: the same, the other way round: it is the majority that is cut
-  off from the only copy. Being many does not help where there is one server.
+rdbms, server in minority: Theory, CA: one copy, always consistent, and the majority is cut off from
+  it. Being many does not help where there is one server.
 zookeeper, leader in majority: Theory, CP: the majority goes on, the minority gives up. As built:
   the minority's writes stop at once, but its local reads go on, stale, until it has heard nothing
   from the leader for syncLimit x tickTime = 10 s; so its availability falls with longer cuts, and
@@ -60,7 +57,8 @@ zookeeper, leader in majority: Theory, CP: the majority goes on, the minority gi
   are local, as ZooKeeper's documentation says. After heal the minority returns the later the longer
   it was cut: what it sent into the cut is retransmitted with a time-out that doubles (TCP's, and
   the election's notifications).
-zookeeper, leader in minority: Theory, CP: as above. As built: for the same 10 s nobody notices, so
+zookeeper, leader in minority: Theory, CP: the majority goes on, the minority gives up. As built:
+  for syncLimit x tickTime = 10 s nobody notices, so
   writes stop on both sides; a cut shorter than that causes no election and its writes are applied
   after heal. After a longer one the majority elects a leader and serves, the old leader steps down;
   reads of the majority are not stale, for nothing was written meanwhile. A trial in which a local
@@ -91,55 +89,55 @@ patroni, primary in minority: The primary is on the smaller side, and all client
 NOTES = dict(entries(_NOTES))
 RING = NOTES["RING"]
 
-
-SETTINGS = {
-    "cassandra ONE, RF 3": ONE,
-    "cassandra QUORUM, RF 3": QUORUM,
-    "cassandra ONE, RF n": {**ONE, "replication_factor": "nodes"},
-    "cassandra QUORUM, RF n": {**QUORUM, "replication_factor": "nodes"},
-}
+EVERY_NODE = {"replication_factor": "nodes"}
 
 
-def _variant(label: str, name: str, policy: str, shape: str) -> Variant:
-    """A line of the table as a value."""
+def _set_up(
+    label: str, name: str, policy: str, shape: str = "leader-minority", **settings: Any
+) -> Variant:
+    """A line of the figure. `name`: what people read; its note, if it has one, stands above."""
     note = f"{RING if label.endswith('RF 3') else ''} {NOTES.get(label, '')}".strip()
-    settings = SETTINGS.get(label, {})
     return Variant(label=label, policy=policy, settings=settings, shape=shape, note=note, name=name)
 
 
-VARIANTS = tuple(_variant(*line) for line in table_lines(_VARIANTS))
-# Patroni has grids of its own: a trial costs twice to three times the others', and a short cut is
-# over before it acts.
-AT_ALL_SIZES = tuple(variant.label for variant in VARIANTS if variant.label != PATRONI)
+SET_UPS = (
+    _set_up("redis", "Redis with Sentinel", "redis"),
+    _set_up("kafka, leader confirms", "Kafka, the leader confirms", "kafka", acks="1"),
+    _set_up(PATRONI, "PostgreSQL under Patroni", "patroni"),
+    _set_up("cassandra ONE, RF n", "Cassandra, one machine may answer", "cassandra", **ONE, **EVERY_NODE),
+    _set_up("kafka, all confirm", "Kafka, all in sync confirm", "kafka"),
+    _set_up("zookeeper, leader in minority", "ZooKeeper", "zookeeper"),
+    _set_up("etcd", "etcd", "etcd"),
+    _set_up("cassandra QUORUM, RF n", "Cassandra, {majority} machines must agree", "cassandra", **QUORUM, **EVERY_NODE),
+    _set_up("rdbms, server in minority", "A single server", "rdbms"),
+    _set_up("patroni, synchronous", "PostgreSQL, a copy must confirm", "patroni", synchronous_mode=True),
+)  # fmt: skip
+FURTHER = (  # at the full scale
+    _set_up("rdbms, server in majority", "A single server on the larger side", "rdbms", "majority"),
+    _set_up("zookeeper, leader in majority", "ZooKeeper led from the larger side", "zookeeper", "majority"),
+    _set_up("write-all", "A database writing to all {nodes} machines", "write-all", "majority"),
+    _set_up("cassandra ONE, RF 3", "Cassandra on 3 of {nodes}, one may answer", "cassandra", "majority", **ONE),
+    _set_up("cassandra QUORUM, RF 3", "Cassandra on 3 of {nodes}, 2 must agree", "cassandra", "majority", **QUORUM),
+)  # fmt: skip
+VARIANTS = (*SET_UPS, *FURTHER)
+LARGE = ("rdbms", "zookeeper", "write-all", "cassandra")  # policies that are tried on 25 nodes too
+AT_ALL_SIZES = tuple(variant.label for variant in VARIANTS if variant.policy in LARGE)
+ALL_DURATIONS = ("0s", "1s", "2s", "5s", "10s", "20s", "43s", "60s", "90s")
 
-ALL_DURATIONS = ("0s", "1s", "2s", "5s", "10s", "20s", "43s", "90s")
+
+def _grid(nodes: tuple[int, ...], *lengths: str, rate: float = 5, **more: Any) -> Grid:
+    return Grid(
+        nodes=nodes, durations=lengths, base={"workload": {"rate": rate, "keys": 5}}, **more
+    )
 
 
-def _workload(rate: float) -> dict[str, Any]:
-    return {"workload": {"rate": rate, "keys": 5}}
-
-
-def _patroni(*durations: str, rate: float) -> Grid:
-    return Grid(nodes=(5,), durations=durations, labels=(PATRONI,), base=_workload(rate))
-
-
+# Trials are run in this order. A minute on five nodes is last: the early page runs that by itself.
 GRIDS: dict[str, tuple[Grid, ...]] = {
-    "ci": (
-        Grid(nodes=(3,), durations=("0s", "20s"), base=_workload(5)),
-        Grid(nodes=(5,), durations=("0s", "2s", "20s"), base=_workload(5)),
-        _patroni("20s", rate=5),
-    ),
-    "default": (
-        Grid(nodes=(5,), durations=ALL_DURATIONS, base=_workload(5)),
-        Grid(nodes=(3,), durations=("0s", "5s", "20s", "90s"), base=_workload(5)),
-        Grid(nodes=(9,), durations=("0s", "5s", "20s"), base=_workload(1)),
-        Grid(nodes=(25,), durations=("0s", "2s"), base={**_workload(0.2), "quiet_us": 2_000_000}),
-        _patroni("20s", "43s", rate=5),
-    ),
+    "ci": (_grid((3,), "60s"), _grid((5,), "0s", "20s", "60s")),
+    "default": (_grid((3,), "5s", "60s"), _grid((5,), "0s", "5s", "20s", "60s")),
     "full": (
-        Grid(nodes=(3, 5, 9), durations=ALL_DURATIONS, base=_workload(20)),
-        Grid(nodes=(25,), durations=("0s", "5s", "20s", "90s"), base=_workload(4)),
-        _patroni("20s", "43s", "90s", rate=20),
+        _grid((3, 5, 9), *ALL_DURATIONS, rate=20),
+        _grid((25,), "0s", "5s", "20s", "90s", rate=4, labels=AT_ALL_SIZES),
     ),
 }
 SEEDS = {"ci": 3, "default": 8, "full": 20}
@@ -153,13 +151,12 @@ def main_job(scale: str, seeds: int | None = None) -> Sweep:
     if scale not in GRIDS:
         raise wrong("scale", scale, "one of " + ", ".join(GRIDS))
     names = {"ci": "ci-partition-sweep", "full": "partition-sweep-full"}
-    grids = (one if one.labels else replace(one, labels=AT_ALL_SIZES) for one in GRIDS[scale])
     as_needed = scale == "default" and seeds is None
     first = FIRST_SEEDS if as_needed else SEEDS[scale]
     sweep = Sweep(
         name=names.get(scale, "partition-sweep"),
-        variants=VARIANTS,
-        grids=tuple(grids),
+        variants=VARIANTS if scale == "full" else SET_UPS,
+        grids=GRIDS[scale],
         seeds=first if seeds is None else seeds,
         until=ENOUGH if as_needed else None,
     )
@@ -168,7 +165,7 @@ def main_job(scale: str, seeds: int | None = None) -> Sweep:
 
 
 STUDY = Study(
-    question="What does each policy give up while the network is cut, and for how long?",
+    question="What does each database give up while the network is cut, and for how long?",
     sweep=lambda given: main_job(given.scale, None if given.own_question else given.seeds),
     seeds=SEEDS,
 )

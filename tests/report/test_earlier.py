@@ -37,16 +37,16 @@ def test_a_menu_chooses_the_side_whose_clients_are_looked_at():
     from capray.report.figures.sides import sides_figure
 
     rows = [row for row in Results(RESULTS).ordered() if row["nodes"] == 5]
-    drawn = sides_figure([row for row in rows if row["label"].startswith("rdbms")])
+    drawn = sides_figure([row for row in rows if row["policy"] in ("rdbms", "etcd")])
     [menu] = drawn["layout"]["updatemenus"]
     assert [entry["label"] for entry in menu["buttons"]][:2] == [
         "answered, majority side",
         "answered, minority side",
     ]
-    assert [(one["name"], one["y"][-1]) for one in drawn["data"][:4]] == [
-        ("rdbms, server in majority", 1.0),
+    assert [(one["name"], round(one["y"][-1], 1)) for one in drawn["data"][:4]] == [
+        ("etcd", 1.0),
         ("rdbms, server in minority", 0.0),
-        ("rdbms, server in majority", 0.0),
+        ("etcd", 0.0),
         ("rdbms, server in minority", 1.0),
     ]
 

@@ -103,9 +103,9 @@ def test_each_figure_has_its_numbers_beside_it() -> None:
         if line["label"] == "cassandra ONE, RF n"
         and line["measure"] == "stale_share_ordered_during"
     ]
-    assert found["cut"] == "20s" and found["machines"] == "5" and found["trials"] == "3"
+    assert found["cut"] == "60s" and found["machines"] == "5" and found["trials"] == "3"
     percent = round(100 * float(found["mean"]))
-    assert re.search(rf">{percent}% of reads<", drawn["headline"])
+    assert re.search(rf">{percent}%</text><text[^>]*>of reads<", drawn["headline"])
 
 
 def test_an_interval_ends_where_its_measure_does() -> None:

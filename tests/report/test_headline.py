@@ -7,13 +7,10 @@ from typing import Any
 
 import pytest
 
+from capray.commands.sweep_table import lines_of
 from capray.look import LIGHT
-from capray.report.cut import Cut, Served, cut_at, every_cut
+from capray.report.cut import BOTH, LOST, NONE_DID, ONE, TWO, Cut, Served, cut_at, every_cut
 from capray.report.figures.dots import (
-    BOTH,
-    NONE_DID,
-    ONE,
-    TWO,
     WIDE,
     Dots,
     draw_cut,
@@ -78,7 +75,7 @@ SERVER = row("server", 0.0, 1.0)
 SLOW = row("slow", 0.5, 0.5)
 NEITHER = row("neither", 0.25, 1.0, 0.22)
 MAGIC = row("magic", 1.0, 1.0)
-CUT = "With the network cut in two for 20 seconds, "
+CUT = "With 2 of 5 machines cut off for 20 seconds, "
 NONE = CUT + "no database both answered everybody and told one truth."
 
 
@@ -126,33 +123,33 @@ NONE = CUT + "no database both answered everybody and told one truth."
         ),
         pytest.param(
             [EAGER],
-            "eager, with the network cut in two for 20 seconds: 99% of requests from both sides got an "
+            "eager, with 2 of 5 machines cut off for 20 seconds: 99% of requests from both sides got an "
             "answer, but 47% of reads were out of date.",
             "",
             id="a single store",
         ),
         pytest.param(
             [row("redis", 1.0, 0.4, 0.1, lost_writes_during=30, operations_during_write=100)],
-            "redis, with the network cut in two for 20 seconds: 64% of requests from both sides got an "
-            "answer, and 10% of reads were out of date and 30% of writes were lost.",
+            "redis, with 2 of 5 machines cut off for 20 seconds: 30% of confirmed writes were "
+            "lost, 10% of reads were out of date, and 64% of requests from both sides got an answer.",
             "",
             id="writes were lost",
         ),
         pytest.param(
             [uncut("a", 1.0), uncut("b", 1.0)],
-            "Nothing was cut, and every database answered everybody and told one truth.",
+            "With 5 machines and nothing cut, every database answered everybody and told one truth.",
             "",
             id="no cut",
         ),
         pytest.param(
             [uncut("a", 0.98, 0.02), uncut("b", 1.0)],
-            "Nothing was cut, and every database answered at least 98% of all requests.",
-            "Even so, not all told one truth.\na: 2% of reads were out of date.",
+            "With 5 machines and nothing cut, every database answered at least 98% of all requests.",
+            "Not all told one truth.\na: 2% of reads were out of date.",
             id="no cut, and yet two truths",
         ),
         pytest.param(
             [{**one, "shape": "bridge"} for one in (EAGER, SERVER)],
-            NONE.replace("With the network cut in two", "With some links cut"),
+            NONE.replace("2 of 5 machines cut off", "some links between 5 machines cut"),
             "eager: 99% of requests got an answer, but 47% of reads were out of date.\n"
             "server: nothing was out of date, but only 60% of requests got an answer.",
             id="a bridge between the sides",
@@ -172,9 +169,7 @@ def test_a_store_goes_by_its_plain_name_and_an_unknown_verdict_is_not_held_again
     ]
     assert headline(cut_of(*named))[1].startswith("A store that answers at once: 99%")
     assert "server: nothing was seen to be out of date, but nobody" in headline(cut_of(*named))[1]
-    assert headline(cut_of(named[0]))[0].startswith(
-        "A store that answers at once, with the network"
-    )
+    assert headline(cut_of(named[0]))[0].startswith("A store that answers at once, with 2 of 5")
 
 
 @pytest.mark.parametrize(
@@ -182,6 +177,7 @@ def test_a_store_goes_by_its_plain_name_and_an_unknown_verdict_is_not_held_again
     [
         ("20s", "20 seconds"),
         ("1s", "1 second"),
+        ("60s", "a minute"),
         ("1.5min", "1.5 minutes"),
         ("incidents", "times drawn from incidents"),
     ],
@@ -236,7 +232,7 @@ def test_sides_stand_with_their_machines_the_largest_last(
     assert [side.machines for side in store.sides] == machines
 
 
-def test_a_page_opens_with_the_size_most_was_measured_of_and_twenty_seconds() -> None:
+def test_a_page_opens_with_the_size_most_was_measured_of_and_a_minute_or_twenty_seconds() -> None:
     places = [
         (5, "0s", 0),
         (5, "10s", 10 * S),
@@ -245,6 +241,7 @@ def test_a_page_opens_with_the_size_most_was_measured_of_and_twenty_seconds() ->
         (3, "20s", 20 * S),
     ]
     assert opened_at(places) == (5, "30s")
+    assert opened_at([*places, (5, "60s", 60 * S), (5, "90s", 90 * S)]) == (5, "60s")
     assert opened_at(places[:1]) == (5, "0s")
     rows = [{"nodes": n, "duration": text, "duration_us": us} for n, text, us in places]
     assert every_cut(rows) == {3: ["20s"], 5: ["10s", "30s"]}
@@ -339,7 +336,7 @@ def test_lost_writes_are_orange_dots_above_the_reads_and_the_legend_says_so() ->
     losing = row("redis", 1.0, 0.4, lost_writes_during=30, operations_during_write=100)
     sides = {"lost_writes_during_minority": 30, "operations_during_minority_write": 40}
     svg = draw_cut(cut_of({**losing, **sides}))
-    assert "answered, but out of date or lost" in svg and "30% of writes" in svg
+    assert "answered, but out of date or lost" in svg and ">30%<" in svg and ">writes lost<" in svg
     assert cut_of({**losing, **sides}).stores[0].sides[0].writes == Served(1.0, 0.75)
     assert "or lost" not in draw_cut(cut_of(EAGER))
 
@@ -354,3 +351,39 @@ def test_a_telephones_first_screen_has_both_kinds_and_the_answer() -> None:
     assert NONE_DID in first and NONE_DID not in others
     assert "eager 1" in others and "eager 2" in others and "server" not in others
     assert draw_narrow(cut_of(EAGER, SERVER), LIGHT)[1] == ""
+
+
+LOSER = row("loser", 1.0, 0.5, 0.1, lost_writes_during=20, operations_during_write=100) | {
+    "availability_during_write": 0.8
+}
+LOG = row("log", 0.5, 0.9, 0.39) | {"linearizable": None}  # of which nobody asks for a verdict
+
+
+def test_the_loss_comes_first_as_a_share_of_what_was_confirmed() -> None:
+    cut = cut_of(SERVER, LOG, EAGER, LOSER)
+    assert [(one.label, one.group) for one in cut.stores] == [
+        *(("loser", LOST), ("eager", TWO), ("log", TWO), ("server", ONE))
+    ]
+    assert headline(cut)[1].startswith("loser: 25% of confirmed writes were lost.\neager: 99%")
+    assert "39% of reads were out of date" in headline(cut_of(LOG))[0]
+
+
+def test_an_unknown_verdict_is_the_same_in_sentence_and_figure() -> None:
+    cut = cut_of(MAGIC | {"linearizable": "unknown"}, SLOW)
+    assert headline(cut)[0].endswith("told one truth, as far as was seen.")
+    assert cut.stores[-1].group == BOTH and NONE_DID not in draw_cut(cut)
+
+
+@pytest.mark.parametrize("width", [80, 60])
+def test_a_terminal_has_the_rows_and_headings_of_the_figure(width: int) -> None:
+    long = SLOW | {"name": "A database whose name leaves no room for numbers"}
+    cut = cut_of(SERVER, long, LOG, EAGER, LOSER)
+    lines = [line.plain for line in lines_of(cut, (), width, " |")]
+    assert max(map(len, lines)) <= width and " ".join(lines).startswith(headline(cut)[0])
+    words = [LOST, "loser", TWO, "eager", "log", ONE, "server", "A database whose", BOTH]
+    for text in ("\n".join(lines), draw_cut(cut, titled=False)):
+        places = [text.index(word) for word in words]
+        assert places == sorted(places)
+    (loser,) = [line for line in lines if "loser" in line]
+    assert re.fullmatch(r"  loser +100% \|  50% +25% (of confirmed writes )?lost", loser)
+    assert len({line.index("|") for line in lines if "|" in line}) == 1

@@ -38,7 +38,7 @@ def told(first: list[dict[str, Any]], second: list[dict[str, Any]]) -> Versus:
 @pytest.mark.parametrize(
     ("changes", "said"),
     [
-        ({}, "new or old: no difference that these runs can show."),
+        ({}, "old and new: no difference that these runs can show."),
         (
             {"stale_share_ordered_during": 0, "availability_during_minority": 0.01},
             (
@@ -86,7 +86,7 @@ def test_what_reads_alike_is_no_change() -> None:
     found = told(rows(), rows(**slower))
     assert [change.name for change in found.changes] == ["answered, 2 machines"]
     found = told(rows(), rows(latency_p99_us=2001))
-    assert found.said == "new or old: what differs is too small to matter."
+    assert found.said == "old and new: what differs is too small to matter."
     assert (found.cut, found.changes, found.same) == (None, [], len(WELL))
 
 

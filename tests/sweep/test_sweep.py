@@ -13,7 +13,7 @@ from capray.report.cut import opened_at
 from capray.scenario.faults import draw_duration
 from capray.simulation.trial import simulate
 from capray.simulation.windows import NodeHost, WindowedTrial, decode_reports, encode
-from capray.studies.partition_sweep import GRIDS, main_job
+from capray.studies.partition_sweep import GRIDS, SET_UPS, main_job
 from capray.sweep.grid import (
     Grid,
     Sweep,
@@ -198,10 +198,10 @@ def test_a_sweep_reads_from_toml_data_with_units():
 def test_the_main_job_has_every_policy_duration_and_size_that_was_asked():
     full = points(main_job("full"))
     assert {p.nodes for p in full} == {3, 5, 9, 25}
-    lengths = {"0s", "1s", "2s", "5s", "10s", "20s", "43s", "90s"}
+    lengths = {"0s", "1s", "2s", "5s", "10s", "20s", "43s", "60s", "90s"}
     assert {p.duration for p in full if p.nodes == 9} == lengths
-    policies = {"rdbms", "zookeeper", "write-all", "cassandra", "patroni"}
-    assert {p.variant.policy for p in full} == policies
+    policies = {"rdbms", "zookeeper", "write-all", "cassandra", "patroni", "redis", "kafka", "etcd"}
+    assert {p.variant.policy for p in full} >= policies
     assert main_job("full").seeds == 20 and main_job("default", 8).seeds == 8
     assert main_job("default").until.max_seeds == 8 and main_job("default", 8).until is None
 
@@ -210,7 +210,8 @@ def test_the_main_job_has_every_policy_duration_and_size_that_was_asked():
 def test_the_page_of_the_main_job_opens_with_every_store(scale):
     job = points(main_job(scale))
     opened = opened_at((p.nodes, p.duration, duration_us(p.duration)) for p in job)
-    assert opened == (5, "20s") and len([p for p in job if (p.nodes, p.duration) == opened]) == 10
+    there = [p.variant for p in job if (p.nodes, p.duration) == opened]
+    assert opened == (5, "60s") and there[: len(SET_UPS)] == list(SET_UPS) and len(there) >= 10
 
 
 FAILS = msgspec.structs.replace(

@@ -13,7 +13,7 @@ from html import escape
 from typing import NamedTuple
 
 from capray.look import LIGHT
-from capray.report.cut import Cut
+from capray.report.cut import Cut, Store
 from capray.report.figures.points import Estimate, Row, called, estimate
 from capray.report.figures.style import brief
 from capray.report.figures.svg import PAGE, Drawing, even_lines
@@ -23,6 +23,7 @@ WIDTH, HEIGHT = 246.0, 162.0
 LEFT, RIGHT, TOP, HIGH = 36.0, 234.0, 44.0, 96.0  # of the plot, below the name
 LABEL = 34.0  # pixels between two lengths that are written out
 ACROSS = 3  # panels of a sheet
+DASHED = 'stroke-dasharray="4 3"'
 BOUND = 'stroke-opacity=".25"'
 
 
@@ -67,9 +68,18 @@ def by_length(cuts: Sequence[Cut], colours: Mapping[str, str] = PAGE) -> list[st
         if any(one.stale for one in own.values()):
             old = {length: one.old for length, one in own.items() if one.old}
             lines.append(Line("stale", 3, "of its reads out of date", old))
+        if any(one.lost for one in own.values()):
+            lost = {length: _lost(one) for length, one in own.items()}
+            lines.append(Line("stale", 3, "of confirmed writes lost", lost, DASHED))
         place = Place(stores[label].name, label, cuts[0].nodes, lengths)
         out.append(panel(place, lines, colours))
     return out
+
+
+def _lost(store: Store) -> Estimate:
+    """Its share of lost writes, which is of all its trials together and has no interval."""
+    answered = store.sides[0].measured
+    return Estimate(store.lost, None, None, answered.trials if answered else 0)
 
 
 def what_copies_allow(
@@ -84,7 +94,7 @@ def what_copies_allow(
             for length in lengths
         }
         lines = []
-        for kind, look in (("read", ""), ("write", 'stroke-dasharray="4 3"')):
+        for kind, look in (("read", ""), ("write", DASHED)):
             for column, width, said, more in (
                 (f"allowed_availability_{kind}", 8, f"of {kind}s could be answered", BOUND),
                 (f"availability_during_{kind}", 2, f"of {kind}s answered", look),
@@ -117,6 +127,10 @@ def panel(place: Place, lines: Sequence[Line], colours: Mapping[str, str]) -> st
             f"M{way}" * bool(way), line.colour, line.width, f'stroke-linejoin="round" {line.look}'
         )
         figure.parts += [_spot(x, length, one, place, line) for x, length, one in spots]
+    measured = {length for line in lines for length in line.points}
+    if len(measured) == 1 < len(place.lengths):
+        said = f"only measured at {in_words(measured.pop())}"
+        figure.text(LEFT, said, 11, "faint", down=TOP - 5)
     every = -(-LABEL // step)
     for i, (length, x) in enumerate(places.items()):
         if not i % every:

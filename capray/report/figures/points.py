@@ -23,8 +23,10 @@ from capray.sweep.stats import mean_interval, wilson_interval
 
 Row = dict[str, Any]
 OF_RESULT = "of result"  # where two results are laid over one another: the column with a row's own
+BROKE = "what broke"  # the column with a point's faults beside its cut, in words
 percent = look.percent  # its place in earlier versions
-SHOWN_US = 20_000_000  # the length of the cut that is shown first, or the nearest to it
+MINUTE_US = 60_000_000  # the length of the cut that is shown first: by then all have a new leader
+SHOWN_US = 20_000_000  # where there is no such cut, the nearest to this one
 DEFAULT_DEADLINE_US = 1_000_000  # capray.scenario.workload.Workload.deadline_us
 FOR_ALL_SIZES = {  # what a name says instead of the number of machines
     "all {}": "all",
@@ -165,13 +167,14 @@ def main_size(rows: Iterable[Row]) -> int:
 def opened_at(places: Iterable[tuple[int, str, float]]) -> tuple[int, str]:
     """The cluster size and the length of the cut that a page opens with, of all that there are
     (nodes, length, microseconds): the size with most lengths, of those the nearest to five
-    machines; the length nearest to 20 s, of two the longer one."""
+    machines; a minute, or else the length nearest to 20 s, of two the longer one."""
     lengths: dict[int, dict[str, float]] = {}
     for nodes, text, us in places:
         lengths.setdefault(nodes, {})[text] = us
     nodes = min(lengths, key=lambda n: (-len(lengths[n]), abs(n - 5), n))
     own = lengths[nodes]
-    return nodes, min(own, key=lambda text: (not own[text], abs(own[text] - SHOWN_US), -own[text]))
+    wanted = MINUTE_US if MINUTE_US in own.values() else SHOWN_US
+    return nodes, min(own, key=lambda text: (not own[text], abs(own[text] - wanted), -own[text]))
 
 
 def line(rows: Iterable[Row], label: str, nodes: int) -> list[Point]:
@@ -213,7 +216,8 @@ def narrow(rows: Iterable[Row], columns: Iterable[str]) -> list[Row]:
                 for name in there
                 if _WHO_WAS_SERVED.match(name) or is_own(name) or name.startswith(GRID)
             ]
-            named[there] = [*kept, *more]
+            whole = [_NARROWED.sub("", name) for name in more]
+            named[there] = [*kept, *more, *whole]
         out.append(
             {
                 name: seen.setdefault((type(row[name]), row[name]), row[name])

@@ -27,12 +27,12 @@ CUT = "the network is cut"
 
 
 def draw_trial(
-    trial: Trial, name: str, wide: bool = True, colours: Mapping[str, str] = LIGHT
+    trial: Trial, name: str, wide: bool = True, colours: Mapping[str, str] = LIGHT, among: int = 1
 ) -> str:
     """The figure as SVG, with its name and what happened in words; without a `name` the page says
-    both."""
+    both. `among`: the runs of which it is one."""
     figure = Strips(trial, wide, colours)
-    words = in_words(trial)
+    words = f"One of {among} runs. " * (among > 1) + in_words(trial)
     if name:
         figure.heading(name, [words])
     figure.y += 20
