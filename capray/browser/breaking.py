@@ -93,7 +93,7 @@ def fails(policy: str, check: str, claims: Sequence[str], seed: int | None = Non
             judged = judge_answer(step.expect, _asked_by(step, story, ended.record.history))
             if not judged.holds:
                 words = step_words(step).partition(", expect")[0]
-                return f"“{words}” is told {judged.found}, and should be told {step.expect}"
+                return f"The answer to “{words}” should be {step.expect}; it is: {judged.found}"
     return ""
 
 

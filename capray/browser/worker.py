@@ -127,11 +127,12 @@ class Worker:
         return outcome
 
     def _check(self, policy: str, nodes: int, asked: Asked) -> Outcome:
-        failed = [(one, says) for one in asked.checks if (says := fails(policy, one, asked.claims))]
+        claims = asked.claims or claims_of(policy)
+        failed = [(one, says) for one in asked.checks if (says := fails(policy, one, claims))]
         told, says = failed[0] if failed else ("", "")
         tried = len(asked.checks)
         return Outcome(
-            tried=tried, survived=tried - len(failed), claims=asked.claims, told=told, says=says
+            tried=tried, survived=tried - len(failed), claims=claims, told=told, says=says
         )
 
 
@@ -156,7 +157,7 @@ def _own(code: str, cast: Cast) -> Stage:
     policy = policy_in(code)
     stage_of_raw({"nodes": 3, "steps": TRIED, "policy": policy}).show()
     idle = {"story": f"Your store on {_machines(cast.nodes)}", "nodes": cast.nodes, **NOBODY_ASKS}
-    raw = tomllib.loads(cast.told) if cast.told else idle
+    raw = {**tomllib.loads(cast.told), "story": "These steps broke it"} if cast.told else idle
     stage = stage_of_raw({**raw, "policy": policy})
     title = load(policy).__name__
     stage.stores = tuple(replace(store, title=title) for store in stage.stores)

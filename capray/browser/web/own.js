@@ -42,7 +42,7 @@ class Own {
     this.told = told ?? "";
     this.player.steps = steps?.split("\n") ?? null;
     $("nodes").value = words.get("nodes") ?? 3;
-    this.isTheirs = code !== null || told !== null;
+    this.isTheirs = code !== null;
     if (this.isTheirs) $("stage").textContent = THEIRS;
     else await this.do(() => this.run());
     if (!texts) this.tell(NOT_WHOLE, "wrong");
@@ -88,9 +88,13 @@ class Own {
 
   /** The machines run this code, under the steps that are on stage. */
   async run() {
-    const {steps} = this.player, slip = await this.player.stage(this.cast, steps);
-    if (!slip && (steps || this.told)) this.tell("The same steps, with the code as it is now");
-    return slip;
+    const {steps} = this.player;
+    if (steps || !this.told) return this.player.stage(this.cast, steps);
+    const {slip, claims, says} = await this._look("/check", {checks: [this.told]});
+    if (slip) return slip;
+    if (says) return this.tell(`The same steps break it. ${says}.`, "broken");
+    this.player.play();
+    return claims.length ? this.tell("It survives the steps that broke it. Do others?", "well") : null;
   }
 
   /** Machines that nobody has asked yet. */
@@ -101,29 +105,32 @@ class Own {
 
   async break() {
     const faults = $("by").selectedIndex ? [] : this.task.faults;
-    const {slip, tried, claims, told} = await this._look("/break", {faults, seed: this.searches});
+    const {slip, tried, claims, says} = await this._look("/break", {faults, seed: this.searches});
     if (slip) return slip;
+    if (says) return this.tell(`Broken. ${says}. Mend the code, and press Run.`, "broken");
+    this.searches += 1;
     const held = claims.join(", ") || "what any store should keep";
-    this.searches += told ? 0 : 1;
-    return told ? this.tell(`Broken by schedule ${tried}. Change the code, and press Run to try the same steps again.`, "broken")
-      : this.tell(`${many(tried, "schedule")} did not break it (${held}). That is no proof: press again for others.`, "well");
+    return this.tell(`${many(tried, "schedule")} did not break it (${held}). That is no proof: press again for others.`, "well");
   }
 
   async check() {
-    const {slip, tried, survived, told} = await this._look("/check", {checks: this.task.checks});
+    const {slip, tried, survived, says} = await this._look("/check", {checks: this.task.checks});
     if (slip) return slip;
-    return told ? this.tell(`It survives ${survived} of ${many(tried, "check")}. Here is one that it does not.`, "broken")
-      : this.tell(`It survives all ${many(tried, "check")}. To hand it in, send the link.`, "well");
+    if (says) return this.tell(`It survives ${survived} of ${many(tried, "check")}. ${says}.`, "broken");
+    return this.tell(`It survives all ${many(tried, "check")}. To hand it in, send the link.`, "well");
   }
 
-  /** Look for a story that this code does not survive, and put it on stage. */
+  /** Look for a story that this code does not survive, and play it. */
   async _look(path, question) {
     const answer = await this.player.ask(path, this.cast, {...question, claims: this.task.claims});
     if (answer.status !== 200) return {slip: slipOf(answer)};
     const outcome = JSON.parse(answer.body);
     this.told = outcome.told || this.told;
     const slip = await this.player.stage(this.cast, outcome.told ? null : this.player.steps);
-    if (!slip && outcome.told) $("stage").scrollIntoView({block: "nearest", behavior: "smooth"});
+    if (!slip && outcome.told) {
+      $("news").scrollIntoView({behavior: "smooth"}); // where the machines stand below the field
+      this.player.play();
+    }
     return {...outcome, slip};
   }
 

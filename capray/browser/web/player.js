@@ -5,6 +5,8 @@ import {slipOf} from "./carrier.js";
 
 export const $ = (id) => document.getElementById(id);
 const SLOW_MS = 300; // an answer that takes longer is said to be under way
+const STEP_MS = 1_500; // to read a step of a story that plays by itself
+const pause = (ms) => new Promise((go) => { setTimeout(go, ms); });
 
 export class Player {
   /** `moved` is called when the steps on stage have changed. */
@@ -41,7 +43,18 @@ export class Player {
       this.moved();
     });
     $("stage").replaceChildren(frame);
-    while (frame.isConnected && !frame.contentWindow.page?.shown) await new Promise((go) => { setTimeout(go, 20); });
+    while (frame.isConnected && !frame.contentWindow.page?.shown) await pause(20);
+  }
+
+  /** Go through the story on stage, step by step, until somebody takes it in hand. */
+  async play() {
+    const frame = $("frame"), {page} = frame.contentWindow;
+    let isLeftAlone = !matchMedia("(prefers-reduced-motion)").matches;
+    for (const name of ["pointerdown", "keydown"]) frame.contentWindow.addEventListener(name, () => { isLeftAlone = false; }, true);
+    while (isLeftAlone && frame.isConnected && page.step < page.shown.scenes.length - 1) {
+      if (!page.running) page.next();
+      do await pause(STEP_MS); while (page.running && frame.isConnected);
+    }
   }
 
   /** The page that plays; undefined before there is one. */
