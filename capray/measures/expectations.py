@@ -37,7 +37,7 @@ COMPARED = {
 }
 NOTHING = "nothing"
 DOWN = ("connection refused", "host down")  # what a client is told beside a node that is down
-UNREACHED = "could not connect"  # hosts were silent: it did not happen, and nobody answered
+UNSENT = "timeout expired"  # no host answered its connection: it did not happen, either
 # what answers with values -> those of its result; a log's come with their offsets
 READS: dict[str, Callable[[Any], Any]] = {
     "read": lambda found: found,
@@ -91,7 +91,8 @@ def answered(operation: Operation) -> str:
     """What a client got: ok, refused (it did not happen) or no answer (nobody can say)."""
     if operation.type == "ok":
         return "ok"
-    return "refused" if operation.type == "fail" and operation.error != "timeout" else "no answer"
+    is_told = operation.type == "fail" and operation.error not in ("timeout", UNSENT)
+    return "refused" if is_told else "no answer"
 
 
 def judge_answer(expect: str, operation: Operation) -> Judged:
@@ -102,7 +103,7 @@ def judge_answer(expect: str, operation: Operation) -> Judged:
         found = show_held(READS[operation.f](operation.result))
     if expect in ("ok", "refused", "no answer", "not ok"):
         holds = word == expect or (expect == "not ok" and word != "ok")
-        holds = holds or (expect == "no answer" and operation.error == UNREACHED)
+        holds = holds or (expect == "refused" and operation.error == UNSENT)
     elif operation.f in READS:
         holds = word == "ok" and found == _tidy(expect)
     else:

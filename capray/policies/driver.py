@@ -53,6 +53,7 @@ from capray.replica.soundness import takes_name
 RESET = "connection reset with the request in flight"
 REFUSED = "connection refused"
 UNREACHED = "could not connect"
+EXPIRED = "timeout expired"  # libpq's words, where a host was silent
 READ_ONLY = "cannot execute in a read-only transaction"
 TERMINATED = "terminating connection: the server was rewound"
 SILENT = "request timed out"
@@ -377,7 +378,7 @@ class Driver(Pool):
         """The next host, unless all have refused it."""
         pending.refused += 1
         if pending.refused >= len(self.hosts):
-            self._give_up(pending, UNREACHED if pending.silent else why)
+            self._give_up(pending, EXPIRED if pending.silent else why)
             return
         pending.server = self._after(pending.server)
         name = self._new_name(pending.server)

@@ -1,8 +1,8 @@
 """One person who asks once, beside an application's pool (PostgreSQL manual 34.1.1.3, 34.1.2)."""
 
 from capray import Cluster
-from capray.measures.expectations import judge_answer
-from capray.policies.driver import UNREACHED
+from capray.measures.expectations import answered, judge_answer
+from capray.policies.driver import EXPIRED
 from capray.scenario.story import story_from_dict
 from capray.simulation.trial import simulate
 
@@ -25,9 +25,9 @@ def test_with_time_to_spare_each_host_has_the_whole_connect_timeout():
 def test_a_step_that_finds_no_host_was_never_sent_and_leaves_no_connection_to_the_next():
     steps = "1s write x = 1 at E\n3s cut E|rest\n4s write x = 2 at E\n6s heal\n20s read x at E"
     first, second, read = history(steps)
-    assert (first.type, second.type, second.error, read.result) == ("ok", "fail", UNREACHED, 1)
+    assert (first.type, second.type, second.error, read.result) == ("ok", "fail", EXPIRED, 1)
     assert all(judge_answer(word, second).holds for word in ("refused", "no answer", "not ok"))
-    assert not judge_answer("ok", second).holds
+    assert not judge_answer("ok", second).holds and answered(second) == "no answer"
 
 
 def test_a_request_by_hand_is_such_a_step():
