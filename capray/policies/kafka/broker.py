@@ -212,7 +212,7 @@ class Broker:
         replica = self.partitions.get(asked.name)
         if replica is None or not replica.leads:
             return NOT_LEADER, -1
-        if asked.acks < 0 and len(replica.isr) < self.settings.min_insync_replicas:
+        if asked.acks < 0 and replica.lacks_replicas:
             return TOO_FEW, -1
         return ("", -1) if asked.batch.producer == NO_PRODUCER else replica.log.check(asked.batch)
 
@@ -227,7 +227,7 @@ class Broker:
         """DelayedProduce: when all in sync have it, or when the producer's time is up."""
 
         def then(error: str) -> None:
-            if not error and len(replica.isr) < self.settings.min_insync_replicas:
+            if not error and replica.lacks_replicas:
                 error = TOO_FEW_AFTER
             if error:
                 self._refuse(src, asked, error)

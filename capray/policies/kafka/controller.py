@@ -42,6 +42,7 @@ DUPLICATE_BROKER = "DUPLICATE_BROKER_REGISTRATION"
 INELIGIBLE = "INELIGIBLE_REPLICA"
 NOBODY_THERE = "INVALID_REPLICATION_FACTOR"
 LOOKS = 8  # times in a session (QuorumController.maybeFenceStaleBrokerPeriodNs)
+AT_ONCE_US = 10_000  # until a task that has found work runs again (PeriodicTask, immediatePeriodNs)
 
 
 class Answers(Protocol):
@@ -145,12 +146,12 @@ class Controller:
             self.server.answer(src, asked, HeartbeatHeard, "", broker.fenced)
 
     def _fence_silent(self) -> None:
-        """One broker at a time, each with the next look (maybeFenceOneStaleBroker)."""
+        """One broker at a time, and after one it looks again at once (maybeFenceOneStaleBroker)."""
         if self.image is None:
             return
-        self.owner.later(self.look_us, self._fence_silent)
         brokers = self.image.brokers.values()
         silent = [one for one in brokers if not (one.fenced or self._has_session(one.node))]
+        self.owner.later(AT_ONCE_US if silent else self.look_us, self._fence_silent)
         for broker in silent[:1]:
             self._write([*self._changes(broker.node), replace(broker, fenced=True)], lambda _: None)
 

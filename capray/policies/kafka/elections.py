@@ -29,8 +29,9 @@ class Rules(NamedTuple):
 
 
 def _eligible(old: Partition, isr: tuple[int, ...], rules: Rules, lost: int) -> tuple[int, ...]:
-    """maybePopulateTargetElr; `lost`: who may have lost what it had not written to disk."""
-    if not rules.eligible or len(isr) >= rules.min_isr:
+    """maybePopulateTargetElr; `lost`: who may have lost what it had not written to disk. The
+    minimum is at most the number of replicas (getTopicEffectiveMinIsr)."""
+    if not rules.eligible or len(isr) >= min(rules.min_isr, len(old.replicas)):
         return ()
     candidates = {*old.elr, *old.isr} - {*isr, lost}
     return tuple(node for node in old.replicas if node in candidates)

@@ -79,7 +79,8 @@ class KafkaSettings(ClientSettings, frozen=True):
         by choice: the last, so that it is not the first partition's leader
     default_replication_factor: replicas of each partition; a number; Kafka: 1; by choice 3, or all
         brokers if they are fewer
-    min_insync_replicas: with fewer in sync, writes with acks=all are refused; a number; Kafka: 1
+    min_insync_replicas: with fewer in sync, writes with acks=all are refused; a number, which
+        counts as that of the replicas where it is larger; Kafka: 1
     unclean_leader_election_enable: whether one may lead that is not in sync, if nobody else can;
         Kafka: no
     eligible_leader_replicas: whether the controller remembers who has all that was committed, though

@@ -55,6 +55,5 @@ def _waits(replica: Replicated) -> Doing:
         if node in replica.counted and follower.end < replica.log.end
     ]
     names = " and ".join(map(called, behind))
-    more = len(replica.isr) < replica.broker.settings.min_insync_replicas
-    says = "too few are in sync" if more or not behind else f"waits for {names}"
+    says = "too few are in sync" if replica.lacks_replicas or not behind else f"waits for {names}"
     return Doing(f"leads {replica.name}: {says}", tuple(behind))
