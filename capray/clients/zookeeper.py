@@ -8,8 +8,8 @@ May not know: who leads, which server is in step.
   own max_delay, `_RETRY_COMPAT_DEFAULTS`).
 - A dial may take as long as the session (`_connect`: `timeout=session_timeout`); the answer to the
   session's greeting a part of that, by the number of servers (`connect_timeout`).
-- When for a third of the session's time-out, less up to 0.4 s, nothing was asked, a ping goes out;
-  if it has no answer after another such time, the connection is dropped (`_connect_attempt`).
+- When for a third of the time-out that the server has granted, less up to 0.4 s, nothing was asked,
+  a ping goes out; if it has no answer after another such time, the connection is dropped (`_connect_attempt`).
 - What waited is then lost: reads have failed, of writes nobody knows (`_notify_pending`). What is
   asked without a connection waits for the next one.
 - Its Counter reads, and writes on condition (kazoo/recipe/counter.py, `_change`), again after a
@@ -29,17 +29,19 @@ from capray.replica.messages import Request, Settings
 FIRST_PAUSE_US = 100_000
 MOST_PAUSE_US = 3_600_000_000
 JITTER_US = 400_000
+TIMEOUT_US = 10_000_000  # KazooClient(timeout=10.0)
 EXPIRED = "session expired"
 
 
 class KazooSettings(Settings, frozen=True):
     """Settings of a kazoo client.
 
-    session_timeout: session time-out asked for; KazooClient(timeout=10.0)
+    session_timeout: session time-out asked for; the server grants 2 to 20 ticks; none: the
+        policy's `session_timeout`, and it pings at least as often as KazooClient(timeout=10.0)
     trust_suspended: a lock's holder gives it up when the connection is suspended
     """
 
-    session_timeout_us: Time = 10_000_000
+    session_timeout_us: Time | None = None
     trust_suspended: bool = True
 
 
@@ -58,6 +60,8 @@ class Kazoo(Library):
         self.round: list[int] = []  # servers still to be tried in this round
         self.server = -1  # with which it has, or wants, its connection
         self.session = 0
+        self.asked_us: int = self.settings.session_timeout_us or TIMEOUT_US
+        self.granted_us = self.asked_us  # the session's time-out, once a server has told it
         self.in_session = False
         self.pinged = False
         self.pause_us = FIRST_PAUSE_US
@@ -90,7 +94,7 @@ class Kazoo(Library):
             self._greet()
         else:
             self.connect(self.server)
-            self.later(self.settings.session_timeout_us, self._on_silence)
+            self.later(self.asked_us, self._on_silence)
 
     def _jittered(self, pause_us: int) -> int:
         """A pause before the next try (KazooRetry)."""
@@ -103,8 +107,9 @@ class Kazoo(Library):
 
     def _greet(self) -> None:
         """Ask for a new session, or for the old one."""
-        self.ask(self.server, "connect", self._greeted, self.session)
-        self.later(self.settings.session_timeout_us // len(self.servers), self._on_silence)
+        asks = [self.session, self.settings.session_timeout_us or 0]
+        self.ask(self.server, "connect", self._greeted, asks)
+        self.later(self.asked_us // len(self.servers), self._on_silence)
 
     def _leave(self) -> None:
         """Give the connection up, and try the next server."""
@@ -131,11 +136,14 @@ class Kazoo(Library):
             self._lose()
 
     # ---- a session -------------------------------------------------------------------------------
-    def _greeted(self, outcome: str, session: int, error: str | None) -> None:
+    def _greeted(self, outcome: str, told: Any, error: str | None) -> None:
         """A server has taken the session, or said that it has expired: the next one gives a new
         one."""
-        if outcome == "ok" and session:
-            self.session, self.in_session, self.pinged = session, True, False
+        if outcome == "ok" and told[0]:
+            self.session, self.granted_us = told
+            if not self.settings.session_timeout_us:
+                self.granted_us = min(self.granted_us, TIMEOUT_US)
+            self.in_session, self.pinged = True, False
             self.pause_us = FIRST_PAUSE_US
             self._watch()
             self.regain_locks(self.suspended)
@@ -154,7 +162,7 @@ class Kazoo(Library):
 
     def _watch(self) -> None:
         """Something was asked: the next ping is due a while from now."""
-        third = self.settings.session_timeout_us // 3
+        third = self.granted_us // 3
         self.later(max(third - self.stream.below(JITTER_US), 1000), self._on_silence)
 
     def _on_silence(self) -> None:

@@ -25,7 +25,8 @@ A node's own application has a client library beside its server, and speaks to t
   third of its time-out by less than expiry is rounded to.
 
 A client on another machine begins its connection with `connect`, and is told its session, or 0
-where that has expired. A server that does not serve closes the connection at once.
+where that has expired. One that asks with [session, time-out] is told the time-out that it is
+granted, too (processConnectRequest); 0 asks for the settings'. A server that does not serve closes the connection at once.
 """
 
 from __future__ import annotations
@@ -81,6 +82,7 @@ class Session:
     def __init__(self, client: int = OWN, starting: bool = False) -> None:
         self.client = client  # its machine
         self.id = 0  # 0: none yet, or expired
+        self.asked_us: int | None = None  # the time-out that its client has named
         self.state = DOWN
         self.queue: deque[Entry] = deque()
         self.starting = starting  # before the first connection
@@ -124,7 +126,10 @@ class Clients:
             peer.close(client)
         elif request.f == "connect":
             session = self.visitors[client] = Session(client)
-            session.id = request.value
+            if isinstance(request.value, int):
+                session.id = request.value
+            else:
+                session.id, session.asked_us = request.value
             self._connect(request.id, session)
         elif session is None or session.state != CONNECTED:
             peer.reply(request.id, "fail", None, LOST)
@@ -204,14 +209,22 @@ class Clients:
         if session.id:
             self.peer.send(self.leader, Revalidate(session.id))
         else:
-            self.peer.send(self.leader, Forward(request, CREATE_SESSION, "", None, 0))
+            self.peer.send(self.leader, Forward(request, CREATE_SESSION, "", session.asked_us, 0))
+
+    def _greet(self, request: int, session: Session, session_id: int) -> None:
+        """Answer another machine's `connect`."""
+        if session.asked_us is None:
+            self.peer.reply(request, "ok", session_id)
+        else:
+            granted = self.peer.settings.granted_session_timeout_us(session.asked_us)
+            self.peer.reply(request, "ok", [session_id, granted])
 
     def _connected(self, request: int, session: Session) -> None:
         del self.opening[request]
         session.state = CONNECTED
         if session.client != OWN:
             self.heard.add(session.id)
-            self.peer.reply(request, "ok", session.id)
+            self._greet(request, session, session.id)
             return
         session.starting = False
         waiting, session.waiting = session.waiting, []
@@ -230,7 +243,7 @@ class Clients:
                 self._connect(request, session)
             else:
                 del self.opening[request]
-                self.peer.reply(request, "ok", 0)
+                self._greet(request, session, 0)
 
     def applied(self, txn: Proposal, grants: list[Grant]) -> None:
         """A transaction about a lock or a session has been applied here."""

@@ -59,8 +59,8 @@ class ZooKeeperSettings(Settings, frozen=True):
     sessions: a client's sessions, each first in, first out: split: one for reads and one for
         writes; shared: one for both, on which a stuck write blocks the reads behind it; split, as
         in the measured runs
-    session_timeout: time-out that clients ask for; the server grants 2 to 20 ticks; microseconds;
-        10 s, kazoo 2.8 and the measured runs
+    session_timeout: time-out of the clients that name none of their own; the server grants 2 to 20
+        ticks; microseconds; 10 s, kazoo 2.8 and the measured runs
     client_retry_min: a client without a connection tries again after at least this; microseconds;
         0.1 s, the measured runs
     client_retry_max: and at most this; microseconds; 0.3 s, the measured runs
@@ -113,6 +113,7 @@ class ZooKeeperSettings(Settings, frozen=True):
         ]
         return complaints(checks)
 
-    def granted_session_timeout_us(self) -> int:
+    def granted_session_timeout_us(self, asked_us: int = 0) -> int:
         """minSessionTimeout 2 ticks, maxSessionTimeout 20 ticks (Administrator's Guide)."""
-        return min(max(self.session_timeout_us, 2 * self.tick_time_us), 20 * self.tick_time_us)
+        tick = self.tick_time_us
+        return min(max(asked_us or self.session_timeout_us, 2 * tick), 20 * tick)

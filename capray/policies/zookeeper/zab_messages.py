@@ -58,9 +58,9 @@ class Notification(Message, frozen=True):
 # ---- transactions --------------------------------------------------------------------------------
 class Proposal(Message, frozen=True):
     """PROPOSAL: a transaction. Also the record in the log. `node` and `id` say whose request it is;
-    `op` what it does: SET `key` to `value`, CREATE_SESSION (its id becomes the zxid), CLOSE_SESSION
-    of `session`; ACQUIRE and RELEASE: that stands in line for the lock `key`, or leaves it; ERROR:
-    nothing, and `value` is what the client is told."""
+    `op` what it does: SET `key` to `value`, CREATE_SESSION (its id becomes the zxid, its time-out is
+    `value`), CLOSE_SESSION of `session`; ACQUIRE and RELEASE: that stands in line for the lock
+    `key`, or leaves it; ERROR: nothing, and `value` is what the client is told."""
 
     kind = WRITE
     size = 150
@@ -171,7 +171,7 @@ class Trunc(Message, frozen=True):
 
 class Snap(Message, frozen=True):
     """SNAP: the whole tree as of `zxid`: (key, zxid of its last change, value), the sessions as
-    (id, node), and who stands in line for locks."""
+    (id, time-out), and who stands in line for locks."""
 
     kind = WRITE
     epoch: int
