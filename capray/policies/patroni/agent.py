@@ -38,6 +38,7 @@ if TYPE_CHECKING:
 # two busy processors
 PROMOTION_US = 300_000, 600_000
 STATUS = "status"  # the key that says up to where the primary's log goes
+HEAD_START_US = 2_000_000  # demote: what a leader that gives its key up leaves to the others
 
 
 class Agent:
@@ -70,6 +71,7 @@ class Agent:
         self.leader = -1  # as this turn knows it
         # from its new primary: look before following it (trigger_check_diverged_lsn)
         self.may_differ = False
+        self.starts_since: int | None = None  # of the start or the recovery that is under way
 
     # ---- turns -----------------------------------------------------------------------------------
     def boot(self) -> Thread[None]:
@@ -115,7 +117,7 @@ class Agent:
             if self.owner.node not in self.members.listed:
                 yield from self.members.touch()
             if self.threads.alive("action"):
-                yield from self.hold_lock()  # handle_long_action_in_progress
+                yield from self.wait_for_action()
             elif self.instance.is_empty:
                 yield from self.bootstrap()
             elif self.instance.process == STOPPED:
@@ -206,8 +208,7 @@ class Agent:
         if (failsafe and me not in failsafe) or not self.synchronous.may_race(me):
             return False
         mine = self.instance.log.lsn
-        lag = (self.client.value(STATUS) or 0) - mine
-        if lag * RECORD_BYTES > self.settings.maximum_lag_on_failover:
+        if self.lags(mine):
             return False
         others = members.known.union(members.listed, failsafe) - {me}
         asked = [node for node in others if self.synchronous.may_race(node)]
@@ -215,6 +216,11 @@ class Agent:
             if other.primary or (other.lsn > mine and not self.synchronous.led(node)):
                 return False
         return True
+
+    def lags(self, lsn: int) -> bool:
+        """is_lagging: whether a log that ends here is too far behind the last primary's."""
+        lag: int = (self.client.value(STATUS) or 0) - lsn
+        return lag * RECORD_BYTES > self.settings.maximum_lag_on_failover
 
     def lead(self) -> Thread[None]:
         """enforce_primary_role."""
@@ -258,25 +264,72 @@ class Agent:
         self.wake()
         return True
 
+    # ---- a server that is down -------------------------------------------------------------------
     def recover(self) -> Thread[None]:
         """recover: start a server that is down, as a standby: whoever has the key is promoted at
         the next turn. One that has crashed may have to do its recovery first, in single-user mode
-        (_handle_crash_recovery)."""
-        if self.instance.crashed and (self.leader < 0 or self.settings.use_pg_rewind):
-            self.threads.start("action", self.recover_from_crash())
+        (_handle_crash_recovery). 4.1.5 starts a killed primary that has the key as what it was."""
+        leads, patience = (yield from self.hold_lock()), self.settings.primary_start_timeout_us
+        if leads and not patience and (yield from self.another_could_lead()):
+            yield from self.give_way()
+        elif leads and patience and self.instance.killed and self.settings.version == "4.1.5":
+            self.threads.start("action", self.timed(self.instance.start_as_primary()))
+        elif self.instance.crashed and (self.leader < 0 or self.settings.use_pg_rewind):
+            self.threads.start("action", self.timed(self.recover_from_crash()))
         elif self.has_lock or not (yield from self.rewind()):
             self.threads.start("action", self.start(-1 if self.has_lock else self.leader))
 
     def recover_from_crash(self) -> Thread[None]:
         """_handle_crash_recovery."""
         yield Wait("", self.instance.start_takes())
-        self.instance.crashed = False
-        self.wake()
+        self.instance.crashed = self.instance.killed = False
 
     def start(self, upstream: int) -> Thread[None]:
-        """follow: start the server as a standby; the next turn begins when it is up."""
-        yield from self.instance.start(upstream)
+        """follow: start the server as a standby."""
+        yield from self.timed(self.instance.start(upstream))
+
+    def timed(self, start: Thread[None]) -> Thread[None]:
+        """A start or a recovery, whose time the turns watch; the next one begins when it is over."""
+        self.starts_since = self.owner.now
+        yield from start
+        self.starts_since = None
         self.wake()
+
+    def wait_for_action(self) -> Thread[None]:
+        """handle_long_action_in_progress, handle_starting_instance: the key is kept, but no longer
+        than primary_start_timeout where another could lead. Without it no primary comes up."""
+        if not (yield from self.hold_lock()):
+            if self.instance.killed and self.instance.process == STARTING:
+                yield from self.give_way()
+        elif self.is_overdue and (yield from self.another_could_lead()) and self.is_overdue:
+            yield from self.give_way()
+
+    @property
+    def is_overdue(self) -> bool:
+        """Whether a start or a recovery has taken primary_start_timeout."""
+        since = self.starts_since
+        return (
+            since is not None and self.owner.now - since >= self.settings.primary_start_timeout_us
+        )
+
+    def another_could_lead(self) -> Thread[bool]:
+        """is_failover_possible: a member that may be promoted answers, and is not too far behind."""
+        answers = yield from self.members.ask(
+            filter(self.synchronous.may_race, self.members.others)
+        )
+        return any(other.serves and not self.lags(other.lsn) for other in answers.values())
+
+    def give_way(self) -> Thread[None]:
+        """demote, `immediate`: what was starting is ended, the key is given up, and the server
+        starts as a standby."""
+        self.threads.end("action")
+        self.starts_since, self.may_differ = None, True
+        self.instance.process, self.instance.crashed, self.instance.killed = STOPPED, False, False
+        if self.has_lock:
+            yield from self.release_lock()
+            yield Wait("", HEAD_START_US)
+            yield from self.load()
+        self.threads.start("action", self.start(-1 if self.has_lock else self.leader))
 
     def bootstrap(self) -> Thread[None]:
         """A turn without data: the leader's are copied; the leader key is given back first."""

@@ -34,6 +34,7 @@ class Instance(Server):
         self.process = ""
         self.was_primary = False  # when it was stopped
         self.crashed = False  # as a primary
+        self.killed = False  # the same while its Patroni lived, and no start has ended since
         self.clients: set[int] = set()  # machines with a connection to it
 
     def set_names(self, names: Names | None) -> None:
@@ -94,7 +95,7 @@ class Instance(Server):
     def crash(self) -> None:
         """The postmaster is killed, and all sessions with it."""
         if self.state == PRIMARY:
-            self.crashed = True
+            self.crashed = self.killed = True
             self.stop(fast=False)
 
     # ---- starting --------------------------------------------------------------------------------
@@ -116,10 +117,20 @@ class Instance(Server):
     def start(self, upstream: int) -> Thread[None]:
         """pg_ctl start, as a standby of this server, or of nobody (-1)."""
         self.process, self.upstream = STARTING, upstream
+        self.killed = False
+        yield from self._come_up(STANDBY)
+
+    def start_as_primary(self) -> Thread[None]:
+        """pg_ctl start after a crash: it recovers, and goes on with its timeline."""
+        self.process = STARTING
+        yield from self._come_up(PRIMARY)
+        self.crashed = self.killed = False
+
+    def _come_up(self, state: str) -> Thread[None]:
         yield Wait("", self.start_takes())
         self.process = ""
         self._all_is_applied()
-        self._change("role", 0, (STANDBY, upstream))
+        self._change("role", 0, (state, self.upstream))
         self.begin()
         self.threads.tell("server")
 

@@ -53,6 +53,7 @@ class Looked(Call, frozen=True):
     timeline: int
     forks: tuple[Fork, ...]
     lsn: int
+    serves: bool = True
 
 
 MESSAGES = messages_in(__name__)
@@ -167,4 +168,5 @@ class Members:
         if message.failsafe and not leads:
             self.failsafe_leader, self.failsafe_at = src, self.owner.now
         lsn = log.lsn if instance.state else 0
-        self.owner.answer(src, Looked(message.id, leads, log.timeline, log.forks, lsn))
+        said = Looked(message.id, leads, log.timeline, log.forks, lsn, bool(instance.state))
+        self.owner.answer(src, said)

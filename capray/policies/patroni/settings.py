@@ -10,20 +10,26 @@ from msgspec import Meta
 
 from capray.policies.postgres.server_settings import Check, ServerSettings, Time, are_nodes
 
+LEAST_TTL_US = 20_000_000  # config.py of 4.1.5, _validate_and_adjust_timeouts
+
 
 class PatroniSettings(ServerSettings, frozen=True):
     """Names and defaults of Patroni 3.0 and 4.1, which are the same but for `version`.
 
     version: 3.0.2 puts the leader key without comparing, and so can give it back to an old primary
-        at heal; 4.1.5 compares (etcd3.py, _update_leader); by choice: the newer
+        at heal; 4.1.5 compares (etcd3.py, _update_leader), and starts a primary that was killed as
+        a primary again (ha.py, recover); by choice: the newer
     promotion: Patroni promotes a standby by itself; there is nothing else to choose
     etcd: the nodes with an etcd member (3.4), on the servers' machines or apart; by choice: all
         nodes that are there at first
-    ttl: how long the leader key outlives its owner's last word; microseconds; Patroni: 30 s, and 20
-        s at least
+    ttl: how long the leader key outlives its owner's last word; microseconds; Patroni: 30 s, and in
+        4.1.5 20 s at least
     loop_wait: the time between two looks of an agent; microseconds; Patroni: 10 s
     retry_timeout: for how long etcd may be silent before a primary is demoted; microseconds;
         Patroni: 10 s
+    primary_start_timeout: how long a leader's PostgreSQL may take to start, or to recover, before
+        it gives way to a standby that could lead; microseconds, 0: as soon as it is down; Patroni:
+        300 s
     maximum_lag_on_failover: a standby that lacks more of the log than this is not promoted; bytes,
         100 for each write; Patroni: 1 MB
     synchronous_mode: commits wait for one standby, and only that is promoted; Patroni: off
@@ -52,6 +58,7 @@ class PatroniSettings(ServerSettings, frozen=True):
     ttl_us: int = 30_000_000
     loop_wait_us: Time = 10_000_000
     retry_timeout_us: Annotated[int, Meta(ge=3_000_000)] = 10_000_000
+    primary_start_timeout_us: Annotated[int, Meta(ge=0)] = 300_000_000
     maximum_lag_on_failover: Annotated[int, Meta(ge=0)] = 1_048_576
     synchronous_mode: bool = False
     synchronous_mode_strict: bool = False
@@ -73,5 +80,7 @@ class PatroniSettings(ServerSettings, frozen=True):
         yield "etcd", are_nodes(self.etcd, nodes), accepts
         fine = self.synchronous_mode or not self.synchronous_mode_strict
         yield "synchronous_mode_strict", fine, "true only beside synchronous_mode"
+        fine = self.ttl_us >= LEAST_TTL_US or self.version == "3.0.2"
+        yield "ttl_us", fine, "at least 20s, Patroni's least (version 3.0.2 has none)"
         fine = self.ttl_us >= self.loop_wait_us + 2 * self.retry_timeout_us
         yield "ttl_us", fine, "at least loop_wait + 2 x retry_timeout (Patroni's own rule)"

@@ -1,0 +1,170 @@
+"""Rules of the real stores that decide an answer, each told as a story."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import pytest
+
+from capray.errors import InputError
+from capray.record.record import Operation, Record
+from capray.scenario.story import story_from_dict
+from capray.simulation.trial import simulate
+
+S = 1_000_000
+
+
+def told(policy: str, steps: str, seed: int = 0, **more: Any) -> Record:
+    story = story_from_dict({"policy": policy, "nodes": 3, "steps": steps, **more})
+    return simulate(story.scenario(), seed)
+
+
+def asked(record: Record, f: str) -> list[Operation]:
+    return sorted((op for op in record.history if op.f == f), key=lambda op: op.invoke)
+
+
+def bob_has_the_lock_at(record: Record) -> float | None:
+    """Seconds; he asks at 4 s."""
+    (his,) = [op for op in asked(record, "acquire") if op.invoke == 4 * S]
+    return his.complete / S if his.type == "ok" else None
+
+
+LOCKS = "3s ann locks seat\n4s bob locks seat\n"
+
+
+# ---- ZooKeeper 3.8 -------------------------------------------------------------------------------
+def people(**settings: Any) -> list[dict[str, Any]]:
+    return [{"name": name, "settings": settings, "knows": [0, 1]} for name in ("ann", "bob")]
+
+
+def test_a_long_session_lives_between_its_pings() -> None:
+    record = told("zookeeper", LOCKS, duration="45s", clients=people(session_timeout="36s"))
+    assert bob_has_the_lock_at(record) is None
+
+
+@pytest.mark.parametrize(("asks", "granted"), [("1s", 4), ("6s", 6), ("24s", 24), ("90s", 40)])
+def test_each_session_has_its_own_time_out_within_2_to_20_ticks(asks: str, granted: int) -> None:
+    """processConnectRequest. It runs from the last ping, and is rounded up to a tick."""
+    clients = people(session_timeout=asks)
+    record = told("zookeeper", LOCKS + "5s unplug ann", duration="55s", clients=clients)
+    assert granted - 2 <= bob_has_the_lock_at(record) - 5 <= granted + 3
+
+
+def test_a_new_leader_knows_the_time_out_of_each_session() -> None:
+    steps = LOCKS + "5s unplug ann\n5s crash C"
+    record = told("zookeeper", steps, duration="40s", clients=people(session_timeout="24s"))
+    assert 24 <= bob_has_the_lock_at(record) - 5 <= 28
+
+
+def test_who_names_no_time_out_has_the_policys() -> None:
+    more = {"duration": "30s", "clients": people(), "settings": {"session_timeout": "16s"}}
+    assert 14 <= bob_has_the_lock_at(told("zookeeper", LOCKS + "5s unplug ann", **more)) - 5 <= 19
+
+
+@pytest.mark.parametrize(("pause", "ends"), [(2, False), (8, True)])
+def test_a_leader_that_stood_still_ends_sessions_before_it_hears_of_them(pause, ends) -> None:
+    """SessionTrackerImpl.run. Real servers: after 7 s none of six sessions of 4 s lived on."""
+    steps = f"3s ann locks seat\n10s pause C for {pause}s"
+    record = told("zookeeper", steps, duration="25s", clients=people(session_timeout="5s"))
+    lost = [op.invoke // S for op in asked(record, "lost")]
+    assert lost == ([10 + pause] if ends else [])
+
+
+# ---- etcd ----------------------------------------------------------------------------------------
+@pytest.mark.parametrize(("version", "revoked"), [("3.4", True), ("3.5", False)])
+def test_a_leader_whose_disk_stalled_revokes_what_its_successor_renewed(version, revoked) -> None:
+    """etcd-io/etcd, issue 15247: ann lives, and renews her lease at the new leader."""
+    stalls = {"kind": "slow", "at": "10s", "for": "1s", "factor": 12_000, "service": "1us"}
+    more = {"duration": "36s", "disk": "fsync-2ms", "settings": {"version": version}}
+    leader = told("etcd", LOCKS, **{**more, "duration": "5s"}).roles
+    (leader,) = {node for _, node, role in leader if role == "leader"}
+    others = [node for node in range(3) if node != leader]
+    clients = [
+        {"name": name, "knows": others, "settings": {"ttl": "10s"}} for name in ("ann", "bob")
+    ]
+    steps = LOCKS + f"10100ms write x = 1 at {leader}"
+    record = told("etcd", steps, clients=clients, faults=[{**stalls, "nodes": [leader]}], **more)
+    assert (bob_has_the_lock_at(record) is not None) == revoked
+
+
+# ---- Kafka 4.1 -----------------------------------------------------------------------------------
+@pytest.mark.parametrize("replicas", [1, 2])
+def test_no_more_need_be_in_sync_than_there_are_replicas(replicas: int) -> None:
+    """Partition.scala, effectiveMinIsr."""
+    settings = {"default_replication_factor": replicas, "min_insync_replicas": 3, "acks": "all"}
+    (sent,) = asked(told("kafka", "2s send x 1 at A", settings=settings), "append")
+    assert sent.type == "ok"
+
+
+def test_brokers_that_fell_silent_together_are_fenced_together() -> None:
+    """PeriodicTask, immediatePeriodNs: the write waits for both followers to be out of sync."""
+    more = {"nodes": 5, "duration": "20s", "workload": {"deadline": "15s"}}
+    more["settings"] = {"broker_heartbeat_interval": "100ms"}
+    one, both = (
+        asked(told("kafka", f"{gone}\n3s send x 1 at A", **more), "append")[0].complete
+        for gone in ("2s crash-host B", "2s crash-host B\n2s crash-host C")
+    )
+    assert one > 9 * S and abs(both - one) < 50_000
+
+
+# ---- Dynamo --------------------------------------------------------------------------------------
+@pytest.mark.parametrize(("at", "within_us"), [("5010ms", 450_000), ("15s", 10_000)])
+def test_a_write_needs_w_nodes_though_its_context_cannot_be_read_from_r(at, within_us) -> None:
+    """Before the silent nodes are suspected, and after."""
+    steps = f"2s write k = 1 at A\n5s cut A,B|C,D\n{at} write k = 2 at A\n20s heal\n40s read k at D"
+    settings = {"n": 4, "w": 2, "r": 3, "sloppy_quorum": False}
+    record = told("dynamo", steps, nodes=4, settings=settings)
+    write = asked(record, "write")[1]
+    assert write.type == "ok" and write.complete - write.invoke < within_us
+    assert asked(record, "read")[0].result == 2  # it superseded what it could read
+
+
+# ---- Patroni -------------------------------------------------------------------------------------
+def leaders(duration: str, steps: str = "", **settings: Any) -> list[tuple[int, int]]:
+    """Who became primary after the first one was killed at 5 s: the second, the node."""
+    more = {"duration": duration, "settings": {"kill_at": "5s", **settings}}
+    record = told("patroni", "1s write x = 1 at A\n" + steps, **more)
+    return [(at // S, node) for at, node, role in record.roles if role == "leader" and at]
+
+
+@pytest.mark.parametrize(
+    "more", [{}, {"version": "3.0.2"}, {"version": "3.0.2", "use_pg_rewind": True}]
+)
+def test_a_primary_that_does_not_start_gives_way_after_primary_start_timeout(more) -> None:
+    """Dynamic configuration: "loop_wait + primary_start_timeout + loop_wait" at worst."""
+    ((at, node),) = leaders("55s", start="5min", primary_start_timeout="25s", **more)
+    assert node != 0 and 25 <= at - 5 <= 46
+
+
+def test_with_a_start_timeout_of_0_it_gives_way_at_its_next_turn() -> None:
+    ((at, node),) = leaders("25s", primary_start_timeout="0s")
+    assert node != 0 and at - 5 <= 11
+
+
+def test_it_keeps_the_key_where_nobody_else_could_lead() -> None:
+    more = {"etcd": [0], "start": "30s", "primary_start_timeout": "5s"}
+    ((at, node),) = leaders("55s", "2s crash B\n2s crash C", **more)
+    assert node == 0 and at - 5 >= 30
+
+
+def test_a_primary_that_loses_the_key_while_it_starts_comes_up_as_a_standby() -> None:
+    ((_, node),) = leaders("110s", "16s cut A|B,C\n65s heal", start="80s")
+    assert node != 0
+
+
+@pytest.mark.parametrize(("version", "timeline"), [("4.1.5", 0), ("3.0.2", 1)])
+def test_a_killed_primary_keeps_its_timeline_since_version_4(version: str, timeline: int) -> None:
+    """ha.py, recover: "starting primary after failure"."""
+    steps = "1s write x = 1 at A\n25s write x = 2 at A"
+    record = told("patroni", steps, settings={"kill_at": "5s", "version": version})
+    first, second = (one.order for one in record.versions if one.node == 1)
+    assert second[0] - first[0] == timeline
+
+
+def test_a_ttl_below_patronis_least_is_refused_in_the_unit_that_was_typed() -> None:
+    quick = {"loop_wait": "2s", "retry_timeout": "4s", "ttl": "19s"}
+    with pytest.raises(InputError, match="ttl: '19s' is not accepted; it takes at least 20s"):
+        told("patroni", "1s read x at A", settings=quick)
+    with pytest.raises(InputError, match="ttl: '25s' is not accepted; it takes at least loop_wait"):
+        told("patroni", "1s read x at A", settings={"ttl": "25s"})
+    assert told("patroni", "1s read x at A", settings={**quick, "version": "3.0.2"}).history
