@@ -16,6 +16,7 @@ LIBRARIES = {
     "balancer": "capray.clients.balancer:Balancer",
     "cassandra": "capray.clients.cassandra:CassandraDriver",
     "etcd": "capray.clients.etcd:EtcdClient",
+    "jdbc": "capray.clients.jdbc:Jdbc",
     "kafka": "capray.clients.kafka:KafkaClient",
     "libpq": "capray.clients.libpq:Libpq",
     "redlock": "capray.clients.redlock:Redlock",

@@ -62,7 +62,8 @@ class Libpq(Library):
     def __init__(self, *given: Any) -> None:
         super().__init__(*given)
         self.server = NOBODY  # where the connection goes
-        self.turn = NOBODY  # which host is being tried
+        self.round = self.servers  # the hosts that a new connection is tried with
+        self.turn = NOBODY  # which of them is being tried
         self.question = 0  # the startup packet's number
         self.due: dict[int, int] = {}  # what was sent -> when its user gives up
 
@@ -71,15 +72,20 @@ class Libpq(Library):
         if self.server == NOBODY:
             self.unplaced[request.id] = request
             if self.turn == NOBODY:
+                self.round = self.candidates()
                 self._try(0)
         else:
             self._query(request)
 
+    def patience_us(self, request: Request) -> int:
+        """After how long without its answer the connection is closed; 0: never."""
+        return 0 if self.settings.patient or request.f == "acquire" else request.timeout_us
+
     def _query(self, request: Request) -> None:
-        if request.timeout_us and not self.settings.patient and request.f != "acquire":
+        if patience := self.patience_us(request):
             if not self.due:
-                self.later(request.timeout_us, self._look_for_overdue)
-            self.due[request.id] = self.elapsed + request.timeout_us
+                self.later(patience, self._look_for_overdue)
+            self.due[request.id] = self.elapsed + patience
         locks = request.f in ("acquire", "release") and self.settings.locks == "row"
         self.call(self.server, request, "row" if locks else None)
 
@@ -101,8 +107,8 @@ class Libpq(Library):
             self.due.pop(request.id, None)
         if server == self.server:
             self._leave(self.broken)
-        elif self.turn != NOBODY and server == self.servers[self.turn]:
-            self._try(self.turn + 1)
+        elif self.turn != NOBODY and server == self.round[self.turn]:
+            self.pass_over()
         super().on_lost(server, requests)
 
     def _look_for_overdue(self) -> None:
@@ -131,15 +137,23 @@ class Libpq(Library):
         self.connected.discard(server)
 
     # ---- a new connection ------------------------------------------------------------------------
+    def candidates(self) -> tuple[int, ...]:
+        """The hosts for a new connection, in their order."""
+        return self.servers
+
+    def pass_over(self) -> None:
+        """The host whose turn it is will not do."""
+        self._try(self.turn + 1)
+
     def _try(self, turn: int) -> None:
         """The next host's turn; after the last one nobody waits any longer."""
-        if turn == len(self.servers):
+        if turn == len(self.round):
             self.turn = NOBODY
             for request in self.take_unplaced():
                 self.tell(request, "fail", None, NO_HOST)
             return
         self.turn = turn
-        host = self.servers[turn]
+        host = self.round[turn]
         self.later(self.settings.connect_timeout_us, self._try_next)
         if host in self.connected:
             self._ask_host(host)
@@ -149,8 +163,8 @@ class Libpq(Library):
 
     def _try_next(self) -> None:
         """This host took too long."""
-        self._hang_up(self.servers[self.turn])
-        self._try(self.turn + 1)
+        self._hang_up(self.round[self.turn])
+        self.pass_over()
 
     def _ask_host(self, host: int) -> None:
         self.forget(self.question)
@@ -159,7 +173,7 @@ class Libpq(Library):
 
     def on_connected(self, peer: int) -> None:
         super().on_connected(peer)
-        if self.turn != NOBODY and peer == self.servers[self.turn]:
+        if self.turn != NOBODY and peer == self.round[self.turn]:
             self._ask_host(peer)
 
     def _judge(self, outcome: str, value: Any, error: str | None) -> None:
@@ -167,9 +181,9 @@ class Libpq(Library):
         if self.turn == NOBODY or error == self.broken:
             return
         if outcome != "ok":
-            self._try(self.turn + 1)
+            self.pass_over()
             return
         self.never(self._try_next)
-        self.server, self.turn = self.servers[self.turn], NOBODY
+        self.server, self.turn = self.round[self.turn], NOBODY
         for request in self.take_unplaced():
             self._query(request)

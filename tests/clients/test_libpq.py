@@ -91,3 +91,30 @@ def test_a_row_is_locked_by_who_is_gone_until_the_server_ends() -> None:
     steps = "1s ann locks x\n2s unplug ann\n3s bob writes x = 2\n9s {}bob writes x = 3"
     assert answers(steps.format(""))["write 1"] is None
     assert answers(steps.format("crash A\n9.5s restart A\n12s "))["write 1"] == 12.0
+
+
+@pytest.mark.parametrize(
+    ("settings", "least", "most"), [({}, 39, 50), ({"socket_timeout": "3s"}, 13, 14)]
+)
+def test_java_stays_with_a_silent_primary_unless_it_has_a_socket_timeout(settings, least, most):
+    """pgjdbc: socketTimeout is none, connectTimeout 10 s."""
+    dead = {"kind": "crash-host", "nodes": [0], "at": "10s", "for": "39s"}
+    client = {"library": "jdbc", "settings": settings}
+    history = writes("postgres", dead, client, standby=1, promote_at="14s")
+    assert least <= longest_gap(history) <= most
+
+
+@pytest.mark.parametrize(("recheck", "waits"), [("0s", 13), ("10s", 3)])
+def test_java_leaves_out_a_host_that_would_not_do(recheck, waits):
+    """GlobalHostStatusTracker: its connection to B ends, and dead A is not dialled again so soon."""
+    story = {
+        "policy": "postgres",
+        "nodes": 3,
+        "settings": {"standby": 1, "promote_at": "2s"},
+        "workload": {"deadline": "20s"},
+        "clients": [{"name": "ann", "library": "jdbc", "settings": {"host_recheck": recheck}}],
+        "steps": "1s crash-host A\n3s ann reads x\n14s crash B for 1s\n17s ann writes x = 1",
+        "duration": "30s",
+    }
+    read, write = simulate(story_from_dict(story).scenario(), 0).history
+    assert (read.complete // S, write.complete // S) == (13, 14 + waits)
