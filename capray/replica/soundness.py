@@ -32,6 +32,13 @@ OF_SETTINGS = (
 )
 # what is surely not to be called
 DATA = (ast.Constant, ast.Dict, ast.List, ast.Set, ast.Tuple, ast.DictComp, ast.ListComp)
+CHANGEABLE: dict[type, str] = {
+    msgspec.inspect.ListType: "list",
+    msgspec.inspect.DictType: "dict",
+    msgspec.inspect.TypedDictType: "dict",
+    msgspec.inspect.SetType: "set",
+    msgspec.inspect.ByteArrayType: "bytearray",
+}
 
 
 def accepted(kind: Any) -> str:
@@ -83,6 +90,41 @@ def check(name: str, policy: Any) -> None:
         raise InputError(f"policy: {name!r} is not accepted; {problem}")
     if slip := _misspelt_handler(policy):
         note(f"policy {name}: {slip}")
+    if field := _changeable_field(policy.MESSAGES):
+        note(
+            f"policy {name}: {field} can be changed after it is sent, and then engines disagree;"
+            " send a copy that nobody changes, or make it a tuple"
+        )
+
+
+def _changeable_field(messages: tuple[type[Message], ...]) -> str:
+    """The first field of a user's own messages that has a list, a dict or the like in it; "": none.
+    In one process the receiver is handed the sender's own object, between actors a copy."""
+    for message in messages:
+        if not message.__module__.startswith("capray."):
+            for field in msgspec.structs.fields(message):
+                if what := _changeable(msgspec.inspect.type_info(field.type), set()):
+                    return f"the {what} in {message.__name__}.{field.name}"
+    return ""
+
+
+def _changeable(kind: Any, seen: set[int]) -> str:
+    """What can be changed in a value of this type, as msgspec describes it; "": nothing."""
+    if id(kind) in seen:
+        return ""
+    seen.add(id(kind))
+    if type(kind) in CHANGEABLE:
+        return CHANGEABLE[type(kind)]
+    if isinstance(kind, msgspec.inspect.StructType) and not kind.cls.__struct_config__.frozen:
+        return kind.cls.__name__
+    if isinstance(kind, msgspec.inspect.DataclassType):
+        of_dataclass = getattr(kind.cls, "__dataclass_params__", None)
+        if of_dataclass is not None and not of_dataclass.frozen:
+            return kind.cls.__name__
+    parts = [getattr(kind, name, None) for name in ("type", "item_type")]
+    for name in ("types", "item_types", "fields"):
+        parts += getattr(kind, name, ())
+    return next(filter(None, (_changeable(part, seen) for part in parts if part)), "")
 
 
 def _instance_method(policy: type) -> str:

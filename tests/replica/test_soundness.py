@@ -5,6 +5,7 @@ from __future__ import annotations
 
 from typing import Annotated, Any
 
+import msgspec
 import pytest
 from msgspec import Meta
 
@@ -171,3 +172,30 @@ def test_an_attribute_that_hides_a_method_that_is_called_is_refused_by_name():
         " Replica, which it calls; it takes another name for the attribute"
     )
     check("mine:Unharmed", Unharmed)
+
+
+class Inner(Message, frozen=True):
+    seen: set[int]
+
+
+@pytest.mark.parametrize(
+    ("kind", "what"),
+    [
+        (list[str], "list"),
+        (dict[str, int] | None, "dict"),
+        (tuple[tuple[int, Annotated[list[int], Meta(min_length=1)]], ...], "list"),
+        (Inner, "set"),
+        (msgspec.defstruct("Loose", ["count"]), "Loose"),
+        (tuple[int, ...], ""),
+        (frozenset[int], ""),
+        (Any, ""),
+    ],
+)
+def test_a_field_that_can_be_changed_after_sending_is_named(kind, what, monkeypatch):
+    notes = []
+    monkeypatch.setattr("capray.replica.soundness.note", notes.append)
+    fields = [("id", int), ("items", kind)]
+    news = msgspec.defstruct("News", fields, bases=(Message,), module=__name__)
+    check("mine:Tells", type("Tells", (Replica,), {"MESSAGES": (Said, news)}))
+    named = [note.split(" can be changed")[0] for note in notes]
+    assert named == ([f"policy mine:Tells: the {what} in News.items"] if what else [])
