@@ -8,6 +8,7 @@ from typing import Annotated, Literal
 
 from msgspec import Meta
 
+from capray.errors import complaints
 from capray.policies.postgres.standby_names import Names
 from capray.policies.transactions.settings import TransactionSettings
 
@@ -95,11 +96,8 @@ class ServerSettings(TransactionSettings, frozen=True):
         return True
 
     def problems(self, nodes: int) -> list[str]:
-        return [
-            f"{name}: {getattr(self, name)!r} is not accepted; it takes {accepts}"
-            for name, fine, accepts in self.checks(nodes)
-            if not fine
-        ]
+        checks = self.checks(nodes)
+        return complaints((name, getattr(self, name), fine, takes) for name, fine, takes in checks)
 
     def checks(self, nodes: int) -> Iterator[Check]:
         """The checks before a trial."""
