@@ -181,6 +181,12 @@ def database_name(policy: str, settings: Mapping[str, Any], nodes: int) -> str:
     if policy == "kafka":
         any_leads = " unclean" * bool(settings.get("unclean_leader_election_enable"))
         key = f"kafka {settings.get('acks', 'all')}{any_leads}"
+    if policy == "mongodb":
+        by = {0: "alone", 1: "alone", "0": "alone", "1": "alone", "majority": "majority"}
+        confirms = by.get(settings.get("w", ""), "")
+        if settings.get("read_concern") == "linearizable" and confirms != "alone":
+            confirms = "linearizable"
+        key = f"mongodb {confirms}".strip()
     return LOOK.names.get(key, policy).format(
         nodes=nodes, majority=copies // 2 + 1, write=write, read=read
     )

@@ -64,6 +64,7 @@ STORES = {
         "min_insync_replicas",
         "unclean_leader_election_enable",
     ),
+    "MongoDB 8": ("mongodb", "w", "read_concern", "election_timeout"),
     "Dynamo, as in its paper": ("dynamo", "n", "w", "sloppy_quorum"),
     "CRDTs": ("crdt", "type", "gossip_interval"),
     "two-phase commit": ("write-all", "prepare_timeout"),

@@ -36,6 +36,7 @@ STUDIES = {
     "kafka_cuts": "capray.studies.kafka_cuts.study",
     "ladder": "capray.studies.ladder.study",
     "members": "capray.studies.members",
+    "mongodb": "capray.studies.mongodb.study",
     "locks": "capray.studies.locks",
     "pacelc": "capray.studies.pacelc.study",
     "partial_partitions": "capray.studies.partial_partitions",

@@ -87,7 +87,16 @@ DELETE = {
 def test_who_cannot_delete_says_so(policy: str) -> None:
     """The paper of dynamo has get and put, abd and write-all are registers, and a client of
     zookeeper's here sets znodes that are there."""
-    if policy in ("rdbms", "postgres", "patroni", "redis", "etcd", "cassandra", "omnipaxos"):
+    if policy in (
+        "rdbms",
+        "postgres",
+        "patroni",
+        "redis",
+        "etcd",
+        "cassandra",
+        "omnipaxos",
+        "mongodb",
+    ):
         assert from_dict({**DELETE, "policy": policy}).policy_class.deletes(None) == "delete"
         return
     with pytest.raises(
@@ -105,6 +114,7 @@ def test_who_cannot_delete_says_so(policy: str) -> None:
         ("redis", {}),
         ("etcd", {}),
         ("omnipaxos", {}),
+        ("mongodb", {"read_concern": "linearizable"}),
         ("cassandra", {"read_consistency": "QUORUM", "write_consistency": "QUORUM"}),
         ("cassandra", {"read_consistency": "SERIAL", "write_consistency": "SERIAL"}),
     ],

@@ -75,6 +75,8 @@ CASES = (
     Case("postgres"),
     Case("postgres, synchronous standby", {"standby": 1}),
     Case("patroni"),
+    Case("mongodb linearizable"),
+    Case("mongodb w=1"),
 )
 
 

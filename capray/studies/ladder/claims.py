@@ -228,6 +228,14 @@ ABD: Attiya, Bar-Noy, Dolev, JACM 1995; Lynch and Shvartsman, FTCS 1997: atomic 
 ABD_REGULAR: Lamport, On interprocess communication, 1986: a regular register's reads may go
   backwards while a write is under way; Attiya, Bar-Noy, Dolev, JACM 1995: it is the reader's second
   round that makes the register atomic
+MONGO: MongoDB manual 8.0, Read Concern "linearizable": with write concern "majority", threads read
+  and write a single document as if one thread did, in real time
+MONGO_LOCAL: MongoDB manual 8.0, Read Concern "local": no guarantee that the data has been written
+  to a majority, and it may be rolled back; Write Concern: what "majority" has acknowledged is not
+MONGO_ALONE: MongoDB manual 8.0, Write Concern: with w: 1 data can be rolled back if the primary
+  steps down before it has replicated
+MONGO_STEADY: MongoDB manual 8.0, Read Preference: while there is one primary, it takes all reads
+  and writes
 ROWA: Bernstein, Hadzilacos and Goodman 1987, 8.2: write all, read one, under two-phase commit:
   one-copy serializable, for single operations linearizable
 """
@@ -266,8 +274,14 @@ crdt, observed-remove set | causal and eventual CRDT_SUM
 abd | linearizable ABD
 abd, no write-back | regular ABD_REGULAR
 write-all | linearizable ROWA
+mongodb | eventual MONGO_LOCAL | healthy: linearizable MONGO_STEADY
+mongodb w=1 | eventual! MONGO_ALONE | healthy: linearizable MONGO_STEADY
+mongodb linearizable | linearizable MONGO
 """
 _TICK = {"tick_time": "500ms"}
+# MongoDB's times at a fifth, so that a failover fits into a fault
+_HASTY = {"election_timeout": "2s", "heartbeat_timeout": "2s", "heartbeat_interval": "400ms"}
+_HASTY |= {"heartbeat_frequency": "2s", "connect_timeout": "4s"}
 _IN_TOUCH = {"min_replicas_to_write": 2, "min_replicas_max_lag": "2s"}
 _STORES: dict[str, tuple[str, dict[str, Any]]] = {  # each line's policy and settings
     **STORES,
@@ -286,6 +300,9 @@ _STORES: dict[str, tuple[str, dict[str, Any]]] = {  # each line's policy and set
     "crdt, PN counter": ("crdt", {"type": "pn-counter"}),
     "crdt, observed-remove set": ("crdt", {"type": "or-set"}),
     "abd, no write-back": ("abd", {"write_back": False}),
+    "mongodb": ("mongodb", _HASTY),
+    "mongodb w=1": ("mongodb", {**_HASTY, "w": 1}),
+    "mongodb linearizable": ("mongodb", {**_HASTY, "read_concern": "linearizable"}),
 }
 # Why each line looks as it does: what a reader who knows the system expects to see, and where it
 # drops. The page shows it with the line.
@@ -386,6 +403,13 @@ abd, no write-back: Every read still meets every completed write in some node of
   read by one majority and not by the next: reads go backwards.
 write-all: Reads one copy, writes all: one copy that cannot be written stops all writes, and nothing
   else is lost.
+mongodb: A write is confirmed when a majority has it, so none is lost. But the primary answers reads
+  alone, with all that it has: one that is cut off shows writes that will be rolled back, and goes on
+  answering for a moment after another was elected.
+mongodb w=1: The primary confirms alone. What it took while it was cut off, or had not journalled
+  when its power failed, is gone, and who has read it has read what never was.
+mongodb linearizable: After each read the primary writes a no-op and waits until a majority has it.
+  One that was replaced gets no such majority: only answers are lost.
 """
 WHY = dict(entries(_WHY))
 _ASKED = dict.fromkeys(("crdt, PN counter", "crdt, observed-remove set"), TAKES_AWAY)
@@ -408,6 +432,7 @@ RUNGS = tuple(
 _NOT_IN_CI = {
     *("cassandra ANY", "dynamo, last write wins", "redis, min-replicas 2", "postgres"),
     *("redis, appendfsync always", "postgres, asynchronous standby"),
+    *("mongodb", "mongodb w=1", "mongodb linearizable"),
     *("postgres, reads at the standby", "crdt, multi-value register", "abd, no write-back"),
 }
 CI_RUNGS = tuple(rung.name for rung in RUNGS if rung.name not in _NOT_IN_CI)

@@ -1,0 +1,1 @@
+"""MongoDB's replica sets, and its drivers."""

@@ -1,0 +1,212 @@
+"""What a member does for clients: it greets their monitors, reads and writes.
+
+Decides: what each read concern returns, and what each write concern waits for.
+May not know: how the oplog travels, who is elected.
+Source: read_concern_mongod.cpp (waitForReadConcernImpl, waitForLinearizableReadConcernImpl),
+topology_coordinator.cpp (haveNumNodesReachedOpTime); the manual 8.0, "Write Concern", "Read
+Concern" and "Retryable Writes"; the specification "Server Monitoring".
+
+- A write is done first. Its concern says only what the answer waits for, and no time-out undoes it.
+- Only a linearizable read asks anybody: it reads, writes a no-op, and waits for a majority.
+"""
+
+from __future__ import annotations
+
+from collections import deque
+from typing import TYPE_CHECKING, Any, NamedTuple
+
+from capray.policies.mongodb.lines import Alarm
+from capray.policies.mongodb.messages import (
+    ARBITER,
+    NOT_PRIMARY,
+    NOWHERE,
+    PRIMARY,
+    SECONDARY,
+    STEPPED_DOWN,
+    Greeting,
+    Hello,
+    Position,
+    Read,
+    Result,
+    Write,
+)
+
+if TYPE_CHECKING:
+    from capray.policies.mongodb.replica import MongoDB
+
+DIFFERS, NO_NUMBER = "the value differs", "the value is no number"
+COMMITTED = ("majority", "snapshot")  # the read concerns that see nothing which can be undone
+Concern = tuple[int | str, bool]  # w and j
+
+
+class Waiting(NamedTuple):
+    """A command that is done, and its answer."""
+
+    at: Position
+    client: int
+    asked: Read | Write
+    value: Any
+    refusal: str | None = None
+
+
+class Watcher:
+    """A driver's monitor, to which a member speaks unasked."""
+
+    def __init__(self, commands: Commands, client: int, asked: Hello) -> None:
+        self.commands = commands
+        self.client = client
+        self.asked = asked
+        self.idle = Alarm(commands.me, self.greet)
+
+    def greet(self) -> None:
+        me = self.commands.me
+        state = PRIMARY if me.is_writable else ARBITER if me.state == ARBITER else SECONDARY
+        about = state, me.term, self.commands.version, me.oplog.applied[1]
+        me.answer(self.client, self.asked, Greeting, *about)
+        self.idle.set(self.asked.every_us)
+
+
+class Commands:
+    """One member's clients."""
+
+    def __init__(self, me: MongoDB) -> None:
+        self.me = me
+        self.version = 0
+        self.watchers: dict[int, Watcher] = {}
+        self.waiting: dict[Concern, deque[Waiting]] = {}  # each in the oplog's order
+        self.held: list[tuple[int, Read | Write]] = []  # what cannot be begun yet
+
+    # ---- monitors --------------------------------------------------------------------------------
+    def on_hello(self, src: int, asked: Hello) -> None:
+        self.hung_up(src, asked.line)
+        self.watchers[src] = Watcher(self, src, asked)
+        self.watchers[src].greet()
+        self.watchers[src].idle.set(asked.first_us)
+
+    def hung_up(self, client: int, name: str) -> None:
+        if client in self.watchers and self.watchers[client].asked.line == name:
+            self.watchers.pop(client).idle.stop()
+
+    def changed(self) -> None:
+        """This member takes writes from now on, or no more: then nothing waits any longer."""
+        self.version += 1
+        for watcher in self.watchers.values():
+            watcher.greet()
+        waiting, self.waiting = self.waiting, {}
+        for line in waiting.values():
+            for one in line:
+                self._answer(one.client, one.asked, "info", error=STEPPED_DOWN)
+        self.go_on()
+
+    # ---- reads and writes ------------------------------------------------------------------------
+    def on_read(self, src: int, asked: Read) -> None:
+        me = self.me
+        concern = me.settings.read_concern if asked.concern == "default" else asked.concern
+        me.cluster_time = max(me.cluster_time, asked.after)
+        sees = min(me.oplog.applied, me.committed) if concern in COMMITTED else me.oplog.applied
+        if not me.is_writable and (concern == "linearizable" or not asked.secondary_ok):
+            self._answer(src, asked, "fail", error=NOT_PRIMARY)
+        elif me.state == ARBITER:
+            self._answer(src, asked, "fail", error="an arbiter has no data")
+        elif sees == NOWHERE or sees[1] < asked.after:
+            self.held.append((src, asked))
+        elif concern == "linearizable":
+            value = me.oplog.read(asked.key, sees)
+            self._wait(Waiting(me.log(), src, asked, value), ("majority", False))
+        else:
+            self._answer(src, asked, "ok", me.oplog.read(asked.key, sees), time=sees[1])
+
+    def on_write(self, src: int, asked: Write) -> None:
+        me, settings = self.me, self.me.settings
+        me.cluster_time = max(me.cluster_time, asked.after)
+        if not me.is_writable:
+            self._answer(src, asked, "fail", error=NOT_PRIMARY)
+            return
+        if me.election.is_handing_over:
+            self.held.append((src, asked))
+            return
+        value, refusal = self._write(asked)
+        if asked.w == 0:
+            me.progressed()
+            return
+        w, j, limit_us = asked.w, asked.j, asked.wtimeout_us
+        if w == "default":
+            w, j, limit_us = me.default_w, j or settings.j, limit_us or settings.wtimeout_us
+        if isinstance(w, int) and w > len(settings.holders(me.nodes)):
+            self._answer(src, asked, "info", error="UnsatisfiableWriteConcern")
+            me.progressed()
+            return
+        if limit_us:
+            me.later(limit_us, self._time_is_up, (w, j), src, asked.number)
+        self._wait(Waiting(me.oplog.last, src, asked, value, refusal), (w, j))
+
+    def _write(self, asked: Write) -> tuple[Any, str | None]:
+        """Change the document, unless that is done already. Returns the result, or why not."""
+        oplog = self.me.oplog
+        done = None if asked.write is None else oplog.writes.get(asked.write)
+        if done is not None:
+            return done.value if asked.f == "increment" else None, None
+        held, value = oplog.read(asked.key, oplog.applied), asked.value
+        if asked.f == "cas":
+            if held != value[0]:
+                return None, DIFFERS
+            value = value[1]
+        elif asked.f == "increment":
+            if isinstance(held, str):
+                return None, NO_NUMBER
+            value = (held or 0) + value
+        self.me.log(asked.key, value, asked.write)
+        return value if asked.f == "increment" else None, None
+
+    # ---- what answers wait for -------------------------------------------------------------------
+    def _wait(self, one: Waiting, concern: Concern) -> None:
+        self.waiting.setdefault(concern, deque()).append(one)
+        if concern[1] or concern[0] == "majority":
+            self.me.oplog.flush(now=True)
+        self.me.progressed()
+
+    def reached(self, concern: Concern) -> Position:
+        """Up to where the oplog meets a write concern. The primary is always among those counted."""
+        me, (w, j) = self.me, concern
+        journalled = j or (w == "majority" and me.settings.write_concern_majority_journal_default)
+        own = me.oplog.durable if journalled else me.oplog.applied
+        if isinstance(w, str):
+            return min(own, me.committed)
+        if w <= 1:
+            return own
+        told = [peer.progress for peer in me.peers.values()]
+        theirs = [min(one.applied, one.durable) if j else one.applied for one in told]
+        return min(own, sorted(theirs, reverse=True)[w - 2])
+
+    def go_on(self) -> None:
+        """Answer what has waited long enough, and begin what was held."""
+        for concern, line in self.waiting.items():
+            reached = self.reached(concern) if line else NOWHERE
+            while line and line[0].at <= reached:
+                one = line.popleft()
+                outcome = "fail" if one.refusal else "ok"
+                self._answer(one.client, one.asked, outcome, one.value, one.refusal, one.at[1])
+        held, self.held = self.held, []
+        for client, asked in held:
+            if isinstance(asked, Read):
+                self.on_read(client, asked)
+            else:
+                self.on_write(client, asked)
+
+    def _time_is_up(self, concern: Concern, client: int, number: int) -> None:
+        for one in self.waiting.get(concern, ()):
+            if (one.client, one.asked.number) == (client, number):
+                self.waiting[concern].remove(one)
+                self._answer(client, one.asked, "info", error="WriteConcernFailed: wtimeout")
+                return
+
+    def _answer(
+        self,
+        client: int,
+        asked: Read | Write,
+        outcome: str,
+        value: Any = None,
+        error: str | None = None,
+        time: int = 0,
+    ) -> None:
+        self.me.answer(client, asked, Result, outcome, value, error, time, self.version)

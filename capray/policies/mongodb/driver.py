@@ -1,0 +1,191 @@
+"""A MongoDB driver: it finds a member for each request, and tries once more where that fails.
+
+Decides: by which connection a request goes, when it is sent again, and what its user is told.
+May not know: who leads, but by what members have said (topology.py).
+Source: the specifications "Retryable Writes", "Retryable Reads", "Causal Consistency", "Connection
+Monitoring and Pooling" and "Server Discovery and Monitoring" (error handling); PyMongo 4.
+
+- A request has a connection to itself, and no time-out unless one is set. On a silent one it waits
+  until the member's monitor gives up.
+- A write is sent again with its number, by which the server does it once.
+- When its user stops waiting, its connection is closed, as with timeoutMS.
+Simplified: a pool has no limit; all requests of a client are one causal session.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable
+from functools import partial
+from typing import Any
+
+from capray.policies.mongodb.lines import SILENT, Line, Lines
+from capray.policies.mongodb.messages import (
+    NOBODY,
+    NOT_PRIMARY,
+    STEPPED_DOWN,
+    UNKNOWN,
+    Read,
+    Result,
+    Write,
+)
+from capray.policies.mongodb.settings import ClientSettings
+from capray.policies.mongodb.topology import Topology
+from capray.replica import Replica, Request
+
+# what one request may ask for by name: a read concern, and the write concern that goes with it
+LEVELS: dict[str, int | str] = {"local": 1, "majority": "majority", "linearizable": "majority"}
+NO_SERVER, CLEARED = "ServerSelectionTimeoutError", "connection pool cleared"
+Tell = Callable[[Request, str, Any, str | None], None]
+
+
+class Operation:
+    """A request under way."""
+
+    __slots__ = ("error", "line", "may_be_done", "may_retry", "number", "request")
+
+    def __init__(self, request: Request, number: int, may_retry: bool) -> None:
+        self.request = request
+        self.number = number
+        self.may_retry = may_retry
+        self.line: Line | None = None  # None: it waits for a member
+        self.error = ""  # of its first try
+        self.may_be_done = False  # whether that may have taken effect
+
+
+class Driver:
+    """One MongoClient."""
+
+    def __init__(self, owner: Replica, lines: Lines, settings: ClientSettings, tell: Tell) -> None:
+        self.owner, self.lines, self.settings, self.tell = owner, lines, settings, tell
+        self.topology = Topology(owner, lines, settings, self._place_all, self._clear_pool)
+        self.operations: dict[int, Operation] = {}  # by request
+        self.unplaced: dict[int, Operation] = {}  # those that wait for a member
+        self.pools: dict[int, list[Line]] = {}  # by member
+        self.asks: Callable[[int, int], None] = lambda request, node: None  # for a history
+        self.number = owner.stream.below(1 << 30) << 24  # its session, and the last write in it
+        self.seen = 0  # the latest operationTime that it was told
+
+    def start(self, seeds: Iterable[int]) -> None:
+        self.topology.watch(seeds)
+
+    def ask(self, request: Request) -> None:
+        settings = self.settings
+        self.number += 1
+        may_retry = settings.retry_reads if request.f == "read" else settings.retry_writes
+        operation = self.operations[request.id] = Operation(request, self.number, may_retry)
+        if request.timeout_us:
+            self.owner.later(request.timeout_us, self.forget, request.id)
+        self._place(operation)
+
+    def forget(self, request: int) -> None:
+        """Nobody waits for this request any more."""
+        operation = self.operations.pop(request, None)
+        if operation is None:
+            return
+        self.owner.never(self.forget, request)
+        if self.unplaced.pop(request, None) is not None:
+            self.owner.never(self._no_server, request)
+        if operation.line is not None and operation.line.then is not None:
+            operation.line.close()
+
+    def _end(self, operation: Operation, outcome: str, value: Any, error: str | None) -> None:
+        """What the second try did not do, the first may have."""
+        self.forget(operation.request.id)
+        unsure = outcome == "fail" and operation.may_be_done
+        self.tell(operation.request, "info" if unsure else outcome, value, error)
+
+    # ---- to whom ---------------------------------------------------------------------------------
+    def _place(self, operation: Operation) -> None:
+        """Who names a member is connected with it directly."""
+        request = operation.request
+        node = request.to if request.to != NOBODY else self.topology.choose(self._prefers(request))
+        if node is not None:
+            if self.unplaced.pop(request.id, None) is not None:
+                self.owner.never(self._no_server, request.id)
+            self._send(operation, node)
+            return
+        for monitor in self.topology.monitors.values():
+            monitor.hurry()
+        if request.id not in self.unplaced:
+            self.unplaced[request.id] = operation
+            self.owner.later(self.settings.server_selection_timeout_us, self._no_server, request.id)
+
+    def _prefers(self, request: Request) -> str:
+        anywhere = request.f == "read" and request.level != "linearizable"
+        return self.settings.read_preference if anywhere else "primary"
+
+    def _place_all(self) -> None:
+        for operation in list(self.unplaced.values()):
+            self._place(operation)
+
+    def _no_server(self, request: int) -> None:
+        operation = self.operations[request]
+        self._end(operation, "fail", None, operation.error or NO_SERVER)
+
+    # ---- by which connection ---------------------------------------------------------------------
+    def _check_out(self, node: int) -> Line:
+        """An idle connection, one that stands before others; else a new one."""
+        pool = self.pools.setdefault(node, [])
+        idle = [line for line in pool if line.then is None]
+        if not idle:
+            pool.append(self.lines.to(node, f"pool {len(pool)}"))
+        return next((line for line in idle if line.is_open), idle[0] if idle else pool[-1])
+
+    def _send(self, operation: Operation, node: int) -> None:
+        settings, request = self.settings, operation.request
+        operation.line = line = self._check_out(node)
+        self.asks(request.id, node)
+        ask = partial(
+            line.ask,
+            partial(self._take, operation, line),
+            settings.socket_timeout_us,
+            dial_us=settings.connect_timeout_us,
+        )
+        if request.f == "read":
+            secondary_ok = request.to != NOBODY or self._prefers(request) != "primary"
+            after = self.seen if settings.causal_consistency else 0
+            ask(Read, request.key, request.level or settings.read_concern, secondary_ok, after)
+            return
+        w = LEVELS.get(request.level, settings.w)
+        write = (self.owner.node, operation.number) if settings.retry_writes and w != 0 else None
+        concern = w, settings.j, settings.wtimeout_us
+        ask(Write, request.f, request.key, request.value, write, *concern, self.seen)
+        if w == 0:
+            line.then = None
+            line.alarm.stop()
+            self._end(operation, "ok", None, None)
+
+    def _clear_pool(self, node: int, interrupts: bool) -> None:
+        """Idle connections with a member are closed; after silence those in use, too."""
+        for line in list(self.pools.get(node, ())):
+            then = line.then
+            if (then is None and line.is_open) or (then is not None and interrupts):
+                line.close()
+            if then is not None and interrupts:
+                then(CLEARED)
+
+    # ---- what came of it -------------------------------------------------------------------------
+    def _take(self, operation: Operation, line: Line, result: Result | str) -> None:
+        operation.line = None
+        monitor = self.topology.monitors.get(line.peer)
+        if isinstance(result, str):
+            # an answer that is late says nothing against the member
+            if monitor is not None and result not in (SILENT, CLEARED):
+                monitor.begin_anew()
+                self._clear_pool(line.peer, interrupts=False)
+            self._try_again(operation, "info", result)
+        elif result.error in (NOT_PRIMARY, STEPPED_DOWN):
+            if monitor is not None and result.version > monitor.version:
+                monitor.state = UNKNOWN
+            self._try_again(operation, result.outcome, result.error)
+        else:
+            self.seen = max(self.seen, result.time)
+            self._end(operation, result.outcome, result.value, result.error)
+
+    def _try_again(self, operation: Operation, outcome: str, error: str | None) -> None:
+        operation.may_be_done |= outcome == "info"
+        if operation.may_retry:
+            operation.may_retry, operation.error = False, error or ""
+            self._place(operation)
+        else:
+            self._end(operation, "fail", None, error)

@@ -1,0 +1,258 @@
+"""Who becomes primary, when it takes writes, and when it steps down.
+
+Decides: when a member stands, whom it votes for, how long the winner catches up.
+May not know: documents, clients.
+Source: topology_coordinator.cpp of 8.0 (processReplSetRequestVotes, _shouldTakeOverPrimary,
+latestKnownOpTimeSinceHeartbeatRestart, isSafeToStepDown), replication_coordinator_impl_elect_v1.cpp,
+repl/README.md ("Elections").
+
+- A refused connection hastens nothing: a secondary stands when it has had no news of a primary.
+- The winner takes no write before every member has answered a new heartbeat or is marked down. A
+  silent one holds it up until the attempt under way has had its time.
+"""
+
+from __future__ import annotations
+
+from functools import partial
+from typing import TYPE_CHECKING
+
+from capray.policies.mongodb.heartbeats import Peer
+from capray.policies.mongodb.lines import Alarm
+from capray.policies.mongodb.messages import (
+    ARBITER,
+    NOBODY,
+    PRIMARY,
+    SECONDARY,
+    AskVote,
+    StepUp,
+    Vote,
+)
+from capray.replica import LONG_AGO_US, majority
+
+if TYPE_CHECKING:
+    from capray.policies.mongodb.replica import MongoDB
+
+OFFSET_PERCENT = 15  # replElectionTimeoutOffsetLimitFraction
+FRESH_US = 2_000_000  # priorityTakeoverFreshnessWindowSeconds
+HAND_OVER_US, FROZEN_US = 10_000_000, 60_000_000  # rs.stepDown(): its two default periods
+
+
+class Election:
+    """One member's part in elections."""
+
+    def __init__(self, me: MongoDB) -> None:
+        self.me = me
+        self.settings = settings = me.settings
+        self.voters = [peer for peer in me.peers.values() if peer.node in settings.voters(me.nodes)]
+        self.needed = majority(len(settings.voters(me.nodes)))
+        self.priorities = [settings.priority(node, me.nodes) for node in range(me.nodes)]
+        self.voted_in = 0  # the last term in which it gave its vote
+        self.asked: set[int] = set()  # whose votes are outstanding
+        self.votes: set[int] | None = None  # those that it has; None: it does not stand
+        self.frozen_until = LONG_AGO_US
+        self.is_handing_over = False
+        self.timeout = Alarm(me, self._no_primary)
+        self.takeover = Alarm(me, self._take_over)
+        self.catch_up = Alarm(me, self._end_catch_up)
+        self.liveness = Alarm(me, self._look_who_lives)
+
+    # ---- when a member stands --------------------------------------------------------------------
+    def heard_of_primary(self) -> None:
+        """Wait for a whole time-out from now on, and a random part more."""
+        self.timeout.set(self._a_while(self.settings.election_timeout_us))
+
+    def _a_while(self, least_us: int) -> int:
+        most = self.settings.election_timeout_us * OFFSET_PERCENT // 100
+        return least_us + self.me.stream.below(most)
+
+    def _no_primary(self) -> None:
+        self.heard_of_primary()
+        self.stand()
+
+    def consider_takeover(self, primary: Peer) -> None:
+        """Plan to stand against a primary of lower priority, or one that is stuck in its catch-up
+        with less than this member has."""
+        mine = self.priorities[self.me.node]
+        if self.takeover.is_set():
+            return
+        if self.priorities[primary.node] < mine:
+            rank = sum(other > mine for other in self.priorities)
+            self.takeover.set(self._a_while((rank + 1) * self.settings.election_timeout_us))
+        elif self._is_stuck(primary):
+            self.takeover.set(self.settings.catch_up_takeover_delay_us)
+
+    def _is_stuck(self, primary: Peer) -> bool:
+        return primary.last < self.me.oplog.last < (self.me.term, 0)
+
+    def _take_over(self) -> None:
+        me, primary = self.me, self.me.peers.get(self.me.primary)
+        if primary is None:
+            return
+        mine, newest = me.oplog.last, max(peer.last for peer in me.peers.values() if peer.is_up)
+        is_fresh = mine >= (newest[0], newest[1] - FRESH_US)
+        outranks = self.priorities[primary.node] < self.priorities[me.node]
+        if (outranks and is_fresh) or (self._is_stuck(primary) and mine >= newest):
+            self.stand()
+
+    def may_stand(self) -> bool:
+        me = self.me
+        sees_majority = 1 + sum(peer.is_up for peer in self.voters) >= self.needed
+        is_free = self.votes is None and me.elapsed >= self.frozen_until
+        return me.state == SECONDARY and self.priorities[me.node] > 0 and sees_majority and is_free
+
+    def stand(self, dry_run: bool = True) -> None:
+        """First ask who would vote for it, in the old term: a vain try disturbs nobody."""
+        if not self.may_stand():
+            return
+        self.me.role("candidate")
+        if dry_run:
+            self._ask_votes(dry_run=True)
+        else:
+            self._begin_term()
+
+    def _begin_term(self) -> None:
+        me = self.me
+        me.term = self.voted_in = me.term + 1
+        self.votes = set()
+        me.store_vote(me.term, partial(self._own_vote_is_stored, me.term))
+
+    def _own_vote_is_stored(self, term: int) -> None:
+        if self.me.term == term and self.votes is not None:
+            self._ask_votes(dry_run=False)
+
+    def _ask_votes(self, dry_run: bool) -> None:
+        me = self.me
+        self.votes, self.asked = {me.node}, {peer.node for peer in self.voters}
+        for peer in self.voters:
+            then, wait = (
+                partial(self._take_vote, peer.node, dry_run),
+                self.settings.election_timeout_us,
+            )
+            me.lines.to(peer.node, "votes").ask(
+                then, wait, AskVote, me.term, me.oplog.last, dry_run
+            )
+        self._count(dry_run)
+
+    def _take_vote(self, node: int, dry_run: bool, vote: Vote | str) -> None:
+        self.asked.discard(node)
+        if isinstance(vote, Vote):
+            self.me.hear_term(vote.term)
+            if vote.granted and self.votes is not None:
+                self.votes.add(node)
+        self._count(dry_run)
+
+    def _count(self, dry_run: bool) -> None:
+        if self.votes is None:
+            return
+        if len(self.votes) >= self.needed:
+            self._stop_asking()
+            (self._begin_term if dry_run else self._win)()
+        elif not self.asked:
+            self.withdraw()
+
+    def _stop_asking(self) -> None:
+        for node in sorted(self.asked):
+            self.me.lines.to(node, "votes").close()
+        self.votes, self.asked = None, set()
+
+    def withdraw(self) -> None:
+        """It has lost, or its term is over."""
+        self.takeover.stop()
+        if self.votes is not None:
+            self._stop_asking()
+            self.me.role("follower")
+
+    # ---- whom it votes for -----------------------------------------------------------------------
+    def on_ask_vote(self, src: int, asked: AskVote) -> None:
+        me = self.me
+        granted = self.grants(src, asked)
+        answer = partial(me.answer, src, asked, Vote, me.term, granted)
+        if granted and not asked.dry_run:
+            self.voted_in = asked.term
+            me.store_vote(asked.term, answer)
+        else:
+            answer()
+
+    def grants(self, candidate: int, asked: AskVote) -> bool:
+        """A secondary votes against a primary that it hears; an arbiter does not."""
+        me = self.me
+        if asked.term < me.term or asked.last < me.oplog.last:
+            return False
+        if not asked.dry_run and self.voted_in == asked.term:
+            return False
+        has_primary = me.state == ARBITER and me.primary not in (NOBODY, candidate)
+        return not (has_primary and self.priorities[me.primary] >= self.priorities[candidate])
+
+    # ---- from the win to the first write ---------------------------------------------------------
+    def _win(self) -> None:
+        me, limit = self.me, self.settings.catch_up_timeout_us
+        me.become_primary()
+        for peer in me.peers.values():
+            peer.has_answered = False
+            peer.beat_early()
+        if limit is not None:
+            self.catch_up.set(limit)
+        self.look_whether_caught_up()
+
+    def look_whether_caught_up(self) -> None:
+        me = self.me
+        if me.state != PRIMARY or me.is_writable:
+            return
+        peers = me.peers.values()
+        if all(
+            peer.has_answered and not (peer.is_up and peer.last > me.oplog.last) for peer in peers
+        ):
+            self._end_catch_up()
+
+    def _end_catch_up(self) -> None:
+        self.catch_up.stop()
+        self.me.become_writable()
+
+    # ---- when a primary steps down ---------------------------------------------------------------
+    def lead(self) -> None:
+        """Everybody has a whole time-out to be heard of."""
+        self.timeout.stop()
+        self.takeover.stop()
+        for peer in self.me.peers.values():
+            peer.heard = self.me.elapsed
+        self._look_who_lives()
+
+    def follow(self) -> None:
+        self.catch_up.stop()
+        self.liveness.stop()
+        self.is_handing_over = False
+        self.heard_of_primary()
+
+    def _look_who_lives(self) -> None:
+        if self.needed == 1:
+            return
+        heard = sorted((peer.heard for peer in self.voters), reverse=True)[self.needed - 2]
+        left = heard + self.settings.election_timeout_us - self.me.elapsed
+        if left > 0:
+            self.liveness.set(left)
+        else:
+            self.me.become_secondary()
+
+    def hand_over(self) -> None:
+        """rs.stepDown(): writes wait until a majority and one who may lead have all."""
+        if self.me.is_writable:
+            self.is_handing_over = True
+            self.me.later(HAND_OVER_US, self._keep_the_lead)
+            self.look_for_heir()
+
+    def _keep_the_lead(self) -> None:
+        self.is_handing_over = False
+        self.me.commands.go_on()
+
+    def look_for_heir(self) -> None:
+        me = self.me
+        level = [peer.node for peer in self.voters if peer.progress.applied == me.oplog.last]
+        heir = max(level, key=lambda node: self.priorities[node], default=NOBODY)
+        if level and self.priorities[heir] and len(level) + 1 >= self.needed:
+            self.frozen_until = me.elapsed + FROZEN_US
+            me.become_secondary()
+            me.lines.to(heir, "step up").ask(lambda _: None, HAND_OVER_US, StepUp, me.term)
+
+    def on_step_up(self, src: int, asked: StepUp) -> None:
+        if asked.term == self.me.term:
+            self.stand(dry_run=False)

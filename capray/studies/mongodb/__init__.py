@@ -1,0 +1,1 @@
+"""Is MongoDB CP or AP? And its simulation beside real servers."""

@@ -1,0 +1,244 @@
+"""Is MongoDB CP or AP? It depends on two settings, and for ten seconds on luck.
+
+The primary and one more of five members are cut off for a minute, under four pairs of write concern
+and read concern. Beside that stand real replica sets: `within` says that what was measured there
+lies in the range of the simulated trials; where it does not, `why` has the reason.
+
+    python experiments/mongodb.py --scale ci --engine local
+    python experiments/mongodb.py --only ours --json
+"""
+
+from __future__ import annotations
+
+from argparse import ArgumentParser, Namespace
+from collections.abc import Sequence
+from itertools import pairwise
+from statistics import fmean
+from typing import Any, NamedTuple
+
+from capray.errors import wrong
+from capray.look import percent, took
+from capray.measures.wrong_answers import wrong_answers
+from capray.record.record import Record
+from capray.scenario.scenario import Scenario
+from capray.studies.answers import Answer, answer_from, answer_of, bounded, grouped, table
+from capray.studies.mongodb.measured import FAULTS, MEASURES, REAL, SOURCES, WHY, Real
+from capray.studies.page import Page, Part
+from capray.studies.study import Study, every_answer
+from capray.sweep.grid import Grid, Sweep, Variant
+from capray.sweep.results import Row
+from capray.sweep.run import measured
+from capray.sweep.stats import summarize
+
+SECOND = 1_000_000
+AT_S, CUT_S, AFTER_S = 10, 60, 25
+QUESTION = "question"
+
+
+class Choice(NamedTuple):
+    """A line of the answer's table."""
+
+    w: int | str
+    read_concern: str
+    read_preference: str
+    verdict: str
+
+    @property
+    def name(self) -> str:
+        where = "" if self.read_preference == "primary" else ", from any member"
+        return f"w: {self.w}, read {self.read_concern}{where}"
+
+
+CHOICES = (
+    Choice(1, "local", "primary", "AP until the old primary notices"),
+    Choice("majority", "local", "primary", "the default: CP for writes only"),
+    Choice("majority", "majority", "nearest", "CP for writes, AP for reads"),
+    Choice("majority", "linearizable", "primary", "CP"),
+)
+ASKED = ("lost_writes", "stale_share_during", "availability_during_minority_write")
+ASKED += ("availability_during_minority_read", "gap_write_us")
+
+
+def options(parser: ArgumentParser) -> None:
+    """Which parts."""
+    parser.add_argument(
+        "--only",
+        nargs="+",
+        help=f"{QUESTION}, or the real runs of {', '.join(SOURCES)} (default: all; at scale ci "
+        "the question and real-rock's)",
+    )
+
+
+def _asking(choice: Choice) -> Variant:
+    settings = dict(zip(("w", "read_concern", "read_preference"), choice))
+    return Variant(label=choice.name, policy="mongodb", settings=settings, shape="leader-minority")
+
+
+def _repeating(real: Real) -> Variant:
+    source, fault = SOURCES[real.source], FAULTS[real.fault][1]
+    when = {"at": f"{AT_S}s", "for": f"{real.lasts_s}s"}
+    planned = {} if fault else {"step_down_at": when["at"]}
+    writer = {"name": "writer", "settings": {**source.client, **real.settings(of_client=True)}}
+    load = {"keys": 1, "read_share": 0.0, "deadline": "90s", "arrivals": "blocking"}
+    return Variant(
+        label=real.name,
+        policy="mongodb",
+        settings={**real.settings(of_client=False), **planned},
+        shape="none",
+        base={
+            "faults": [{**fault, **when}] if fault else [],
+            "clients": [writer],
+            "workload": {**load, "rate": source.rate},
+        },
+    )
+
+
+def sweep_of(given: Namespace) -> Sweep:
+    """The question's four settings, and each real run."""
+    parts = (QUESTION, *SOURCES)
+    only = given.only or ((QUESTION, "real-rock") if given.scale == "ci" else parts)
+    for name in only:
+        if name not in parts:
+            raise wrong("only", name, f"one of {', '.join(parts)}")
+    choices = CHOICES if QUESTION in only else ()
+    reals = [real for real in REAL if real.source in only]
+    sizes = {(5, float(CUT_S)): [choice.name for choice in choices]} if choices else {}
+    for real in reals:
+        size = 5 if real.fault == "two" else 3, real.lasts_s + 1
+        sizes.setdefault(size, []).append(real.name)
+    return Sweep(
+        name="mongodb",
+        variants=(*map(_asking, choices), *map(_repeating, reals)),
+        grids=tuple(
+            Grid(nodes=(nodes,), durations=(f"{lasts}s",), labels=tuple(labels))
+            for (nodes, lasts), labels in sizes.items()
+        ),
+        at_us=AT_S * SECOND,
+        after_us=AFTER_S * SECOND,
+    )
+
+
+# ---- the measures --------------------------------------------------------------------------------
+def row_of(scenario: Scenario, record: Record) -> Row:
+    """Of a real run's trial, seconds and counts; null where something did not happen."""
+    if not scenario.clients:
+        row = measured(scenario, record)
+        return {name: row[name] for name in ("record", "messages", "linearizable", *ASKED)}
+    began = AT_S * SECOND
+    ended = max((fault.until or 0 for fault in record.faults), default=began)
+
+    def first(role: str, old: bool, since: int = began) -> float | None:
+        roles = record.roles or []
+        times = [at for at, node, said in roles if (said, node == 0) == (role, old) and at >= since]
+        return (times[0] - since) / SECOND if times else None
+
+    writes = [op for op in record.history if op.f == "write"]
+    # of a write that failed the history has no end, but the client's next one begins then
+    ends = [op.complete or after.invoke for op, after in pairwise(writes)]
+    return {
+        "record": record.digest(),
+        "messages": record.counters["messages"],
+        "elected": first("elected", old=False),
+        "writable": first("leader", old=False),
+        "steps_down": first("follower", old=True),
+        "leads_again": first("leader", old=True, since=ended),
+        "election": int(first("elected", old=False) is not None),
+        "longest": max(end - op.invoke for op, end in zip(writes, ends)) / SECOND,
+        "lost": sum(record.history[at].f == "write" for at in wrong_answers(record)),
+    }
+
+
+def answers(sweep: Sweep | None, rows: Sequence[Row]) -> list[Answer]:
+    """What each setting gave up, then each measure beside the real one."""
+    groups = grouped(rows, lambda row: str(row["label"]))
+    asked = [
+        answer_from(measure, [row[measure] for row in groups[choice.name]], choice.name)
+        for choice in CHOICES
+        if choice.name in groups
+        for measure in ASKED
+    ]
+    return asked + [
+        _beside(real, measure, groups[real.name])
+        for real in REAL
+        if real.name in groups
+        for measure in real.measured
+    ]
+
+
+def _beside(real: Real, measure: str, rows: list[Row]) -> Answer:
+    """Whether the real value lies in the range, as exactly as it was measured."""
+    known = [float(row[measure]) for row in rows if row[measure] is not None]
+    published, source = real.measured[measure], SOURCES[real.source]
+    slack = {"election": 0, "lost": source.exact_s * source.rate * bool(published)}
+    exact = slack.get(measure, source.exact_s)
+    least, most = min(known, default=None), max(known, default=None)
+    within = bool(known) and min(known) - exact <= published <= max(known) + exact
+    why = None if within else WHY.get(f"{real.source} {real.fault}")
+    about: dict[str, Any] = {"source": real.source, "least": least, "most": most, "why": why}
+    return answer_of(measure, bounded(summarize(known)), real.name, published, within, **about)
+
+
+# ---- the page ------------------------------------------------------------------------------------
+def span(values: Sequence[float], shown: Any = "{:.3g}".format) -> str:
+    """From the least to the most; once where both read alike."""
+    return " to ".join(dict.fromkeys((shown(min(values)), shown(max(values)))))
+
+
+def answer_table(rows: Sequence[Row]) -> tuple[Sequence[str], list[Sequence[str]]]:
+    """Heads and lines: what each setting gave up."""
+    heads = ("set to", "so it is", "confirmed writes lost", "reads out of date")
+    heads += ("2 machines: writes answered", "2 machines: reads answered")  # type: ignore[assignment]
+    groups = grouped(rows, lambda row: str(row["label"]))
+    lines: list[Sequence[str]] = []
+    for choice in CHOICES:
+        if own := groups.get(choice.name):
+            shares = (percent(fmean(row[name] or 0 for row in own)) for name in ASKED[1:4])
+            lost = span([row["lost_writes"] for row in own], "{:,}".format)
+            lines.append((choice.name, choice.verdict, lost, *shares))
+    return heads, lines
+
+
+def beside_table(found: Sequence[Answer], source: str) -> tuple[Sequence[str], list[Sequence[str]]]:
+    """Heads and lines: one source's rows beside the trials."""
+    lines: list[Sequence[str]] = []
+    for one in found:
+        if one.about.get("source") == source:
+            ends = [round(one[end], 1) for end in ("least", "most") if one[end] is not None]
+            simulated = span(ends) if ends else "not seen"
+            why = "" if one.within else one["why"] or "not explained"
+            fault = one.place.partition(": ")[2]
+            lines.append((fault, MEASURES[one.measure], f"{one.published:g}", simulated, why))
+    return ("what happens", "seconds until, or how many", "real", "simulated", "why not"), lines
+
+
+def page(sweep: Sweep, rows: Sequence[Row], found: list[Answer]) -> Page:
+    """The answer in one table; below it how far the simulation can be trusted."""
+    gaps = [row["gap_write_us"] for row in rows if row.get("gap_write_us")]
+    said = []
+    if gaps:
+        said.append(
+            "<b>It depends on two settings</b>: whom a write waits for, and whom a read. With 2 of 5 "
+            "machines cut off for a minute, the primary among them, the other 3 took no write for "
+            f"{span(gaps, took)} however it was set: that is luck."
+        )
+    if within := [one.within for one in found if one.within is not None]:
+        said.append(f"Of {len(within)} values of real servers {sum(within)} lie among the trials.")
+    tables = {source: beside_table(found, name) for name, source in _said_of_sources().items()}
+    parts = [Part(f"Beside {who}", table(*one)) for who, one in tables.items() if one[1]]
+    drawn = table(*answer_table(rows)) if gaps else ""
+    return Page(answer=" ".join(said), drawn=drawn, parts=[*parts, every_answer(found)])
+
+
+def _said_of_sources() -> dict[str, str]:
+    return {name: source.says for name, source in SOURCES.items()}
+
+
+STUDY = Study(
+    question="Is MongoDB CP or AP?",
+    sweep=sweep_of,
+    options=options,
+    row_of=row_of,
+    answers=answers,
+    page=page,
+    seeds={"ci": 2, "default": 16, "full": 16},
+)
