@@ -104,6 +104,28 @@ FILES: dict[str, Files] = {
             "read_consistency": "CONSISTENCY {};  -- for reads",
         },
     },
+    "mongodb": {
+        "the connection string": {
+            "w=default": "",
+            "w": "w={}",
+            "j": "journal={}",
+            "wtimeout": "wtimeoutMS={ms}",
+            "read_concern=default": "",
+            "read_concern": "readConcernLevel={}",
+            "read_preference": "readPreference={}",
+            "retry_writes": "retryWrites={}",
+            "connect_timeout": "connectTimeoutMS={ms}",
+            "socket_timeout": "socketTimeoutMS={ms}",
+            "heartbeat_frequency": "heartbeatFrequencyMS={ms}",
+        },
+        "settings of rs.reconfig()": {
+            "election_timeout": "electionTimeoutMillis: {ms}",
+            "heartbeat_timeout": "heartbeatTimeoutSecs: {s}",
+            "catch_up_timeout=none": "catchUpTimeoutMillis: -1",
+            "catch_up_timeout": "catchUpTimeoutMillis: {ms}",
+            "chaining_allowed": "chainingAllowed: {}",
+        },
+    },
     "dynamo": {
         "riak.conf": {
             "n": "buckets.default.n_val = {}",
@@ -161,7 +183,7 @@ def configuration(policy: str, settings: Mapping[str, object]) -> dict[str, list
             name, _, only = key.partition("=")
             value = values.get(name)
             if value is not None and (only == value if only else f"{name}={value}" not in known):
-                lines += _filled(form, name, value).split("\n")
+                lines += _filled(form, name, value).splitlines()
         if lines:
             files[file] = list(dict.fromkeys(lines))
     return files

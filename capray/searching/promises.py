@@ -73,6 +73,8 @@ UNCLAIMED = {
     "cassandra QUORUM, no read repair": ("converges",),
     # a read tells nobody what it found: who has missed it does so for ever, and it may yet be lost
     "abd, no write-back": ("converges", "no-lost-writes"),
+    # a read with the concern "local" may see what is rolled back
+    "mongodb": ("no-lost-writes",),
     # replicas keep siblings, of which clients see the one with the latest time
     "dynamo, last write wins": ("tells-the-record",),
     # a partition is made for its first record, and a follower that asks for it too early waits for a

@@ -40,6 +40,9 @@ kafka, leader confirms: Theory: with acks=1 the old leader confirms what no othe
   the old leader cuts its log back after heal.
 kafka, all confirm: Theory, CP for writes: the old leader confirms nothing that its in-sync replicas
   lack, so nothing is lost. As built: readers beside it are still answered, and hear nothing new.
+mongodb, w=1: Theory: AP for as long as the old primary takes itself for one. As built: it steps
+  down when it has had no news of a majority for 10 s, and the member beside it passes on old news
+  for 10 s more. What it confirmed until then is rolled back after heal.
 etcd: Theory, CP: reads and writes need a majority. So it is: the smaller side answers nobody, and
   the larger one has a new leader after an election time-out.
 patroni, synchronous: Theory, CP: a commit waits for the synchronous standby, and only that one may
@@ -103,6 +106,7 @@ def _set_up(
 SET_UPS = (
     _set_up("redis", "Redis with Sentinel", "redis"),
     _set_up("kafka, leader confirms", "Kafka, the leader confirms", "kafka", acks="1"),
+    _set_up("mongodb, w=1", "MongoDB, the leader confirms", "mongodb", w=1),
     _set_up(PATRONI, "PostgreSQL under Patroni", "patroni"),
     _set_up("cassandra ONE, RF n", "Cassandra, one machine may answer", "cassandra", **ONE, **EVERY_NODE),
     _set_up("kafka, all confirm", "Kafka, all in sync confirm", "kafka"),
@@ -115,6 +119,8 @@ SET_UPS = (
 FURTHER = (  # at the full scale
     _set_up("rdbms, server in majority", "A single server on the larger side", "rdbms", "majority"),
     _set_up("zookeeper, leader in majority", "ZooKeeper led from the larger side", "zookeeper", "majority"),
+    _set_up("mongodb", "MongoDB, most must confirm", "mongodb"),
+    _set_up("mongodb, linearizable", "MongoDB, most must confirm reads", "mongodb", read_concern="linearizable"),
     _set_up("write-all", "A database writing to all {nodes} machines", "write-all", "majority"),
     _set_up("cassandra ONE, RF 3", "Cassandra on 3 of {nodes}, one may answer", "cassandra", "majority", **ONE),
     _set_up("cassandra QUORUM, RF 3", "Cassandra on 3 of {nodes}, 2 must agree", "cassandra", "majority", **QUORUM),

@@ -417,7 +417,7 @@ def test_clients_outside_are_served_and_windows_leave_the_same_bytes():
         {
             "policy": "mongodb",
             "nodes": 3,
-            "settings": {"read_concern": "linearizable", "election_timeout": "4s"},
+            "settings": {"w": 1},
             "workload": {"rate": 3, "client_placement": "outside"},
             "faults": [{"shape": "isolate-leader", "at": "2s", "for": "25s"}],
             "duration": "30s",
@@ -426,7 +426,8 @@ def test_clients_outside_are_served_and_windows_leave_the_same_bytes():
     record = simulate(scenario, 1)
     row = measure(record)
     assert record.digest() == simulate_in_windows(scenario, 1).digest()
-    assert row["linearizable"] == "valid" and row["availability_during_minority_write"] > 0.2
+    late = [op for op in record.history if op.node == 0 and 24 * S < op.invoke < 26 * S]
+    assert row["lost_writes"] and late and all(op.type == "ok" for op in late)
 
 
 @pytest.mark.parametrize(

@@ -544,7 +544,9 @@ def test_a_send_on_a_closed_connection_dials_and_queues() -> None:
     ]
     story.send(5 * S, 1, 0, "back")
     assert story.run(6 * S) == [(5 * S + MS, 0, 1, "back")]
-    assert not any(lane.connection for lane in story.net.all_lanes())  # an ordinary connection again
+    assert not any(
+        lane.connection for lane in story.net.all_lanes()
+    )  # an ordinary connection again
 
 
 @pytest.mark.parametrize(

@@ -55,8 +55,11 @@ CHOICES = (
     Choice("majority", "majority", "nearest", "CP for writes, AP for reads"),
     Choice("majority", "linearizable", "primary", "CP"),
 )
-ASKED = ("lost_writes", "stale_share_during", "availability_during_minority_write")
-ASKED += ("availability_during_minority_read", "gap_write_us")
+SHARES = (
+    *("stale_share_during", "availability_during_minority_write"),
+    "availability_during_minority_read",
+)
+ASKED = ("lost_writes", *SHARES, "gap_write_us")
 
 
 def options(parser: ArgumentParser) -> None:
@@ -192,7 +195,7 @@ def answer_table(rows: Sequence[Row]) -> tuple[Sequence[str], list[Sequence[str]
     lines: list[Sequence[str]] = []
     for choice in CHOICES:
         if own := groups.get(choice.name):
-            shares = (percent(fmean(row[name] or 0 for row in own)) for name in ASKED[1:4])
+            shares = (percent(fmean(row[name] or 0 for row in own)) for name in SHARES)
             lost = span([row["lost_writes"] for row in own], "{:,}".format)
             lines.append((choice.name, choice.verdict, lost, *shares))
     return heads, lines
