@@ -34,7 +34,7 @@ SOURCES = {
         {},
     ),
     "mongodb-poc": Source(
-        "others': ephico2real2/mongodb-poc, docs/testing-kind-mesh-cilium.md, three clusters of "
+        "others': ephico2real2/mongodb-poc, its notes on election tuning, three clusters of "
         "Kubernetes in one machine, Node driver 6.19",
         2,
         2,
