@@ -73,6 +73,10 @@ def tell(story: Story, record: Record, measurement: Mapping[str, Any]) -> Told:
     lines.sort(key=lambda line: (line.at_us, ORDER[line.kind]))
     verdict = verdict_of(record, found, seen.names)
     expect = [judge(one, seen) for one in story.expect]
+    if story.claim:
+        from capray.searching.find import claimed
+
+        expect.append(claimed(story, record.seed))
     return Told(lines=lines, expect=expect, truth=verdict.truth, verdict=verdict.line)
 
 

@@ -33,7 +33,7 @@ from capray.scenario.steps import (
 from capray.scenario.workload import LEADER
 from capray.scenario.written import read_toml
 
-OWN = ("story", "source", "names", "seed", "steps", "expect", "variants")
+OWN = ("story", "source", "names", "seed", "steps", "expect", "claim", "variants")
 AFTER_US = 1_000_000  # a story without load ends so long after its last step
 AFTER_LOAD_US = 20_000_000  # and one with load so long, as any scenario after its last fault
 LETTERS = "ABCDEFGHIJKLMNOPQRSTUVWXYZ"
@@ -51,6 +51,7 @@ class Story(msgspec.Struct, frozen=True, kw_only=True):
 
     `setup` is the scenario without the steps, as plain TOML data (policy, nodes, settings, ...).
     `expect` are sentences about the whole of it; `variants` change some of its fields, by name.
+    `claim` must hold too: it is one of `capray search`, whose finds have it.
     """
 
     setup: Mapping[str, Any] = {}
@@ -61,6 +62,7 @@ class Story(msgspec.Struct, frozen=True, kw_only=True):
     source: str = ""  # where it happened
     seed: int = 0
     variants: Mapping[str, Mapping[str, Any]] = {}
+    claim: str = ""
 
     @property
     def nodes(self) -> int:
@@ -240,7 +242,9 @@ def story_from_dict(raw: Mapping[str, Any]) -> Story:
     if not isinstance(expect, str) and not _are_texts(expect):
         raise wrong("expect", expect, "a sentence, or a list of sentences")
     own = {
-        name: raw[name] for name in ("names", "story", "source", "seed", "variants") if name in raw
+        name: raw[name]
+        for name in ("names", "story", "source", "seed", "claim", "variants")
+        if name in raw
     }
     try:
         typed = msgspec.convert(
@@ -338,7 +342,7 @@ def story_toml(story: Story, lines: Sequence[str] = ()) -> str:
     steps = "".join(f"{line}\n" for line in lines or map(step_line, story.steps))
     plain = {name: value for name, value in story.setup.items() if not isinstance(value, dict)}
     tables = {name: value for name, value in story.setup.items() if isinstance(value, dict)}
-    own = {"steps": steps, "expect": list(story.expect)}
+    own = {"steps": steps, "expect": list(story.expect), "claim": story.claim}
     first = {"source": story.source, "story": story.story}
     order = {**first, **plain, "names": list(story.names), "seed": story.seed, **own, **tables}
     order["variants"] = story.variants

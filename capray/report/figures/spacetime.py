@@ -3,6 +3,7 @@ the network dropped."""
 
 from __future__ import annotations
 
+import re
 from bisect import bisect_left
 from collections.abc import Sequence
 from typing import Any, NamedTuple
@@ -29,24 +30,34 @@ REASONS = {
     "crashed": "the receiver was down",
     "closed": "connection closed",
 }
+_NODE = re.compile(r"\bn(\d+)\b")
 
 
-def spacetime(record: Record, window: tuple[int, int] | None = None, title: str = "") -> go.Figure:
+def spacetime(
+    record: Record,
+    window: tuple[int, int] | None = None,
+    title: str = "",
+    names: Sequence[str] = (),
+) -> go.Figure:
     """Messages between the nodes' lifelines in a window (from, to) of microseconds, dropped ones
     with their reason.
 
     Without a window it opens on the first messages that were dropped or held up; all that were
     traced (to MOST_MESSAGES) are there, beyond the window's edges. Raises InputError where the
-    record carries no trace there (`trace_us` of the scenario).
+    record carries no trace there (`trace_us` of the scenario). With `names` for all machines it is
+    a story's, and `title` its sentence.
 
     >>> traced = {"policy": "abd", "nodes": 3, "duration": "2s", "trace": ["0s", "1s"]}
     >>> spacetime(simulate(traced)).write_html("messages.html")
     """
-    return go.Figure(plain_spacetime(record, window, title))
+    return go.Figure(plain_spacetime(record, window, title, names))
 
 
 def plain_spacetime(
-    record: Record, window: tuple[int, int] | None = None, title: str = ""
+    record: Record,
+    window: tuple[int, int] | None = None,
+    title: str = "",
+    names: Sequence[str] = (),
 ) -> dict[str, Any]:
     """The same as plotly.js reads it."""
     view, sent = _window_and_messages(record, window)
@@ -73,12 +84,18 @@ def plain_spacetime(
     words = heading(
         f"Messages between the machines: {name}", f"{len(shown)} messages{more}; {said}"
     )
+    called = [*lane_names(record, nodes), *(f"n{node}, a client" for node in clients)]
+    if names:
+        words = heading(name, f"Messages between the machines{more}; {said}")
+        called = lane_names(record, order, names)
+        for path in data[:-1]:
+            path["text"] = [_NODE.sub(lambda it: names[int(it[1])], one) for one in path["text"]]
     layout = page_layout(words, 190 + max(74 * min(record.nodes, 9), 36 * record.nodes))
     layout["margin"] |= {"t": 84, "b": 90}
     layout["shapes"] = _shades(record, view[0], start, end)
     layout["yaxis"] |= {
         "tickvals": list(range(len(order))),
-        "ticktext": [*lane_names(record, nodes), *(f"n{node}, a client" for node in clients)],
+        "ticktext": called,
         "range": [len(order) - 0.5, -0.5],
         "showgrid": False,
     }
