@@ -26,10 +26,12 @@ from capray.browser.own import Slip, claims_of, guarded, policy_in
 from capray.errors import InputError, complaint, wrong
 from capray.files import not_written, replace_file
 from capray.scenario.written import read_toml
+from capray.searching.draw import FAULTS
 from capray.text import read_text
 
 OURS = Path(__file__).parent / "exercises"
 HOLE = re.compile(r"^(?P<indent> *).*# your turn *\n(?:.*# your turn *\n)*", re.MULTILINE)
+SIZES = (3, 4, 5)  # of the clusters of a grade, beside those that wrong answers name
 SCHEDULES = 500  # that are tried against a wrong answer
 
 
@@ -50,7 +52,7 @@ class Answers(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
 class Exercise(msgspec.Struct, frozen=True, kw_only=True):
     """All that a page knows of it, and so every student. `checks` are stories in TOML; `sizes` the
-    numbers of machines on which answers went wrong."""
+    numbers of machines on which it is graded."""
 
     name: str
     title: str
@@ -81,6 +83,8 @@ def read_exercise(folder: Path, made: Callable[[Path], object] | None = None) ->
     """An exercise with its checks; that runs its policy. With `made`, checks that a search finds are
     written into the folder, and it is told of each. Raises InputError."""
     title, _, task = read_text(folder / "task.md").strip().partition("\n")
+    if not title.strip("# "):
+        raise wrong("task", str(folder / "task.md"), "a text with its title in the first line")
     code = read_text(folder / "policy.py").rstrip() + "\n"
     if len(HOLE.findall(code)) != 1:
         accepts = "a policy with one hole: lines one after the other that end with  # your turn"
@@ -107,7 +111,7 @@ def read_exercise(folder: Path, made: Callable[[Path], object] | None = None) ->
         code=code,
         claims=claims,
         faults=list(answers.faults),
-        sizes=sorted({3, *(one.nodes for one in answers.wrong)}),
+        sizes=sorted({*SIZES, *(one.nodes for one in answers.wrong)}),
         checks=[*checks, *found],
     )
 
@@ -121,10 +125,13 @@ def filled(code: str, answer: str) -> str:
 def _answers(file: Path) -> Answers:
     raw = read_toml(file)
     try:
-        return msgspec.convert(raw, Answers)
+        answers = msgspec.convert(raw, Answers)
     except msgspec.ValidationError as error:
         known = {"": Answers.__struct_fields__, "wrong": Wrong.__struct_fields__}
         raise InputError(f"{file}: {complaint('answers', raw, str(error), known)}") from None
+    if strange := [kind for kind in answers.faults if kind not in FAULTS]:
+        raise wrong(f"{file}: faults", strange[0], f"some of {', '.join(FAULTS)}")
+    return answers
 
 
 def _against_wrong_answers(

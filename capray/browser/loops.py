@@ -35,13 +35,14 @@ class Loops:
         self.alive: Callable[[int], object] = lambda line: None
         self.reached: set[int] = set()
         self.is_in_new_line = False
-        self.last = self.said = time.perf_counter()
+        self.said = 0.0
         self.begin(lambda: None)
 
     def begin(self, progress: Callable[[], object]) -> None:
         """A trial begins. `progress`: what changes as virtual time passes."""
         self.progress, self.seen = progress, progress()
         self.still_s = self.whole_s = 0.0
+        self.last = time.perf_counter()
 
     def at(self, line: int) -> bool:
         """The code is at this line. Raises Stopped."""
@@ -67,6 +68,8 @@ def reporting(module: ast.Module) -> ast.Module:
     for part in list(ast.walk(module)):
         if isinstance(part, ast.comprehension):
             part.ifs.insert(0, _report(part.iter.lineno))
+        elif isinstance(part, (ast.While, ast.For)):  # whose body may be a text alone
+            part.body += [] if _is_reported(part.body[0]) else [ast.copy_location(ast.Pass(), part)]
         for name in ("body", "orelse", "finalbody"):
             if isinstance(block := getattr(part, name, None), list):
                 setattr(part, name, [one for each in block for one in _reported(each)])
@@ -74,12 +77,15 @@ def reporting(module: ast.Module) -> ast.Module:
 
 
 def _reported(statement: ast.stmt) -> list[ast.stmt]:
+    report = ast.copy_location(ast.Expr(_report(statement.lineno)), statement)
+    return [report, statement] if _is_reported(statement) else [statement]
+
+
+def _is_reported(statement: ast.stmt) -> bool:
     """A docstring and `from __future__` must stay the first."""
     value = statement.value if isinstance(statement, ast.Expr) else None
     is_text = isinstance(value, ast.Constant) and isinstance(value.value, str)
-    if is_text or isinstance(statement, ast.ImportFrom):
-        return [statement]
-    return [ast.copy_location(ast.Expr(_report(statement.lineno)), statement), statement]
+    return not is_text and not isinstance(statement, ast.ImportFrom)
 
 
 def _report(line: int) -> ast.Call:

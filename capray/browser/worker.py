@@ -17,7 +17,7 @@ from msgspec.structs import replace
 from capray.browser.breaking import fails, search_for
 from capray.browser.own import LOOPS, Slip, claims_of, guarded, policy_in, slip_of
 from capray.engines import watchdog
-from capray.errors import Failed, InputError, reason_of, wrong
+from capray.errors import Failed, InputError, complaint, reason_of, wrong
 from capray.play.answers import answer
 from capray.play.cast import stage_of, stage_of_raw
 from capray.play.incidents import file_of, incidents
@@ -82,7 +82,7 @@ class Worker:
     def ask(self, path: str, cast: str, question: str) -> tuple[int, str, str]:
         """Status, kind and body, as a server would answer. 422: a mistake in the code, as JSON."""
         try:
-            return self._answer(path, msgspec.json.decode(cast, type=Cast), question)
+            return self._answer(path, _read_cast(cast), question)
         except Slip as slip:
             self.staged = None
             return 422, JSON, msgspec.json.encode({"line": slip.line, "says": str(slip)}).decode()
@@ -134,6 +134,14 @@ class Worker:
         return Outcome(
             tried=tried, survived=tried - len(failed), claims=claims, told=told, says=says
         )
+
+
+def _read_cast(text: str) -> Cast:
+    plain = msgspec.json.decode(text)
+    try:
+        return msgspec.convert(plain, Cast)
+    except msgspec.ValidationError as error:
+        raise complaint("address", plain, str(error)) from None
 
 
 def _known(cast: Cast) -> Stage:

@@ -50,16 +50,29 @@ def course(
         )
     if out is not None and out.exists() and not out.is_dir():
         raise wrong("out", str(out), "a folder")
+    carry_out(folder, new, out, handed_in or (), seed, schedules)
+
+
+def carry_out(
+    folder: Path,
+    new: bool,
+    out: Path | None,
+    given: Sequence[str],
+    seed: int | None,
+    schedules: int,
+) -> None:
+    """What the command does, once its options go together."""
     if new:
         _begin(folder)
     exercises = _read(folder)
     if out is not None:
         print(_write_page(exercises, out))
-    if handed_in:
-        _grade(exercises, handed_in, seed, schedules)
+    if given:
+        _grade(exercises, given, seed, schedules)
     elif out is None:
         for one in exercises:
-            print(f"{one.name}: {len(one.checks)} checks, which only the right answer survives")
+            checks = f"{len(one.checks)} check{'s' * (len(one.checks) != 1)}"
+            print(f"{one.name}: {checks}, passed by the right answer and by no wrong one")
         print(f"Their page:\n  capray course {shlex.quote(str(folder))} --out site")
 
 

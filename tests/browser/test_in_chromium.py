@@ -1,0 +1,215 @@
+"""The pages with the real engine, in Chromium: from a folder, and from a plain web server.
+
+Building the engine takes Node.js, the registries of npm and pip, and half a minute: so these run with
+CAPRAY_FULL=1 alone.
+"""
+
+from __future__ import annotations
+
+import json
+import os
+import threading
+import time
+from functools import partial
+from http.server import SimpleHTTPRequestHandler, ThreadingHTTPServer
+
+import chromium
+import msgspec
+import pytest
+from chromium import CHROMIUM, driven
+from test_worker import ASKED, MENDED, SAMPLE, line_of
+
+from capray.browser.exercise import OURS, filled
+from capray.browser.grading import handed_in
+from capray.commands.course import write_touchable
+from capray.play.cast import stage_of
+from capray.play.incidents import file_of
+
+pytestmark = [
+    pytest.mark.skipif(not os.environ.get("CAPRAY_FULL"), reason="the engine: with CAPRAY_FULL=1"),
+    pytest.mark.skipif(CHROMIUM is None, reason="no Chromium on this machine"),
+    pytest.mark.timeout(900),
+    pytest.mark.xdist_group("in a browser"),
+]
+PATIENCE_S = 240
+PLAYER = "document.getElementById('frame')?.contentWindow"
+
+
+class Host(SimpleHTTPRequestHandler):
+    """A plain web server, which notes what it is asked for."""
+
+    def log_message(self, format, *args):
+        self.server.asked.append(self.path)
+
+
+@pytest.fixture(scope="module")
+def site(tmp_path_factory):
+    out = tmp_path_factory.mktemp("site")
+    assert write_touchable(out)
+    return out
+
+
+@pytest.fixture(scope="module")
+def host(site):
+    with ThreadingHTTPServer(("127.0.0.1", 0), partial(Host, directory=site)) as server:
+        server.asked, server.url = [], f"http://127.0.0.1:{server.server_port}"
+        threading.Thread(target=server.serve_forever, daemon=True).start()
+        yield server
+        server.shutdown()
+
+
+@pytest.fixture(params=["from a folder", "from a server"])
+def place(request, site, host):
+    return site.as_uri() if request.param == "from a folder" else host.url
+
+
+class Visitor:
+    """Somebody at a page, with a mouse."""
+
+    def __init__(self, browser):
+        self.browser = browser
+
+    def open(self, url):
+        self.browser.open("about:blank")
+        self.browser.open(url)
+
+    def wait(self, expression):
+        end = time.monotonic() + PATIENCE_S
+        while not (found := self.browser.js(f"return {expression}")):
+            assert time.monotonic() < end, (expression, self.text("news"), self.browser.errors())
+            time.sleep(0.1)
+        return found
+
+    def text(self, id):
+        return self.browser.js(f"return document.getElementById('{id}').innerText")
+
+    def click(self, id):
+        self.browser.point(*self.browser.middle(f"document.getElementById('{id}')"), click=True)
+
+    def click_within(self, element):
+        """On an element of the player; `document` is the player's there."""
+        x, y = self.browser.js(f"""
+            const frame = document.getElementById('frame'), around = frame.getBoundingClientRect();
+            const at = ((document) => {element})(frame.contentDocument).getBoundingClientRect();
+            return [around.x + at.x + at.width / 2, around.y + at.y + at.height / 2]""")
+        self.browser.point(x, y, click=True)
+
+    def cut_off_a(self):
+        self.wait(f"{PLAYER}?.page?.shown.live")
+        self.click_within("document.querySelector('[data-node=\"0\"] .disc')")
+        buttons = "[...document.querySelectorAll('#menu button')]"
+        self.click_within(f"{buttons}.find((one) => one.textContent === 'Cut off')")
+
+    def steps(self):
+        """Of the story on stage, once there are any."""
+        lines = f"{PLAYER}?.page?.shown.scenes.map((scene) => scene.words).join(';')"
+        return self.wait(lines).split(";")
+
+    def press(self, id, code=None):
+        """Type this code, press a button, and wait until that is done."""
+        if code is not None:
+            self.browser.js("document.getElementById('text').select()")
+            self.browser.js("document.getElementById('text').focus()")
+            self.browser.cdp("Input.insertText", text=code)
+        self.click(id)
+        self.browser.js("return globalThis.own.turn")
+
+    def link(self, holding):
+        return self.wait(f"location.hash.includes('{holding}=') && location.href")
+
+    def slip(self):
+        return self.browser.js("return globalThis.own.editor.line"), self.text("slip").strip()
+
+
+@pytest.fixture
+def visitor(monkeypatch):
+    monkeypatch.setattr(chromium, "PATIENCE_S", PATIENCE_S)
+    with driven() as browser:
+        browser.size(1366, 768)
+        yield Visitor(browser)
+
+
+def test_a_cluster_is_cut_and_its_link_has_the_cut(visitor, place):
+    visitor.open(f"{place}/play.html#policy=etcd&policy=abd&nodes=5")
+    assert "starting" in visitor.text("stage")
+    visitor.cut_off_a()
+    assert visitor.steps() == ["cut A|B,C,D,E"]
+    films = visitor.browser.js(f"return {PLAYER}.page.shown.stores.map((one) => one.film.faults)")
+    visitor.open(visitor.link("steps"))
+    assert visitor.steps() == ["cut A|B,C,D,E"]
+    assert films == visitor.browser.js(
+        f"return {PLAYER}.page.shown.stores.map((one) => one.film.faults)"
+    )
+    assert visitor.browser.errors() == []
+
+
+def test_the_sample_is_broken_and_its_link_runs_by_a_click_alone(visitor, place):
+    visitor.open(f"{place}/own.html")
+    visitor.press("break", f"print('it runs')\n{SAMPLE}")  # before the engine is there
+    assert visitor.text("news").startswith("Broken. 1 is written at A, but ")
+    steps = visitor.steps()
+    visitor.wait(f"{PLAYER}.page.step === {len(steps) - 1}")  # it plays by itself
+    visitor.open(visitor.link("told"))
+    assert visitor.browser.js("return globalThis.own.carrier.start()") == ""
+    assert "press Run" in visitor.text("stage") and visitor.text("printed") == ""
+    visitor.press("run")
+    assert visitor.steps() == steps and "it runs" in visitor.text("printed")
+    visitor.press("run", MENDED)
+    assert visitor.text("news").startswith("It survives the steps that broke it")
+    assert visitor.browser.errors() == []
+
+
+def test_on_a_telephone_the_lesson_is_cut_and_an_incident_has_the_same_films(visitor, site):
+    visitor.browser.size(390, 740)
+    visitor.open(f"{site.as_uri()}/play.html")
+    visitor.cut_off_a()
+    visitor.link("steps")
+    assert visitor.steps() == ["cut A|B,C"]
+    assert visitor.browser.js("return document.documentElement.scrollWidth") == 390
+    visitor.click("change")
+    visitor.browser.js("""const story = document.getElementById('story');
+        story.value = 'redis-two-primaries'; story.dispatchEvent(new Event('change'))""")
+    visitor.link("story")
+    shown = stage_of(file_of("redis-two-primaries"), [], [], {}).show()
+    theirs = visitor.browser.js(
+        f"return JSON.parse({PLAYER}.document.getElementById('shown').text)"
+    )
+    assert theirs == json.loads(msgspec.json.encode(shown)) | {"live": True}
+
+
+def test_mistakes_stand_at_their_lines_and_the_page_goes_on(visitor, site):
+    visitor.open(f"{site.as_uri()}/own.html")
+    for code, said in (
+        ("self.wating", "AttributeError"),
+        ("while True: pass", "This never ends: in "),
+        ("sum(iter(int, 1))", "This never ends: it was stopped"),  # within C: the worker is ended
+    ):
+        visitor.press("run", SAMPLE.replace(ASKED, code))
+        line, says = visitor.slip()
+        assert line == line_of(ASKED) and says.startswith(said)
+    visitor.press("run", SAMPLE)
+    assert visitor.slip()[0] == 0 and visitor.browser.js(f"return Boolean({PLAYER}.page)")
+
+
+def test_an_exercise_is_checked_and_handed_in(visitor, site):
+    code = (OURS / "1-majority" / "policy.py").read_text(encoding="utf-8")
+    visitor.open(f"{site.as_uri()}/own.html#do=majority")
+    visitor.press("check", filled(code, "return self.nodes"))
+    assert "The answer to “write x = 1 at B” should be ok" in visitor.text("news")
+    right = filled(code, "return self.nodes // 2 + 1")
+    visitor.press("check", right)
+    assert visitor.text("news").startswith("It survives all")
+    assert handed_in(visitor.link("code")) == (right, "majority")
+
+
+def test_a_worker_of_the_page_reaches_not_even_its_own_host(visitor, host):
+    """Whatever code is in it, it has the page's content policy."""
+    host.asked.clear()
+    visitor.open(f"{host.url}/own.html")
+    assert visitor.browser.js("return globalThis.own.carrier.start()") == ""
+    tries = [f"{way}('{host.url}/more.js')" for way in ("fetch", "importScripts", "import")]
+    source = "".join(f"try {{ await {one} }} catch {{}};" for one in tries)
+    source = json.dumps(f"(async () => {{ {source} postMessage('tried') }})()")
+    visitor.browser.js(f"""return new Promise((done) => {{
+        new Worker(URL.createObjectURL(new Blob([{source}]))).onmessage = () => done() }})""")
+    assert host.asked == ["/own.html", "/engine.js"]
