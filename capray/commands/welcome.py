@@ -16,7 +16,7 @@ New here?          capray play
 Your Redis broke?  capray play redis-short-outage
 Your own cut?      capray run --help"""
 FOR = {  # what one is after -> its commands
-    "see": "play gallery",
+    "see": "play gallery course",
     "measure": "run sweep experiment",
     "understand": "why search choose policies",
     "judge a log": "check import",
