@@ -1,0 +1,248 @@
+"""Constants that released versions had and nothing uses any more, by module (_old_names.py).
+
+Decides: nothing. A program that imports one gets the value that it last had.
+"""
+
+VALUES: dict[str, dict[str, object]] = {
+    "capray.choose.answer": {
+        "CUT_WISH": "Everybody answered, and one truth: no setting.",
+        "CUT_WHY": "Who is cut off cannot ask the others. It answers alone and may be wrong, or it does not answer. That is the CAP theorem.",
+        "WAIT_WISH": "Never wait, and never vote in vain: no setting.",
+        "WAIT_WHY": "Who hears nothing cannot tell a dead leader from a slow one.",
+    },
+    "capray.commands.story": {"FEW": 60},
+    "capray.commands.terminal_line": {"LONGEST": 100},
+    "capray.commands.trial_table": {"MORE": "{page}  All: --all", "NO_BREAK": "\xa0"},
+    "capray.engines.carriers": {"TAKEN_AT_ONCE": 65_536},
+    "capray.engines.mixed": {"LONGEST_US": 33_000_000},
+    "capray.engines.node_actors": {"BUFFER_BYTES": 16_000_000, "PART_BYTES": 4_000_000},
+    "capray.lanes": {"CALL": 2, "DRAWN_AT_LEAST": 48},
+    "capray.measures.acknowledged": {"LATER": 1 << 62},
+    "capray.measures.divergence": {"MOST_CELLS": 1_048_576},
+    "capray.measures.inconsistency": {"REGISTER": {"cas", "delete", "read", "write"}},
+    "capray.measures.leaders": {"LEADER": "leader", "CRASHES": ("crash-process", "crash-host")},
+    "capray.measures.ordered": {"NEVER": 1 << 62},
+    "capray.measures.staleness": {"INITIAL": -1, "UNORDERED": -2, "NEVER": 1 << 62},
+    "capray.play.cast": {
+        "TITLES": {
+            "zookeeper": "ZooKeeper",
+            "cassandra": "Cassandra",
+            "dynamo": "Dynamo",
+            "redis": "Redis",
+            "postgres": "PostgreSQL",
+            "omnipaxos": "Omni-Paxos",
+        }
+    },
+    "capray.play.moments": {"MANY": 60},
+    "capray.policies.cassandra.reads": {
+        "READ_TIMEOUT": 0,
+        "SPECULATE": 1,
+        "REPAIR_TIMEOUT": 2,
+        "MORE_REPAIRS": 2,
+    },
+    "capray.policies.cassandra.replica": {"NEVER": 1 << 62},
+    "capray.policies.cassandra.server": {"NEVER": 1 << 62},
+    "capray.policies.cassandra.snitch": {"UNSET": 1 << 62},
+    "capray.policies.cassandra.writes": {"WRITE_TIMEOUT": 3},
+    "capray.policies.driver": {"SYN_RETRY_US": 1_000_000, "FOREVER": 1 << 62, "NEVER": -(1 << 62)},
+    "capray.policies.etcd.leases": {"FOREVER_US": 1 << 62},
+    "capray.policies.etcd.raft_streams": {
+        "NOT_DIALLING": 1 << 62,
+        "NO_WRITER": 0,
+        "LOST_WRITER": 1,
+        "WRITER": 2,
+    },
+    "capray.policies.etcd.replica": {
+        "NEVER": 1 << 62,
+        "LEADER_FAILED": "etcdserver: request timed out, possibly due to previous leader failure",
+        "CONNECTION_LOST": "etcdserver: request timed out, possibly due to connection lost",
+    },
+    "capray.policies.omnipaxos.settings": {
+        "POSITIVE": ("election_timeout", "resend_timeout", "dial_timeout")
+    },
+    "capray.policies.patroni.replica": {"OWN_PATIENCE_US": 2_000_000},
+    "capray.policies.postgres.receiver": {"SYN_US": 900_000},
+    "capray.policies.postgres.replica": {
+        "TIMES": (
+            "wal_receiver_timeout_us",
+            "wal_sender_timeout_us",
+            "wal_receiver_status_interval_us",
+            "wal_retrieve_retry_interval_us",
+        ),
+        "WAITS": (
+            "monitor_interval_us",
+            "failover_timeout_us",
+            "query_timeout_us",
+            "connect_timeout_us",
+        ),
+    },
+    "capray.policies.postgres.settings": {
+        "TIMES": (
+            "wal_receiver_timeout_us",
+            "wal_sender_timeout_us",
+            "wal_receiver_status_interval_us",
+            "wal_retrieve_retry_interval_us",
+        ),
+        "WAITS": (
+            "monitor_interval_us",
+            "failover_timeout_us",
+            "query_timeout_us",
+            "connect_timeout_us",
+        ),
+    },
+    "capray.policies.redis.paths": {"NEVER": -(1 << 62), "ABORT_US": 900_000},
+    "capray.policies.redis.settings": {
+        "TIMES": (
+            "down_after_us",
+            "failover_timeout_us",
+            "repl_timeout_us",
+            "repl_ping_replica_period_us",
+            "query_timeout_us",
+            "connect_timeout_us",
+        ),
+        "DELAYS": (
+            "failover_delay_us",
+            "failover_delay_jitter_us",
+            "min_replicas_max_lag_us",
+            "repl_diskless_sync_delay_us",
+            "repl_backlog_size",
+        ),
+    },
+    "capray.policies.zookeeper.zab_election": {"RTO_US": 204_000, "SILENT_DIAL_US": 900_000},
+    "capray.policies.zookeeper.zab_learner": {"CLOCK_ERROR_US": 1000},
+    "capray.policies.zookeeper.zab_peer": {"CLOCK_ERROR_US": 1000},
+    "capray.report": {"TRIAL_BYTES": 4_000_000},
+    "capray.report.definitions": {
+        "NEARLY": 0.03,
+        "MISFITS": 0.2,
+        "SIDES": ("minority", "majority"),
+    },
+    "capray.report.earlier": {
+        "TITLE": "Who is answered, against the length of the cut",
+        "BOTTOM": 58,
+        "WIDTHS": {"request": 1.0, "fault": 0.62},
+        "BAD": "#b3202a",
+        "DOWN": "#dddddd",
+        "COLUMN": 132,
+        "ROW": 74,
+        "LEAST": 940,
+        "LETTER": 9,
+        "MOST_TRIED": 6,
+        "BEGUN": {"partition": "cut", "crash-process": "crash", "crash-host": "power lost"},
+        "ENDED": {"partition": "healed", "crash-process": "up again", "crash-host": "up again"},
+        "ACROSS": 2.7,
+    },
+    "capray.report.figures.dots": {
+        "HALF": 50,
+        "TWO": "Some were told something out of date",
+        "ONE": "One truth, but some got no answer",
+    },
+    "capray.report.figures.strips": {
+        "DOWN": {"crash-process": "down", "crash-host": "down", "pause": "stands still"}
+    },
+    "capray.report.figures.sweep": {
+        "CIVIDIS": (
+            "#00224e",
+            "#123570",
+            "#3b496c",
+            "#575d6d",
+            "#707173",
+            "#8a8678",
+            "#a59c74",
+            "#c3b369",
+            "#e1cc55",
+            "#fee838",
+        )
+    },
+    "capray.report.headline": {"PARTS": {2: " in two", 3: " in three"}},
+    "capray.report.report": {"USUAL": "What each policy gives up while the network is cut"},
+    "capray.report.single": {
+        "NOT_LINEARIZABLE": ", and why it was not linearizable",
+        "NOT_ONE_TRUTH": ", and why no single copy could have answered so",
+    },
+    "capray.report.study": {"SHORT_LEGEND": 1000},
+    "capray.report.theory": {
+        "HEADING": "What theory expects, and what was measured",
+        "MOST_OPEN": 4,
+    },
+    "capray.report.told_trial": {
+        "MOST_GROUPS": 4,
+        "TOLD": {
+            "stale": "was told something out of date{}",
+            "missing": "got no answer{}",
+            "lost": "was told ok{}, but the writes are lost",
+        },
+    },
+    "capray.scenario.doubts": {
+        "LOOKS_AT": {
+            "partition": ("shape",),
+            "slow": ("nodes", "factor", "service_us"),
+            "skew": ("nodes", "offset_us"),
+        },
+        "OF_SHAPE": {"isolate": ("nodes",), "flapping": ("period_us",)},
+        "NAMED": {
+            "nodes": " (shape 'isolate' cuts nodes off)",
+            "period_us": " (shape 'flapping' comes and goes)",
+        },
+    },
+    "capray.simulation.draws": {"WIDE": 5120, "LEAST": 8},
+    "capray.simulation.events": {"CALL": 2, "ASKED": 3},
+    "capray.simulation.fake_link": {"TIMER": 1},
+    "capray.simulation.windows": {"NEVER": 1 << 62, "ROLE": -1, "DIALED": -3},
+    "capray.simulation.wire": {"ROLE": -1},
+    "capray.studies.elections": {"KIND": "elections"},
+    "capray.studies.elections.study": {"KIND": "elections"},
+    "capray.studies.elections_page": {
+        "TITLES": {"elections": "Time without a leader", "splits": "Split votes"}
+    },
+    "capray.studies.members": {"FIRST": 30, "SECOND_STEP": 70, "BETWEEN": " | "},
+    "capray.studies.pacelc": {
+        "DURING": (
+            "availability_during_read",
+            "availability_during_write",
+            "availability_worst_node_during",
+            "stale_share_during",
+            "lost_writes",
+        )
+    },
+    "capray.studies.pacelc.page": {
+        "HEADS": {"delay": "Latency against delay", "plane": "The PACELC plane"}
+    },
+    "capray.studies.pacelc.trials": {
+        "DURING": (
+            "availability_during_read",
+            "availability_during_write",
+            "availability_worst_node_during",
+            "stale_share_during",
+            "lost_writes",
+        )
+    },
+    "capray.studies.pacelc_page": {
+        "HEADS": {"slopes": "Slopes", "delay": "Latency against delay", "plane": "The PACELC plane"}
+    },
+    "capray.studies.partial_partitions": {
+        "Q": "quorum-loss",
+        "C": "constrained-election",
+        "CHAIN": "chain",
+        "LEADER": "hanging-leader",
+        "FOLLOWERS": "hanging-followers",
+        "BETWEEN": " | ",
+    },
+    "capray.studies.pbs": {"ASK_WRITE": 0, "ASK_READ": 1},
+    "capray.studies.pbs.batch": {"ASK_WRITE": 0, "ASK_READ": 1},
+    "capray.studies.pbs.page": {
+        "TITLES": {"curves": "P(fresh)", "latencies": "Latencies", "versions": "Versions behind"}
+    },
+    "capray.studies.repair_ablation": {"WINDOW": "hint window "},
+    "capray.sweep": {
+        "MEASURED_BY": {"ladder": "capray.studies.ladder", "pacelc": "capray.studies.pacelc"}
+    },
+    "capray.sweep.grid": {
+        "MEASURED_BY": {
+            "ladder": "capray.studies.ladder.trial",
+            "pacelc": "capray.studies.pacelc.trials",
+            "partial": "capray.studies.partial.trials",
+        }
+    },
+    "capray.sweep.results": {"LATER": ("leader_changes", "no_leader")},
+}
