@@ -34,7 +34,7 @@ MAY_IMPORT = {
     "commands": "errors text files look record replica policies scenario engines checkers measures sweep report studies why searching play choose browser",
 }
 # They offer what the folders hold, whichever it is.
-FACES = {"__init__", "__main__", "_old_names"}
+FACES = {"__init__", "__main__", "_old_names", "_old_values"}
 USE_RAY = ("engines/", "studies/speed/baselines.py", "studies/pbs/study.py")
 
 FILES = sorted(PACKAGE.rglob("*.py"))

@@ -9,6 +9,7 @@ import pytest
 from pages import ROOT, blocks
 
 from capray import _old_names
+from capray._old_values import VALUES
 from capray.policies import load
 
 RELEASED = blocks(Path(__file__).with_name("released.md"))
@@ -93,3 +94,10 @@ def test_a_definition_answers_to_its_old_name_and_its_module_is_as_python_loads_
     assert not isinstance(there.__loader__, _old_names.Loader)
     with pytest.raises(AttributeError, match="no_such_name"):
         there.no_such_name  # noqa: B018
+
+
+def test_a_constant_that_is_gone_has_the_value_that_it_had():
+    assert run("from capray.studies.partial.trials import BETWEEN")["BETWEEN"] == " | "
+    for module, values in VALUES.items():
+        there = import_module(module)
+        assert {name: getattr(there, name) for name in values} == values, module

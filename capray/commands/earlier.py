@@ -3,12 +3,20 @@
 from __future__ import annotations
 
 from pathlib import Path
+from typing import Any
 
+from capray.commands.check import check
 from capray.commands.report import save_figures
 from capray.errors import InputError
 from capray.studies.study import STUDIES
 
 __all__ = ["STUDIES"]
+
+
+def main(files: list[str], *given: Any, **named: Any) -> None:
+    """`capray check`, which ends the program with its exit status."""
+    nil_unknown = {"nil_unknown": given[7]} if len(given) > 7 else {}
+    raise SystemExit(check(files, *given[:7], **nil_unknown, **named))
 
 
 def draw_pngs(directory: Path) -> tuple[list[Path], str]:
