@@ -28,6 +28,7 @@ def test_the_page_s_history_is_answered_as_it_says(
     out = io.StringIO()
     shown = [one.text for one in blocks(PAGE) if one.language == "text"]
     assert check(["history.edn"], out=out) == check(["orders.jsonl"], out=out) == 1
+    assert check(["doctors.jsonl"], out=out) == 1
     assert re.sub(r"[\d.]+ ms", "", out.getvalue()) == re.sub(r"[\d.]+ ms", "", "".join(shown))
     assert check(["history.jsonl"], consistency="ladder", out=out) == 0
     assert check(["tills.csv"], out=out) == 0

@@ -16,6 +16,7 @@ from capray.checkers.linearizable import DEFAULT_BUDGET, linearizable
 from capray.checkers.models import MODELS, model_named
 from capray.checkers.sequential import sequential
 from capray.checkers.sessions import GUARANTEES, sessions_verdicts
+from capray.checkers.transactions import LEVELS, isolation
 from capray.checkers.verdict import Evidence, Verdict
 from capray.record.record import Operation
 
@@ -32,11 +33,16 @@ def _session(name: str) -> Checker:
     )
 
 
+def _isolated(name: str) -> Checker:
+    return lambda ops, model, initial, budget: isolation(ops, initial, budget).verdict(name)
+
+
 CHECKERS: Mapping[str, Checker] = {
     "linearizable": linearizable,
     "sequential": sequential,
     **{name: _causal(name) for name in CAUSAL},
     **{name: _session(name) for name in (guarantee.replace("_", "-") for guarantee in GUARANTEES)},
+    **{name: _isolated(name) for name in LEVELS},
 }
 
 __all__ = [

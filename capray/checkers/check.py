@@ -6,7 +6,7 @@ May not know: files, what is printed.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from typing import Any
 
 from msgspec.structs import replace
@@ -19,6 +19,7 @@ from capray.checkers.kinds import infer_model
 from capray.checkers.ladder import Ladder, ladder, strongest
 from capray.checkers.models import model_named
 from capray.checkers.sequential import sequential, ties_in_a_process
+from capray.checkers.transactions import LEVELS, isolation
 from capray.checkers.values import canonical
 from capray.checkers.verdict import PROGRAM_ORDER, Verdict
 from capray.errors import wrong
@@ -27,6 +28,8 @@ from capray.record.record import Operation
 
 LADDER = "ladder"
 CONSISTENCIES = (*CHECKERS, LADDER)
+TRANSACTION_MODELS = ("transactions", "rw-register")  # the second as Elle calls it
+_AS_LEVEL = {"linearizable": LEVELS[0], LADDER: LEVELS[0], "sequential": LEVELS[1]}
 
 
 def _ask(
@@ -135,6 +138,35 @@ def _is_pair(value: Any) -> bool:
     return isinstance(value, list) and len(value) == 2
 
 
+def refuse_level(consistency: str, known: Collection[str]) -> None:
+    """Raise InputError for the name of a level that is none of these."""
+    if consistency == "repeatable-read":
+        raise wrong(
+            "consistency",
+            consistency,
+            "snapshot-isolation, which PostgreSQL calls so, or serializable, from which the"
+            " standard's differs in conditions over many rows alone",
+        )
+    if consistency not in known:
+        raise wrong("consistency", consistency, "one of " + ", ".join(known))
+
+
+def are_transactions(ops: Sequence[Operation], model: str | None, consistency: str) -> bool:
+    """Whether a history is judged as one of transactions."""
+    if model in TRANSACTION_MODELS or consistency in LEVELS:
+        return True
+    functions = {op.f for op in ops}
+    return model in (None, "list-append") and "txn" in functions and "range" not in functions
+
+
+def level_for(consistency: str) -> str:
+    """What a consistency is called among transactions. Raises InputError for one that they lack."""
+    level = _AS_LEVEL.get(consistency, consistency)
+    if level not in LEVELS:
+        raise wrong("consistency", consistency, f"of transactions {', '.join(LEVELS)} or ladder")
+    return level
+
+
 def check(
     history: Sequence[Operation],
     consistency: str = "linearizable",
@@ -149,8 +181,9 @@ def check(
     >>> check(history).status, check(history, "causal").status
     ('valid', 'valid')
     """
-    if consistency not in CHECKERS:
-        raise wrong("consistency", consistency, "one of " + ", ".join(CHECKERS))
+    refuse_level(consistency, CHECKERS)
+    if are_transactions(history, model, consistency):
+        return isolation(history, initial, budget).verdict(level_for(consistency))
     chosen = model_named(infer_model(usual_words(history)) if model is None else model)
     history = in_words_of(history, chosen.functions)
     start = initial_for(history, chosen, consistency) if initial is None else initial

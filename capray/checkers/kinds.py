@@ -35,7 +35,7 @@ _TELLING: tuple[tuple[str, set[str]], ...] = (
 # An operation that only these workloads have, and what no model says of them.
 _UNJUDGED: Mapping[str, str] = {
     "range": "the reports of etcd's robustness tests (range, txn): transactions over revisions",
-    "txn": "transactions (Jepsen's append and wr, Maelstrom's txn-*): Jepsen's Elle judges them",
+    "txn": "transactions as one object: `capray check` judges their isolation",
     "broadcast": "Maelstrom's broadcast: it asks that messages arrive, not for an order",
     "echo": "Maelstrom's echo",
     "read-init": "Jepsen's causal",
@@ -136,7 +136,10 @@ def _reads_all_writes(ops: Sequence[Operation]) -> bool:
 
 
 _SHAPES: tuple[tuple[Callable[[Sequence[Operation]], bool], str], ...] = (
-    (_has_micro_operations, "Jepsen's long-fork: its values are transactions ([:w key value])"),
+    (
+        _has_micro_operations,
+        "Jepsen's long-fork: its values are transactions (--model transactions)",
+    ),
     (_reads_all_writes, "Jepsen's causal-reverse: a read gives all values written so far"),
 )
 

@@ -7,7 +7,7 @@ May not know: how a verdict was reached, files, figures.
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
-from typing import Literal
+from typing import Any, Literal, NamedTuple
 
 import msgspec
 
@@ -23,13 +23,24 @@ LONG_AGO_US, NEVER_US = -(1 << 62), 1 << 62
 EXPLAINED = (DISTINCT_ANSWERS, PROGRAM_ORDER, PAIRS)  # algorithms whose evidence needs no window
 
 
+class Link(NamedTuple):
+    """Why one transaction must come before another, by their positions: `ww`, `wr` or `rw` of a
+    key, `session` or `real time`."""
+
+    before: int
+    after: int
+    why: str
+    key: Any
+
+
 class Evidence(msgspec.Struct, kw_only=True, omit_defaults=True):
     """Why a history is invalid.
 
     `problem` is one sentence. `operations` are the positions, in the history that was checked, of
     what the reader needs to see; `offending` those that contradict each other. `start_us` and
     `end_us` bound the smallest failing window found. `prefix` is the longest linearizable prefix:
-    the positions of the operations completed in it, by completion.
+    the positions of the operations completed in it, by completion. Of transactions: the name of the
+    `anomaly`, and its `circle` or the `value` that it is about.
     """
 
     problem: str
@@ -39,6 +50,9 @@ class Evidence(msgspec.Struct, kw_only=True, omit_defaults=True):
     start_us: int | None = None
     end_us: int | None = None
     prefix: list[int] = []
+    anomaly: str = ""
+    circle: list[Link] = []
+    value: Any = None
 
 
 class Verdict(msgspec.Struct, kw_only=True, omit_defaults=True):

@@ -15,15 +15,25 @@ import json as json_module
 import re
 import sys
 import time
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from pathlib import Path
-from typing import Any, TextIO
+from typing import Any, TextIO, TypeVar
 from unicodedata import normalize
 
 import msgspec
 
 from capray.checkers.answers import passed_over, telling, understood
-from capray.checkers.check import CONSISTENCIES, LADDER, _ask, _summary, initial_for
+from capray.checkers.check import (
+    CONSISTENCIES,
+    LADDER,
+    TRANSACTION_MODELS,
+    _ask,
+    _summary,
+    are_transactions,
+    initial_for,
+    level_for,
+    refuse_level,
+)
 from capray.checkers.contract import Call, Model
 from capray.checkers.evidence import explain
 from capray.checkers.kinds import infer_model
@@ -31,6 +41,8 @@ from capray.checkers.ladder import Ladder
 from capray.checkers.linearizable import DEFAULT_BUDGET
 from capray.checkers.logs import ONE_LOG
 from capray.checkers.models import model_named
+from capray.checkers.transactions import isolation
+from capray.checkers.transactions.steps import BadStep
 from capray.checkers.values import canonical
 from capray.checkers.verdict import Evidence, Verdict
 from capray.checkers.what_if import excuses, without_nil
@@ -43,10 +55,12 @@ from capray.record.record import Operation
 from capray.record.room import IN_PARTS
 from capray.report.told_history import Told, tell
 from capray.report.told_log import tell_log
+from capray.report.told_transactions import tell_transactions
 from capray.text import read_text
 
 # states for each question that is asked of an invalid history, beside the verdict
 _EXCUSE_BUDGET = 20_000
+Answer = TypeVar("Answer")
 _PICTURES = (".svg", ".png", ".pdf")
 _MOST_LOGGED = 100_000  # operations of a file that may be one client's log
 # updates that are legal in every state: answers to them alone contradict nothing
@@ -57,7 +71,8 @@ _BLIND = frozenset(
 
 class Checked(msgspec.Struct, kw_only=True):
     """One history's answer. `verdict` is the status; `sources` says where model and initial value
-    came from; `valid_if` has what would make an invalid history valid, a line each."""
+    came from; `valid_if` has what would make an invalid history valid, a line each;
+    `anomalies`: of transactions, how many of each."""
 
     file: str
     verdict: str
@@ -75,6 +90,7 @@ class Checked(msgspec.Struct, kw_only=True):
     levels: dict[str, str] | None = None
     evidence: Evidence | None = None
     valid_if: list[str] = []
+    anomalies: dict[str, int] | None = None
 
 
 class Request(msgspec.Struct, kw_only=True, frozen=True):
@@ -167,7 +183,8 @@ def _check_each(
         else:
             print_answer(checked, told, proof, len(groups) == 1, out, wants_figure)
         out.flush()
-        logs.take(name, ops, checked.evidence)
+        if checked.anomalies is None:
+            logs.take(name, ops, checked.evidence)
         if figure is not None and told is not None:
             from capray.report.figures.evidence import write_told
 
@@ -195,6 +212,8 @@ def _told(
     found = checked.evidence
     if found is None or not (found.operations or found.offending):
         return None
+    if checked.anomalies is not None:
+        return tell_transactions(ops, found, checked.strongest or "", history.names, history.timed)
     model = model_named(checked.model) if request.model is None else model_named(request.model)
     if model.name == "log":
         return tell_log(ops, history.names, history.timed)
@@ -246,6 +265,8 @@ def judge(file: str, history: HistoryFile, request: Request) -> tuple[Checked, l
     ops, consistency = history.operations, request.consistency
     if not ops:
         raise InputError(f"{file}: there is nothing to check: it holds no operations")
+    if are_transactions(ops, request.model, consistency):
+        return _judge_transactions(file, history, request), ops
     chosen, start, sources = _choose(file, ops, request)
     history = history._replace(operations=in_words_of(ops, chosen.functions))
     ops = history.operations
@@ -253,7 +274,8 @@ def judge(file: str, history: HistoryFile, request: Request) -> tuple[Checked, l
     ops = without_nil(ops) if request.nil_unknown else ops
     passed = passed_over(ops, chosen)
     ops, model = understood(ops, chosen), telling(ops, chosen, start)
-    answer, elapsed = _timed_answer(ops, model, start, consistency, request.budget, request.witness)
+    order = [op.ts for op in ops] if request.witness else None
+    answer, elapsed = _timed(lambda: _ask(ops, model, start, consistency, request.budget, order))
     verdict = _summary(answer) if isinstance(answer, Ladder) else answer
     if verdict.status == "invalid" and verdict.consistency == "linearizable":
         explain(ops, model, start, verdict)
@@ -282,6 +304,49 @@ def judge(file: str, history: HistoryFile, request: Request) -> tuple[Checked, l
         checked.valid_if = _excuses(ops, model, start, consistency, verdict)
         checked.valid_if += _cut_off(history, ops, verdict, model, start)
     return checked, ops
+
+
+def _judge_transactions(file: str, history: HistoryFile, request: Request) -> Checked:
+    """Raises InputError."""
+    ops, level = history.operations, level_for(request.consistency)
+    is_given = request.initial is not None
+    initial = None if request.initial is None else _parsed(request.initial)
+    try:
+        found, elapsed = _timed(lambda: isolation(ops, initial, request.budget, not is_given))
+    except BadStep as bad:
+        raise InputError(f"{file}:{history.line(bad.at)}: {bad.problem}") from None
+    verdict, notes = found.verdict(level), []
+    if not any(op.type == "ok" for op in ops):
+        notes.append(
+            f"none of the {len(ops)} transactions was answered: there was nothing to judge"
+        )
+    if found.initial:
+        held = ", ".join(f"{key} {value!r}" for key, value in list(found.initial.items())[:3])
+        notes.append(
+            f"Nobody wrote these, so they were there at first: {held} (--initial says otherwise)"
+        )
+    levels = {one.consistency: one.status for one in found.levels}
+    return Checked(
+        file=file,
+        verdict=verdict.status,
+        consistency=level,
+        model=TRANSACTION_MODELS[0],
+        initial=initial,
+        sources={
+            "model": "given" if request.model else "inferred",
+            "initial": "given" if is_given else "inferred",
+        },
+        ops=len(ops),
+        keys=verdict.keys,
+        states=verdict.states,
+        check_ms=round(elapsed / 1e6, 4),
+        algorithm=verdict.algorithm,
+        note="\n".join(filter(None, (verdict.note, *notes))),
+        strongest=found.strongest,
+        levels=dict(levels) if request.consistency == LADDER else None,
+        evidence=verdict.evidence,
+        anomalies=found.anomalies,
+    )
 
 
 class Logs:
@@ -314,17 +379,14 @@ class Logs:
         ]
 
 
-def _timed_answer(
-    ops: list[Operation], model: Model, start: Any, consistency: str, budget: int, witness: bool
-) -> tuple[Verdict | Ladder, int]:
+def _timed(ask: Callable[[], Answer]) -> tuple[Answer, int]:
     """The answer, and the processor time that it took, in nanoseconds."""
-    order = [op.ts for op in ops] if witness else None
     # a search keeps what it makes until it ends: collecting in between finds nothing and costs a
     # pass over all histories read
     gc.disable()
     try:
         began = time.process_time_ns()
-        answer = _ask(ops, model, start, consistency, budget, order)
+        answer = ask()
         return answer, time.process_time_ns() - began
     finally:
         gc.enable()
@@ -387,11 +449,10 @@ def _cut_off(
 
 
 def _accepted(consistency: str, budget: int, model: str | None) -> None:
-    if consistency not in CONSISTENCIES:
-        raise wrong("consistency", consistency, "one of " + ", ".join(CONSISTENCIES))
+    refuse_level(consistency, CONSISTENCIES)
     if budget < 1:
         raise wrong("budget", budget, "a number of states, at least 1")
-    if model is not None:
+    if model is not None and model not in TRANSACTION_MODELS:
         model_named(model)
 
 

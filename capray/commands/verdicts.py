@@ -18,6 +18,8 @@ from rich.text import Text
 from capray.checkers.evidence import text
 from capray.checkers.linearizable import DEFAULT_BUDGET
 from capray.checkers.logs import ONE_LOG
+from capray.checkers.transactions.steps import steps_of
+from capray.checkers.verdict import Evidence
 from capray.look import TERMINAL, took
 from capray.record.record import Operation
 from capray.report.told_history import Told
@@ -25,6 +27,7 @@ from capray.report.told_history import Told
 GUILTY = "\u25b6"
 _VALID = {
     "linearizable": " One copy could have given all these answers.",
+    "strict-serializable": " One transaction at a time could have given all these answers.",
     ONE_LOG: " Nothing is missing, twice or out of order.",
 }
 _GAVE_UP = "Nothing wrong was found, but the search gave up."
@@ -55,10 +58,16 @@ def _lines(checked: Any, told: Told | None, proof: str, ascii: bool) -> list[Tex
     if checked.note and (told is None or not checked.note.startswith("key ")):
         lines.append(Text(checked.note))
     if checked.strongest is not None and checked.levels is not None:
+        wide = max(22, *map(len, checked.levels))
         lines.append(Text(f"  strongest that holds: {checked.strongest}"))
-        lines += [Text(f"    {level:<22} {status}") for level, status in checked.levels.items()]
+        lines += [Text(f"    {level:<{wide}} {status}") for level, status in checked.levels.items()]
     if told is not None:
         lines += [Text(), *_table(told, ascii), Text()]
+    if told is not None and told.circle:
+        lines.append(Text("Each must come before the next, and the last before the first."))
+    if told is not None and sum((checked.anomalies or {}).values()) > 1:
+        found = ", ".join(f"{name} {count:,}" for name, count in checked.anomalies.items())
+        lines.append(Text(f"Found in all: {found}."))
     lines += [Text(f"It would be valid if {excuse}") for excuse in checked.valid_if]
     if proof:
         lines += map(Text, proof.splitlines())
@@ -70,6 +79,8 @@ def _answer(checked: Any, told: Told | None) -> list[str]:
     level = "linearizable" if checked.consistency == "ladder" else checked.consistency
     if checked.verdict == "valid":
         return [f"{checked.file}: valid ({level}).{_VALID.get(level, '')}"]
+    if checked.verdict == "unknown" and checked.anomalies is not None and checked.note:
+        return [f"{checked.file}: unknown ({level}). Strongest that holds: {checked.strongest}."]
     if checked.verdict == "unknown":
         longer = max(10 * DEFAULT_BUDGET, 10 * checked.states)
         return [
@@ -100,10 +111,10 @@ def _table(told: Told, ascii: bool) -> list[Text]:
 def _size(checked: Any) -> str:
     held = json.dumps(checked.initial, ensure_ascii=False)
     at_first = "" if checked.initial is None else f", {held} at first"
-    size = (
-        f"{_count(checked.ops, 'request')}, {_count(checked.keys, 'key')} "
-        f"({checked.model}{at_first})"
-    )
+    keys = _count(checked.keys, "key")
+    size = f"{_count(checked.ops, 'request')}, {keys} ({checked.model}{at_first})"
+    if checked.anomalies is not None:
+        size = f"{_count(checked.ops, 'transaction')}, {keys}{at_first}"
     return f"{size}, in {took(1000 * checked.check_ms)}."
 
 
@@ -114,9 +125,24 @@ def formal(checked: Any, ops: Sequence[Operation], names: Mapping[int, str]) -> 
     sources = ", ".join(f"{name} {held[name]} {source}" for name, source in checked.sources.items())
     states = f", {checked.states} states" if checked.states else ""
     lines = [f"Proof ({checked.consistency}{states}; {sources})"]
-    if checked.evidence is not None:
+    if checked.evidence is not None and checked.evidence.anomaly:
+        lines += _whole(checked.evidence, ops)
+    elif checked.evidence is not None:
         lines += ["  " + row for row in text(ops, checked.evidence, names=names).splitlines()]
     return "\n".join(lines)
+
+
+def _whole(evidence: Evidence, ops: Sequence[Operation]) -> list[str]:
+    """Transactions with all their steps, by their places in the history, and each one's link."""
+    links = {
+        one.before: f" --{one.why}{'' if one.key is None else f' {one.key}'}--> {one.after}"
+        for one in evidence.circle
+    }
+    return [f"  {evidence.problem}"] + [
+        f"  {at}: process {ops[at].process} {ops[at].type} [{ops[at].invoke}, {ops[at].complete}] "
+        f"{json.dumps(steps_of(ops[at]), ensure_ascii=False)}{links.get(at, '')}"
+        for at in links or evidence.operations
+    ]
 
 
 def as_json(checked: Any, out: TextIO) -> str:

@@ -37,6 +37,7 @@ from capray.record.foreign.outcomes import outcome
 from capray.record.foreign.rows import read_table
 from capray.record.foreign.table import Table
 from capray.record.foreign.times import since_1970
+from capray.record.foreign.transactions import completed
 from capray.record.record import Operation
 from capray.record.room import BYTES_A_FOREIGN_LINE, refuse_too_long
 from capray.text import ending, read_text, whole
@@ -253,6 +254,7 @@ def _as_ours(text: str) -> list[Operation] | None:
 
 def _read_foreign(text: str, file: str, columns: Mapping[str, str]) -> HistoryFile:
     table, called, idle = renamed(read_table(text, file), columns, file)
+    table = completed(table)
     if _are_events(table):
         _refuse_single_times(table, called.get("time", "time"), file)
         ops, places = operations(table, file, called)

@@ -43,7 +43,7 @@ _NAMELESS = {"dequeue": "the queue", "enqueue": "the queue"}  # where there is o
 
 class Request(NamedTuple):
     """One line: when, who asks what, what they were told. `wrong`: they were told something that
-    does not fit. `end` is None where no answer came."""
+    does not fit. `end` is None where no answer came. `parts`: of a transaction, who asked and each step."""
 
     when: str
     asked: str
@@ -51,17 +51,20 @@ class Request(NamedTuple):
     begin: int
     end: int | None
     wrong: bool = False
+    parts: tuple[str, ...] = ()
 
 
 class Told(NamedTuple):
     """`one_copy`: what it would have said; "" where nobody knows. `guilty`: which of the requests
-    is marked. `since`: from when on what was known that the guilty answer lacks."""
+    is marked. `since`: from when on what was known that the guilty answer lacks. `circle`: of how many
+    transactions each must come before the next."""
 
     problem: str
     one_copy: str
     requests: list[Request]
     guilty: int
     since: tuple[int, str] | None = None
+    circle: int = 0
 
 
 def requests_of(

@@ -211,7 +211,6 @@ def test_a_day_of_ours_is_known_in_any_unit(second: int, unit: str) -> None:
         ),
         (TABLE.replace("\n5,", "\n01/02/2026 5:00,"), "start: '01/02/2026 5:00' is not accepted"),
         ("hello\n", "it is no JSON object, and no table; it takes JSON Lines, a table"),
-        (lines({"process": 0, "type": "ok", "value": [["append", 1, 2]]}), "Jepsen's Elle does"),
     ],
 )
 def test_a_table_that_is_none_is_named(tmp_path: Path, text: str, says: str) -> None:

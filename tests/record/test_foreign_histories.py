@@ -284,7 +284,7 @@ IDS = events(
             2,
             "causal-reverse",
         ),
-        (events("0 invoke txn [[:r 1 nil]]", "0 ok txn [[:r 1 [1]]]"), 2, "judges transactions"),
+        (events("0 invoke txn [[:r 1 nil]]", "0 ok txn [[:r 1 [1]]]"), 1, "garbage read"),
         (events("0 invoke broadcast 1", "0 ok broadcast 1"), 2, "judges Maelstrom's broadcast"),
     ],
 )

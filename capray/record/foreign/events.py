@@ -45,10 +45,6 @@ _PLAIN_INTEGER = re.compile(r"0|-?[1-9][0-9]*")
 _NUMBERED = re.compile(r"([A-Za-z][A-Za-z_-]*)([0-9]{1,2})")
 _DAYS_NS = 1_000_000_000  # times that all are later may be since 1970, in another unit
 T = TypeVar("T")
-TRANSACTIONS = (
-    "these are transactions (Jepsen's append and wr), and no built-in model judges them: Jepsen's"
-    " Elle does"
-)
 
 
 class Events(NamedTuple):
@@ -158,9 +154,6 @@ def _kinds(table: Table, file: str) -> list[str]:
 
 def _kind(row: Mapping[str, Any], place: str) -> str:
     """The kind of an event that is written otherwise. Raises InputError where it is none."""
-    value = row.get("value")
-    if (row.get("f") in (None, ":txn", "txn") or "process" not in row) and is_transaction(value):
-        raise InputError(f"{place}: {TRANSACTIONS}")
     if row.get("process") is None or "type" not in row:
         raise InputError(
             f"{place}: not an event: it takes a map with :process, :type, :f and :value"
@@ -174,20 +167,6 @@ def _kind(row: Mapping[str, Any], place: str) -> str:
     if row.get("f") is None and kind == "invoke":
         raise InputError(f"{place}: not an event: it takes an :f, the operation's name")
     return kind
-
-
-def is_transaction(value: Any) -> bool:
-    """Whether a value is a list of Elle's micro-operations: `[:append 1 2]`, `[:r 1 nil]`."""
-    return (
-        isinstance(value, list)
-        and bool(value)
-        and all(
-            isinstance(one, list)
-            and len(one) == 3
-            and str(one[0]).lstrip(":") in ("r", "w", "append")
-            for one in value
-        )
-    )
 
 
 def numbered_processes(names: Sequence[Any]) -> list[int]:

@@ -18,10 +18,8 @@ from capray.errors import InputError, note
 from capray.record.foreign.edn import key_text
 from capray.record.foreign.events import (
     ASK_NOTHING,
-    TRANSACTIONS,
     Pairs,
     add_extras,
-    is_transaction,
     numbered_processes,
     of_clients,
 )
@@ -75,17 +73,14 @@ def operations_of(
 
 
 def _refuse_strangers(table: Table, file: str) -> None:
-    """Raise InputError for a row that is a transaction, or lacks what each operation has."""
+    """Raise InputError for a row that lacks what each operation has."""
     needed = ("process", "f", "complete" if _tells_lengths_to_ends(table) else "invoke")
     columns = [table.numbers(name) for name in needed]
     if all(column is not None for column in columns):
         return
-    whole = all(None not in table.cells(name) for name in needed)
-    if whole and "txn" not in table.cells("f"):
+    if all(None not in table.cells(name) for name in needed):
         return
     for line, row in table.rows():
-        if is_transaction(row.get("value")) and row.get("f") in (None, "txn"):
-            raise InputError(f"{file}:{line}: {TRANSACTIONS}")
         refuse_missing(row, needed, f"{file}:{line}")
 
 

@@ -31,6 +31,7 @@ from capray.record.foreign.fields import (
 from capray.record.foreign.functions import OUR_WORDS, usual_word
 from capray.record.foreign.outcomes import as_words, outcome
 from capray.record.foreign.table import Table
+from capray.record.foreign.transactions import holds_transactions
 from capray.record.foreign.unused import refuse_telling
 from capray.text import unit_in, without_unit
 
@@ -157,6 +158,8 @@ def _use_of(name: str, table: Table) -> str:
         return name  # `server_ms` is no server
     if word in OUTCOME_COLUMNS and _holds_operations(table.cells(name)):
         return OPERATIONS
+    if word in ("txn", "transaction", "steps", "ops") and holds_transactions(table, name):
+        return "value"
     if word in _ASKS and _holds_events(table.cells(name)):
         return "event"  # `action`: call or return
     if word in ENDS and set(map(type, table.cells(name))) <= {bool, type(None)}:

@@ -32,6 +32,7 @@ from capray.errors import InputError
 from capray.files import write_file
 from capray.look import LIGHT, css
 from capray.record.record import Operation, Record
+from capray.report.figures.circle import draw_circle
 from capray.report.figures.files import write_pictures
 from capray.report.figures.style import as_text, style
 from capray.report.figures.svg import PAGE, Drawing, even_lines
@@ -58,13 +59,14 @@ _DOTTED = 'stroke-dasharray="2 4"'
 def write_told(told: Told, file: str, count: int, path: Path) -> None:
     """Write the figure as its file's name says: a page has one for a telephone too, light and dark.
     `count`: the requests of the whole history. Raises InputError."""
+    draw = draw_circle if told.requests[0].parts else draw_told
     if path.suffix.lower() in (".png", ".pdf"):
-        if problem := write_pictures({path: draw_told(told, file, count)}):
+        if problem := write_pictures({path: draw(told, file, count)}):
             raise InputError(f"figure: {problem}")
         return
-    text = draw_told(told, file, count)
+    text = draw(told, file, count)
     if path.suffix.lower() != ".svg":
-        wide, narrow = (draw_told(told, file, count, is_wide, PAGE) for is_wide in (True, False))
+        wide, narrow = (draw(told, file, count, is_wide, PAGE) for is_wide in (True, False))
         text = _PAGE.format(title=escape(told.problem), css=css(), wide=wide, narrow=narrow)
     write_file("figure", path, text)
 

@@ -1,0 +1,10 @@
+"""Histories of transactions, from read uncommitted to strict serializable.
+
+steps.py reads the steps; lists.py and registers.py say what each key shows (facts.py); circles.py
+finds what no order allows, orders.py tries the orders of writes that nobody saw; levels.py judges.
+"""
+
+from capray.checkers.transactions.facts import LEVELS
+from capray.checkers.transactions.levels import Isolation, isolation
+
+__all__ = ["LEVELS", "Isolation", "isolation"]

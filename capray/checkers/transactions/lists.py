@@ -1,0 +1,159 @@
+"""What one list shows: the longest read of it tells the order of its appends.
+
+Decides: the links and the anomalies of a key that is appended to.
+May not know: other keys, levels.
+
+Appends that nobody read came after all that were read, in an order that is not told.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Hashable, Iterator, Sequence
+from itertools import groupby, pairwise
+from operator import itemgetter
+from typing import Any
+
+from capray.checkers.transactions.facts import NOBODY, RW, WR, WW, Facts, Run
+from capray.checkers.transactions.steps import APPEND, READ, BadStep, Use
+from capray.checkers.values import canonical
+from capray.record.record import Operation
+
+
+class ListKey:
+    """`writers`: who appended each element; `before`: what the same transaction had appended before
+    it; `order`: the longest read, and `teller` who made it."""
+
+    def __init__(self, key: Hashable, uses: Sequence[Use], ops: Sequence[Operation]) -> None:
+        """Raises BadStep."""
+        self.key, self.uses, self.ops = key, uses, ops
+        self.writers: dict[Hashable, int] = {}
+        self.before: dict[Hashable, Hashable] = {}
+        self.order: list[Any] = []
+        self.teller = NOBODY
+        last, former = NOBODY, None
+        for at, verb, step in uses:
+            if verb == APPEND:
+                element = canonical(step[2])
+                if self._is_new(element, at) and last == at:
+                    self.before[element] = former
+                last, former = at, element
+            elif verb != READ or not isinstance(step[2], (list, type(None))):
+                takes = f"appends, and reads that answer a list: {step[1]} is one"
+                raise BadStep(at, f"step: {str(step)[:80]} is not accepted; it takes {takes}")
+            elif step[2] and len(step[2]) > len(self.order):
+                self.order, self.teller = step[2], at
+
+    def _is_new(self, element: Hashable, at: int) -> bool:
+        """Note who appended an element; one that was refused may be tried again. Raises BadStep."""
+        other = self.writers.get(element)
+        if other is None or self.ops[other].type == "fail":
+            self.writers[element] = at
+            self.before.pop(element, None)
+            return True
+        if self.ops[at].type != "fail":
+            why = "so a read does not tell whose it is; each element takes a value of its own"
+            raise BadStep(at, f"{element!r} is appended to {self.key} a second time, {why}")
+        return False
+
+    def sources(self) -> Iterator[tuple[int, int]]:
+        """Pairs of a transaction and one that happened if it did."""
+        if any(self.ops[writer].type == "info" for writer in self.writers.values()):
+            for at, verb, step in self.uses:
+                if verb == READ and step[2] and (at == self.teller or not self._fits(step[2])):
+                    yield from ((at, self._writer(element)) for element in step[2])
+
+    def _writer(self, element: Any) -> int:
+        return self.writers.get(canonical(element), NOBODY)
+
+    def _fits(self, read: list[Any]) -> bool:
+        return self.order[: len(read)] == read
+
+    def tell(self, facts: Facts) -> None:
+        elements = [canonical(element) for element in self.order]
+        owners = [self.writers.get(element, NOBODY) for element in elements]
+        self._doubt(self.teller, self.order, facts)
+        for earlier, later in pairwise(owners):
+            facts.link(earlier, later, WW, self.key)
+        readers = self._link_reads(elements, owners, facts)
+        seen = set(elements)
+        unseen = [at for one, at in self.writers.items() if one not in seen and facts.happened[at]]
+        known = Run(NOBODY, owners[-1] if owners else NOBODY, readers)
+        facts.follow(self.key, known, [Run(at, at, ()) for at in dict.fromkeys(unseen)])
+        changers = defaultdict(list)  # by what they had read
+        for at, group in groupby(self.uses, itemgetter(0)):
+            own = list(group)
+            if len(own) > 1 and self.ops[at].type == "ok":
+                self._within(own, facts)
+                if own[0][1] == READ and any(verb == APPEND for _, verb, _ in own):
+                    changers[canonical(own[0][2][2] or [])].append(at)
+        for found, some in changers.items():
+            if len(some) > 1:
+                facts.find("lost update", self.key, found, *some)
+
+    def _doubt(self, reader: int, read: Sequence[Any], facts: Facts) -> None:
+        """What a read has that no list may have."""
+        seen: set[Hashable] = set()
+        refused = NOBODY
+        for element in map(canonical, read):
+            writer = self.writers.get(element, NOBODY)
+            if writer == NOBODY:
+                facts.find("garbage read", self.key, element, reader)
+            elif element in seen:
+                facts.find("duplicate write", self.key, element, writer, reader)
+            elif facts.is_refused(writer):
+                refused = writer
+                facts.find("aborted read", self.key, element, writer, reader)
+            elif refused != NOBODY:
+                facts.find("dirty update", self.key, element, refused, writer)
+                refused = NOBODY
+            elif element in self.before and self.before[element] not in seen:
+                facts.find("two orders", self.key, element, writer, reader)
+            seen.add(element)
+
+    def _link_reads(
+        self, elements: Sequence[Hashable], owners: Sequence[int], facts: Facts
+    ) -> list[int]:
+        """Link each reader to who wrote the last that it saw, and the first that it did not.
+        Returns those who saw all."""
+        key, whole = self.key, []
+        unfinished = set(self.before.values())
+        places = {element: place for place, element in enumerate(elements, 1)}
+        for at, verb, step in self.uses:
+            if verb != READ:
+                continue
+            read = step[2] or []
+            place: int | None = len(read)
+            if read:
+                last = canonical(read[-1])
+                writer = self.writers.get(last, NOBODY)
+                facts.link(writer, at, WR, key)
+                if last in unfinished and writer != at:
+                    facts.find("intermediate read", key, last, writer, at)
+                if not self._fits(read):
+                    facts.find("two orders", key, None, self.teller, at)
+                    self._doubt(at, read, facts)
+                    place = places.get(last)
+            if place == len(owners):
+                whole.append(at)
+            elif place is not None:
+                facts.link(at, owners[place], RW, key)
+        return list(dict.fromkeys(whole))
+
+    def _within(self, own: Sequence[Use], facts: Facts) -> None:
+        """Whether a transaction finds again what it has read and appended."""
+        known: list[Any] | None = None
+        appended: list[Any] = []  # since then
+        for number, (at, verb, step) in enumerate(own):
+            if verb == APPEND:
+                appended.append(step[2])
+                continue
+            read = step[2] or []
+            early = [one[2] for _, verb, one in own[number:] if verb == APPEND and one[2] in read]
+            if early:
+                facts.find("future read", self.key, early[0], at)
+            elif any(element not in read for element in appended):
+                facts.find("missed own write", self.key, appended[0], at)
+            elif read != (read[: len(read) - len(appended)] if known is None else known) + appended:
+                facts.find("non-repeatable read", self.key, None, at)
+            known, appended = read, []
