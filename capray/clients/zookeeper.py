@@ -9,7 +9,8 @@ May not know: who leads, which server is in step.
 - A dial may take as long as the session (`_connect`: `timeout=session_timeout`); the answer to the
   session's greeting a part of that, by the number of servers (`connect_timeout`).
 - When for a third of the time-out that the server has granted, less up to 0.4 s, nothing was asked,
-  a ping goes out; if it has no answer after another such time, the connection is dropped (`_connect_attempt`).
+  a ping goes out; if it has no answer after another such time, the connection is dropped
+  (`_connect_attempt`).
 - What waited is then lost: reads have failed, of writes nobody knows (`_notify_pending`). What is
   asked without a connection waits for the next one.
 - Its Counter reads, and writes on condition (kazoo/recipe/counter.py, `_change`), again after a
@@ -185,6 +186,7 @@ class Kazoo(Library):
         self.unplaced[request.id] = request
         self.round = [server]
         self._leave()
+        self._note_release(request)
 
     def choose(self, request: Request) -> None:
         """Ask the session's server, or wait for one."""
@@ -193,6 +195,12 @@ class Kazoo(Library):
             self._watch()
         else:
             self.unplaced[request.id] = request
+            self._note_release(request)
+
+    def _note_release(self, request: Request) -> None:
+        """A lock that its user lets go is not hers again when the session is back."""
+        if request.f == "release":
+            self.suspended.discard(request.key)
 
     # ---- updates ---------------------------------------------------------------------------------
     def begin_again(self, update: Request) -> None:

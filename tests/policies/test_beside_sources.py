@@ -70,6 +70,14 @@ def test_a_leader_that_stood_still_ends_sessions_before_it_hears_of_them(pause, 
     assert lost == ([10 + pause] if ends else [])
 
 
+def test_a_lock_that_is_let_go_while_the_session_is_suspended_is_not_regained() -> None:
+    steps = LOCKS + "6s unplug ann for 7s\n12900ms ann unlocks seat"
+    more = {"duration": "25s", "workload": {"deadline": "9s"}}
+    record = told("zookeeper", steps, clients=people(session_timeout="9s"), **more)
+    assert [op.type for op in asked(record, "release")] == ["ok"] and asked(record, "lost")
+    assert len(asked(record, "acquire")) == 2
+
+
 # ---- etcd ----------------------------------------------------------------------------------------
 @pytest.mark.parametrize(("version", "revoked"), [("3.4", True), ("3.5", False)])
 def test_a_leader_whose_disk_stalled_revokes_what_its_successor_renewed(version, revoked) -> None:
