@@ -33,6 +33,7 @@ work for a while. The others have names.
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
+from operator import attrgetter
 from typing import Any, Generic, TypeVar
 
 import msgspec
@@ -123,18 +124,20 @@ class Ready(Message, frozen=True):
     read_only: bool = False
 
 
-class PendingQuery(msgspec.Struct):
+class PendingQuery(msgspec.Struct, gc=False):
     """A query that waits for its answer from `server`, or for its connection to be open.
 
     `at`: when its client asked, by `Replica.elapsed`, as all times here; `sent`: whether it has
-    gone out; `refused`: by how many hosts. `until`: the deadline of one person who asks once, 0 for
-    an application; her `at` is when she turned to `server`, and `silent` says that a host was."""
+    gone out; `refused`: by how many hosts; `due`: when its time is up. `until`: the deadline of one
+    person who asks once, 0 for an application; her `at` is when she turned to `server`, and
+    `silent` says that a host was."""
 
     query: Select | Update
     server: int
     at: int
     sent: bool
     refused: int = 0
+    due: int = 0
     until: int = 0
     silent: bool = False
 
@@ -168,10 +171,8 @@ class Alarm(Generic[T]):
 
     def overdue(self) -> list[T]:
         """The queries whose time is up, once the alarm has rung."""
-        self.due = 0
-        return [
-            asked for asked in self.waiting.values() if self.due_of(asked) <= self.owner.elapsed
-        ]
+        self.due, now, due_of = 0, self.owner.elapsed, self.due_of
+        return [asked for asked in self.waiting.values() if due_of(asked) <= now]
 
     def watch_the_rest(self) -> None:
         """Set the alarm again for the queries that are left."""
@@ -197,68 +198,91 @@ class Pool:
         self.query_timeout_us = query_timeout_us
         self.connect_timeout_us = connect_timeout_us
         self.first = server
-        # connections, by server and name: those without a query, and all that are open or being opened
-        self.idle = [(server, "")]
-        self.open = {(server, "")}
+        self.idle = [(server, "")]  # the connections without a query, by server and name
+        # by server those that are open or being opened, each a bit; and their names, and the bits
+        self.open = {server: 1}
+        self.names = [""]
+        self.bits = {"": 1}
         # whether the owner knows connections by their names; if not, all are one
         policy: Any = type(owner)
         self.has_names = takes_name(policy, "on_disconnected")
         self.pending: dict[int, PendingQuery] = {}
-        self.alarm = Alarm(owner, self.on_timer, self.pending, self._due)
+        self.alarm = Alarm(owner, self.on_timer, self.pending, attrgetter("due"))
         self.heard = LONG_AGO_US
 
     def lost_at_boot(self) -> None:
         """The process was started again: no connection is open."""
-        self.idle, self.open = [], set()
+        self.idle, self.open = [], {}
 
     # ---- asking ----------------------------------------------------------------------------------
     def ask(self, request: Request, server: int) -> None:
         """Send a client's request to a server, on an idle connection or a new one."""
-        self._begin(request, server, self._take_idle(server))
+        self._begin(request, server, 0)
 
-    def _begin(self, request: Request, server: int, found: str | None, until: int = 0) -> None:
-        """Send a request on the connection that was `found`; None: on a new one."""
-        now, about = self.owner.elapsed, (request.id, request.key)
+    def _begin(self, request: Request, server: int, once_us: int) -> None:
+        """`once_us`: how long one person waits who asks by a connection of her own; 0: nobody does."""
+        owner, number = self.owner, request.id
+        now = owner.elapsed
+        found = self._take_idle(server) if self.idle and not once_us else None
         name = self._new_name(server) if found is None else found
-        query = Select(*about, name) if request.f == "read" else Update(*about, request.value, name)
-        pending = PendingQuery(query, server, now, found is not None, until=until)
-        self.pending[request.id] = pending
-        self._send(pending, query if pending.sent else Startup(request.id, name))
-        self.alarm.watch(pending)
+        if request.f == "read":
+            query: Select | Update = Select(number, request.key, name)
+        else:
+            query = Update(number, request.key, request.value, name)
+        if found is None:
+            pending = PendingQuery(query, server, now, False, 0, now + self.connect_timeout_us)
+            owner.send_named(server, name, Startup(number, name))
+            if once_us:
+                pending.until = now + once_us
+                self._time_host(pending)
+        else:
+            pending = PendingQuery(query, server, now, True, 0, now + self.query_timeout_us)
+            owner.send_named(server, name, query)
+        self.pending[number] = pending
+        if not self.alarm.due or pending.due < self.alarm.due:
+            self.alarm.watch(pending)
+
+    def _time_host(self, pending: PendingQuery) -> None:
+        """One person turns to a host: half of her time is left for those that follow."""
+        pending.at = now = self.owner.elapsed
+        pending.due = now + min(self.connect_timeout_us, (pending.until - now) // 2)
 
     def _take_idle(self, server: int) -> str | None:
         """The name of an idle connection: "" if it can be, which costs least to simulate."""
-        names = [name for node, name in self.idle if node == server]
-        if not names:
-            return None
-        name = "" if "" in names else names[-1]
-        self.idle.remove((server, name))
-        return name
+        idle = self.idle
+        if (server, "") in idle:
+            idle.remove((server, ""))
+            return ""
+        for one in reversed(idle):
+            if one[0] == server:
+                idle.remove(one)
+                return one[1]
+        return None
 
     def _new_name(self, server: int) -> str:
         """A name for one more connection to a server: the first that is free. The connection without
         one is for the first server: by others that server's own clients may come."""
         if not self.has_names:
             return ""
-        number = 0 if server == self.first else 1
-        while (
-            server,
-            name := f"client {number} of {self.owner.node}" if number else "",
-        ) in self.open:
-            number += 1
-        self.open.add((server, name))
-        return name
-
-    def _send(self, pending: PendingQuery, message: Message) -> None:
-        self.owner.send_named(pending.server, pending.connection, message)
+        opened = self.open.get(server, 0)
+        taken = opened if server == self.first else opened | 1
+        bit = ~taken & (taken + 1)
+        self.open[server] = opened | bit
+        number = bit.bit_length() - 1
+        if number == len(self.names):
+            self.names.append(f"client {number} of {self.owner.node}")
+            self.bits[self.names[number]] = bit
+        return self.names[number]
 
     def _close(self, server: int, name: str) -> None:
+        """Close a connection."""
         self.owner.close_named(server, name)
         self._forget(server, name)
 
     def _forget(self, server: int, name: str) -> None:
-        self.idle = [one for one in self.idle if one != (server, name)]
-        self.open.discard((server, name))
+        while (server, name) in self.idle:
+            self.idle.remove((server, name))
+        self.open[server] = self.open.get(server, 0) & ~self.bits[name]
 
     # ---- what comes ------------------------------------------------------------------------------
     def ready(self, src: int, message: Ready) -> None:
@@ -266,31 +290,33 @@ class Pool:
         self.heard = self.owner.elapsed
         pending = self.pending.get(message.id)
         if pending is not None and not pending.sent and pending.server == src:
-            pending.sent = True
-            self._send(pending, pending.query)
+            pending.sent, pending.due = True, pending.at + self.query_timeout_us
+            self.owner.send_named(src, pending.query.connection, pending.query)
 
     def answered(self, src: int, result: Result) -> None:
         """A server has answered: the connection is idle again, or closed after an error. An answer
         to a query that was given up is ignored."""
-        pending = self.pending.get(result.id)
+        owner, pending = self.owner, self.pending.get(result.id)
         if pending is None or not pending.sent or pending.server != src:
             return
         del self.pending[result.id]
-        self.heard = self.owner.elapsed
-        if result.outcome == "ok" and (not pending.until or src == self.owner.node):
-            self.idle.append((src, pending.connection))
+        self.heard = owner.elapsed
+        if result.outcome == "ok" and (not pending.until or src == owner.node):
+            self.idle.append((src, pending.query.connection))
         else:
-            self._close(src, pending.connection)
-        self.owner.reply(result.id, result.outcome, result.value, result.error)
+            self._close(src, pending.query.connection)
+        owner.reply(result.id, result.outcome, result.value, result.error)
 
     def on_connected(self, peer: int, name: str = "") -> None:
         """Nothing to do. Policies of earlier versions pass it on."""
 
     def on_disconnected(self, peer: int, name: str = "") -> None:
         """A connection was reset, or its dial refused: perhaps one of these."""
+        if name not in self.bits:
+            return
         self._forget(peer, name)
         for pending in list(self.pending.values()):
-            if (pending.server, pending.connection) == (peer, name):
+            if pending.server == peer and pending.query.connection == name:
                 if pending.sent:
                     self._give_up(pending, RESET)
                 else:
@@ -308,16 +334,8 @@ class Pool:
         self.alarm.watch_the_rest()
 
     def _time_out(self, pending: PendingQuery) -> None:
-        self._close(pending.server, pending.connection)
+        self._close(pending.server, pending.query.connection)
         self._give_up(pending, SILENT if pending.sent else UNREACHED)
-
-    def _due(self, pending: PendingQuery) -> int:
-        """When a query's time is up."""
-        if pending.sent:
-            return pending.at + self.query_timeout_us
-        if pending.until:  # half of her time is left for the hosts that follow
-            return pending.at + min(self.connect_timeout_us, (pending.until - pending.at) // 2)
-        return pending.at + self.connect_timeout_us
 
     def _give_up(self, pending: PendingQuery, why: str) -> None:
         """Tell its client that there will be no answer: a write that was sent may have happened,
@@ -339,6 +357,7 @@ class Driver(Pool):
     ) -> None:
         super().__init__(owner, hosts[0], query_timeout_us, connect_timeout_us)
         self.hosts = hosts
+        self.after = dict(zip(hosts, (*hosts[1:], hosts[0])))  # the next one of each
         self.server = hosts[0]  # the first that a new connection is tried with
         # idle connections that were asked for a sign of life
         self.looked_at: dict[int, tuple[int, str]] = {}
@@ -351,13 +370,12 @@ class Driver(Pool):
 
     def ask(self, request: Request, server: int | None = None) -> None:
         """Send a client's request to a server: by choice that of an idle connection."""
+        once_us = 0
         if server is None:
             server = self.idle[-1][0] if self.idle else self.server
-            is_near = bool(self.idle) and server == self.owner.node
-            if request.once and len(self.hosts) > 1 and not is_near:
-                self._begin(request, server, None, self.owner.elapsed + request.timeout_us)
-                return
-        super().ask(request, server)
+            if request.once and len(self.hosts) > 1:
+                once_us = 0 if self.idle and server == self.owner.node else request.timeout_us
+        self._begin(request, server, once_us)
 
     def ready(self, src: int, message: Ready) -> None:
         """A connection is open. A standby will not do: the query goes on to the next host."""
@@ -368,7 +386,7 @@ class Driver(Pool):
                 self.idle.append(self.looked_at.pop(message.id))
         elif message.read_only:
             if pending is not None and pending.server == src:
-                self._close(src, pending.connection)
+                self._close(src, pending.query.connection)
                 self._refused(pending, READ_ONLY)
         else:
             self.server = src
@@ -380,20 +398,18 @@ class Driver(Pool):
         if pending.refused >= len(self.hosts):
             self._give_up(pending, EXPIRED if pending.silent else why)
             return
-        pending.server = self._after(pending.server)
-        name = self._new_name(pending.server)
-        pending.query = msgspec.structs.replace(pending.query, connection=name)
-        self._send(pending, Startup(pending.query.id, name))
+        pending.server = server = self.after[pending.server]
+        name = self._new_name(server)
+        if name != pending.query.connection:
+            pending.query = msgspec.structs.replace(pending.query, connection=name)
+        self.owner.send_named(server, name, Startup(pending.query.id, name))
         if pending.until:
-            pending.at = self.owner.elapsed
+            self._time_host(pending)
             self.alarm.watch(pending)
-
-    def _after(self, server: int) -> int:
-        return self.hosts[(self.hosts.index(server) + 1) % len(self.hosts)]
 
     def _time_out(self, pending: PendingQuery) -> None:
         if pending.until and not pending.sent:
-            self._close(pending.server, pending.connection)
+            self._close(pending.server, pending.query.connection)
             pending.silent = True
             self._refused(pending, UNREACHED)
             return
@@ -402,7 +418,7 @@ class Driver(Pool):
             name = self._new_name(pending.server)
             self.owner.send_named(pending.server, name, Cancel(pending.query.id, name))
         else:
-            self.server = self._after(pending.server)
+            self.server = self.after[pending.server]
 
     # ---- a pool that is not used -----------------------------------------------------------------
     def keep_alive(self) -> None:
@@ -425,5 +441,5 @@ class Driver(Pool):
         for server, name in self.looked_at.values():
             self._close(server, name)
             if server == self.server:
-                self.server = self._after(server)
+                self.server = self.after[server]
         self.looked_at = {}

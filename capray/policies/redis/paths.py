@@ -7,6 +7,8 @@ May not know: whether a peer is reachable, what is said there.
 
 from __future__ import annotations
 
+from functools import cache
+
 from capray.replica import LONG_AGO_US, Message, Replica
 
 MIN_RECONNECT_US = 15_000_000  # sentinel_min_link_reconnect_period
@@ -14,6 +16,7 @@ MIN_RECONNECT_US = 15_000_000  # sentinel_min_link_reconnect_period
 COMMANDS, HELLOS, REPLICATION, SENTINEL = "commands", "hellos", "replication", "sentinel"
 
 
+@cache
 def of(what: str, node: int) -> str:
     """The name of the connection that a process on `node` has dialled."""
     return f"{what} of {node}"

@@ -179,17 +179,21 @@ class Server:
         self._feed([entry])
 
     def _apply(self, entry: Entry) -> None:
-        before = self.rows.get(entry.key)
-        self._append(entry)
-        if entry.key:
-            self._announce(entry, before)
+        self.log.append(entry)
+        key = entry.key
+        if key:
+            self._announce(entry, self.rows.get(key))
+            self.rows[key] = entry
+            self.dirty += 1
             if self.settings.appendonly != "no":
                 self.owner.persist(("aof", entry), sync=self.settings.appendonly == "always")
 
     def _announce(self, entry: Entry, before: Entry | None) -> None:
         """Tell the record what a key holds now, and what it held."""
-        superseded = () if before is None else (written(before.value),)
-        self.owner.applied(entry.key, written(entry.value), entry.order, superseded)
+        value, was = entry.value, None if before is None else before.value
+        if type(value) is not int or type(was) is not int:  # a number is what was written
+            value, was = written(value), written(was)
+        self.owner.applied(entry.key, value, entry.order, () if before is None else (was,))
 
     def _append(self, entry: Entry) -> None:
         self.log.append(entry)
@@ -202,7 +206,7 @@ class Server:
             message = Feed(entries)
             for node, replica in self.replicas.items():
                 if replica.online:
-                    self._stream(node, message)
+                    self.owner.send_named(node, of(REPLICATION, node), message)
 
     def _stream(self, node: int, message: Message) -> None:
         """To a replica, on the connection that it has dialled."""
@@ -371,10 +375,12 @@ class Server:
             self._replay(message.entries)
 
     def _replay(self, entries: list[Entry]) -> None:
-        fresh = [entry for entry in entries if entry.offset > self.offset]
-        for entry in fresh:
-            self._apply(entry)
-        if fresh:
+        offset, fresh = self.base + len(self.log), []
+        for entry in entries:
+            if entry.offset > offset:
+                fresh.append(entry)
+                self._apply(entry)
+        if fresh and self.replicas:
             self._feed(fresh)
 
     def _acknowledge(self) -> None:

@@ -198,14 +198,15 @@ class Sentinel:
             self.tilt_since = now
         self.previous = now
         acts = now - self.tilt_since > TILT_PERIOD_US
-        before = self.urgent
-        self._look_after_master(now, acts)
-        if self.urgent != before:
-            self._all_due()
+        redis, master = self.redis, self.redis[self.master]
+        before = self.o_down or self.failover.state != NONE
+        if now >= master.due or before or master.s_down or self.others_heard:
+            self._look_after_master(now, acts)
+            if self.urgent != before:
+                self._all_due()
         for node in self.order:
-            each = self.redis[node]
-            if now >= each.due and node != self.master and self.watches(node):
-                self._look_after(each, now, acts)
+            if now >= redis[node].due and node != self.master and self.watches(node):
+                self._look_after(redis[node], now, acts)
         for each in self.sentinels:
             if now >= each.due:
                 self._look_after(each, now, acts)
@@ -230,13 +231,16 @@ class Sentinel:
 
     def _look_after(self, each: Watched, now: int, acts: bool) -> None:
         """sentinelHandleRedisInstance(): link, commands, subjective state."""
-        each.reconnect(now)
-        if not each.disconnected:
-            self._send_periodic(each, now)
+        settings, info_us = self.settings, 0 if each.sentinel else self._info_period(each)
+        closed = each.disconnected
+        if closed:
+            each.reconnect(now)
+        if not (closed and each.disconnected):
+            self._send_periodic(each, now, info_us)
         if acts:
-            each.check_links(now, self.settings.down_after_us)
-            each.check_down(now, self.settings, each is self.redis[self.master])
-        each.due = each.next_due(now, self.settings, self._info_period(each)) if acts else now
+            each.check_links(now, settings.down_after_us)
+            each.check_down(now, settings, each is self.redis[self.master])
+        each.due = each.next_due(now, settings, info_us) if acts else now
 
     @property
     def urgent(self) -> bool:
@@ -250,15 +254,12 @@ class Sentinel:
             else INFO_PERIOD_US
         )
 
-    def _send_periodic(self, each: Watched, now: int) -> None:
-        if (
-            not each.sentinel
-            and now - each.info_at > self._info_period(each)
-            and now - each.info_asked > PING_PERIOD_US
-        ):
+    def _send_periodic(self, each: Watched, now: int, info_us: int) -> None:
+        if info_us and now - each.info_at > info_us and now - each.info_asked > PING_PERIOD_US:
             each.info_asked = now
             each.post(Info())
-        period = min(PING_PERIOD_US, self.settings.down_after_us)
+        patience = self.settings.down_after_us
+        period = patience if patience < PING_PERIOD_US else PING_PERIOD_US
         if now - each.last_pong > period and now - each.last_ping > period // 2:
             each.ping(now)
         if now - each.last_publish > PUBLISH_PERIOD_US:

@@ -93,7 +93,8 @@ class Watched(msgspec.Struct, eq=False):
     @property
     def disconnected(self) -> bool:
         """Some link is closed: nothing is sent until both are dialled."""
-        return self.commands.closed or (self.subscription is not None and self.subscription.closed)
+        one, other = self.commands, self.subscription
+        return not ((one.open or one.dialling) and (other is None or other.open or other.dialling))
 
     @property
     def dialling(self) -> bool:
@@ -130,7 +131,7 @@ class Watched(msgspec.Struct, eq=False):
 
     def reconnect(self, now: int) -> None:
         """sentinelReconnectInstance(): closed links are dialled, at most once a second."""
-        if self.disconnected and now - self.last_reconn >= PING_PERIOD_US:
+        if now - self.last_reconn >= PING_PERIOD_US and self.disconnected:
             self.last_reconn = now
             if self.commands.closed:
                 self.commands.connect(now)
@@ -190,7 +191,7 @@ class Watched(msgspec.Struct, eq=False):
         """Close the command link where a ping has had no answer for half of down-after, the
         subscription where nothing came for 6 s; new links are spared."""
         half = down_after_us // 2
-        unanswered = self.act_ping and min(now - self.act_ping, now - self.last_pong) > half
+        unanswered = self.act_ping and now - self.act_ping > half and now - self.last_pong > half
         if unanswered and self.commands.stale(now):
             self._close_commands()
         listens = self.subscription
@@ -223,18 +224,24 @@ class Watched(msgspec.Struct, eq=False):
             return max(now, self.last_reconn + PING_PERIOD_US) if self.s_down else now
         if self.s_down and not self.act_ping:
             return now
-        period = min(PING_PERIOD_US, settings.down_after_us)
-        times = [
-            self.last_publish + PUBLISH_PERIOD_US,
-            max(self.last_pong + period, self.last_ping + period // 2),
-        ]
+        patience = settings.down_after_us
+        period = patience if patience < PING_PERIOD_US else PING_PERIOD_US
+        due = self.last_publish + PUBLISH_PERIOD_US
+        due = _sooner(due, self.last_pong + period, self.last_ping + period // 2)
         if self.subscription is not None:
-            times.append(max(self.info_at + info_period_us, self.info_asked + PING_PERIOD_US))
+            due = _sooner(due, self.info_at + info_period_us, self.info_asked + PING_PERIOD_US)
             silent_at = self.published_at + SUBSCRIBER_SILENCE_US
-            times.append(max(self.subscription.conn_time + MIN_RECONNECT_US, silent_at))
+            due = _sooner(due, self.subscription.conn_time + MIN_RECONNECT_US, silent_at)
         if self.act_ping:
-            half = self.act_ping + settings.down_after_us // 2
-            times.append(max(self.commands.conn_time + MIN_RECONNECT_US, half))
-            if not self.s_down:
-                times.append(self.act_ping + settings.down_after_us)
-        return min(times)
+            half = self.act_ping + patience // 2
+            due = _sooner(due, self.commands.conn_time + MIN_RECONNECT_US, half)
+            if not self.s_down and self.act_ping + patience < due:
+                return self.act_ping + patience
+        return due
+
+
+def _sooner(due: int, one: int, other: int) -> int:
+    """`due`, or when two other times have both come, if that is sooner."""
+    if one >= due or other >= due:
+        return due
+    return one if one > other else other
