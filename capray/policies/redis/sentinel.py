@@ -76,6 +76,7 @@ class Sentinel:
     def __init__(self, owner: Replica, settings: RedisSettings) -> None:
         self.owner = owner
         self.settings = settings
+        self.ping_period_us = min(PING_PERIOD_US, settings.down_after_us)
         self.master = settings.primary
         self.redis = [Watched(node, False, owner) for node in range(owner.nodes)]
         others = [node for node in range(owner.nodes) if node != owner.node]
@@ -258,8 +259,7 @@ class Sentinel:
         if info_us and now - each.info_at > info_us and now - each.info_asked > PING_PERIOD_US:
             each.info_asked = now
             each.post(Info())
-        patience = self.settings.down_after_us
-        period = patience if patience < PING_PERIOD_US else PING_PERIOD_US
+        period = self.ping_period_us
         if now - each.last_pong > period and now - each.last_ping > period // 2:
             each.ping(now)
         if now - each.last_publish > PUBLISH_PERIOD_US:

@@ -225,7 +225,7 @@ class Watched(msgspec.Struct, eq=False):
         if self.s_down and not self.act_ping:
             return now
         patience = settings.down_after_us
-        period = patience if patience < PING_PERIOD_US else PING_PERIOD_US
+        period = min(PING_PERIOD_US, patience)
         due = self.last_publish + PUBLISH_PERIOD_US
         due = _sooner(due, self.last_pong + period, self.last_ping + period // 2)
         if self.subscription is not None:
@@ -244,4 +244,4 @@ def _sooner(due: int, one: int, other: int) -> int:
     """`due`, or when two other times have both come, if that is sooner."""
     if one >= due or other >= due:
         return due
-    return one if one > other else other
+    return max(one, other)
