@@ -85,6 +85,25 @@ def history(
     return ops
 
 
+def riddle(seed: int, count: int = 4, keys: int = 3) -> list[Operation]:
+    """Blind writes, and reads of any of them, all at once: nothing tells the order of the writes."""
+    dice = random.Random(seed)
+    writes = [[["w", key, at] for key in dice.sample(range(keys), 2)] for at in range(count)]
+    written = [step for own in writes for step in own]
+    reads = [[["r", *step[1:]] for step in dice.sample(written, 2)] for _ in range(count - 1)]
+    at_once: dict[str, Any] = {
+        "key": None,
+        "result": None,
+        "invoke": 0,
+        "complete": 1,
+        "type": "ok",
+    }
+    return [
+        Operation(process=at, f="txn", value=steps, **at_once)
+        for at, steps in enumerate(dice.sample(writes + reads, 2 * count - 1))
+    ]
+
+
 def _fits(op: Operation, seen: State, latest: State) -> bool:
     """Whether its reads found what they would have, and its writes replaced what they say."""
     for number, (verb, key, *rest) in enumerate(op.value):

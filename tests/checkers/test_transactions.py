@@ -14,11 +14,12 @@ from typing import Any
 
 import numpy as np
 import pytest
-from little_store import KINDS, MODES, history, holds
+from little_store import KINDS, MODES, history, holds, riddle
 
 import capray
 from capray.checkers.transactions import LEVELS, isolation
 from capray.checkers.transactions.circles import components
+from capray.checkers.transactions.orders import Search
 from capray.commands.check import check
 from capray.record.history import read_history, write_history
 from capray.record.record import Operation
@@ -120,6 +121,19 @@ def test_every_order_tried_says_the_same(kind: str) -> None:
     assert count / 3 < held[STRICT] < held[SNAPSHOT] < count
 
 
+def test_guesses_of_an_order_are_taken_back(monkeypatch: pytest.MonkeyPatch) -> None:
+    taken, take_back = [], Search._take_back
+    monkeypatch.setattr(Search, "_take_back", lambda *given: taken.append(take_back(*given)))
+    checked = 0
+    for seed in range(20_000 if FULL else 400):
+        taken.clear()
+        found = isolation(ops := riddle(seed), guess=False)
+        for level in (SERIAL, SNAPSHOT) if taken else ():
+            assert (found.verdict(level).status == "valid") == holds(ops, level), (seed, level)
+            checked += 1
+    assert checked
+
+
 @pytest.mark.parametrize("kind", ["lists", "registers", "versions"])
 @pytest.mark.parametrize(
     ("mode", "level"),
@@ -137,6 +151,7 @@ def test_values_that_repeat_are_never_guessed_at() -> None:
     ops[40].value[0][2] = 1
     found = isolation(ops, 0)
     assert [verdict.status for verdict in found.levels[:2]] == ["invalid", "unknown"]
+    assert found.verdict(COMMITTED).status == "valid"
 
 
 def test_a_search_that_gives_up_says_so(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -14,6 +14,7 @@ from __future__ import annotations
 from bisect import bisect_left
 from collections import defaultdict, deque
 from collections.abc import Iterable, Sequence
+from itertools import chain
 
 from capray.checkers.transactions.facts import REAL_TIME, RW, SESSION, Edge, Level
 from capray.checkers.verdict import NEVER_US, end_of
@@ -118,25 +119,22 @@ class Finder:
 
     def shortest(self) -> list[Edge]:
         """The shortest circle; where that takes too long to be sure of, a short one."""
-        # Of two, who began later may close a circle with all that the other may.
-        starts = sorted(self.out, key=lambda at: -self.ops[at].invoke)
+        starts = sorted(self.out, key=lambda at: self.ops[at].invoke)
         best: list[Edge] = []
         for length in (*_LENGTHS, len(starts) + 1):
-            for start in reversed(starts):
+            for start in starts:
                 if self.steps <= 0 or len(best) == 2:
                     break
                 best = self._through(start, len(best) - 1 if best else length, {}) or best
             if best:
                 return _joined(best)
+        # Any will do. Who began later may close by the clock whatever an earlier one may: so no
+        # place needs to be seen twice.
         seen: dict[Place, tuple[Place, Edge]] = {}
-        for start in starts:
-            is_by_time = REAL_TIME in self.level.links
-            if best := self._through(start, 2 * len(starts) + 2, seen if is_by_time else {}):
-                break
-        return _joined(best or next(filter(None, map(self._any, starts))))
-
-    def _any(self, start: int) -> list[Edge]:
-        return self._through(start, NEVER_US, {})
+        by_time = (self._through(start, NEVER_US, seen) for start in reversed(starts))
+        by_data = (self._through(start, NEVER_US, {}) for start in starts)
+        circles = chain(by_time if REAL_TIME in self.level.links else (), by_data)
+        return _joined(next(filter(None, circles)))
 
     def _through(self, start: int, most: int, came: dict[Place, tuple[Place, Edge]]) -> list[Edge]:
         """The shortest circle through a transaction, of at most so many links; none where there is

@@ -49,6 +49,7 @@ _REPEATED = (
     "values are written twice, so a read does not tell whose it found: give each write a value or a"
     " version of its own"
 )
+_ANY_WRITER = "Values are written twice. Each way to read them has a fault; this is one."
 _RANKS = {"invalid": 0, "unknown": 1, "valid": 2}
 Key = ListKey | RegisterKey
 
@@ -262,20 +263,11 @@ def _circles(
 def _read_every_way(
     judged: Judged, registers: Sequence[RegisterKey], first: dict[Hashable, Any]
 ) -> None:
-    """Decide what was judged without the reads whose writer is not known: by trying each writer
-    where they are few, else by a search for one order in real time."""
+    """Decide what was judged without the reads whose writer is not known, by trying each writer."""
     ops, reads = judged.ops, [one for key in registers for one in key.reads if len(one.writers) > 1]
-    unsure = [level for level in LADDER if judged.status[level] != "invalid"]
     ways = math.prod(len(read.writers) for read in reads[: _MOST_TRIED.bit_length()])
     if ways * len(ops) > _MOST_TRIED or any(len(read.writers) > MOST_WRITERS for read in reads):
-        is_strict = STRICT in unsure and len(registers) == len(judged.keys)
-        verdict = in_real_time(ops, first, judged.budget) if is_strict else None
-        if verdict is None or verdict.status != "valid":
-            judged.status.update({level: "unknown" for level in unsure if RW in level.links})
-            judged.status.update({level: "unknown" for level in unsure[-2:-1]})
-            judged.notes.update(dict.fromkeys(unsure, _REPEATED))
-        if verdict is not None and verdict.evidence is not None and verdict.status == "invalid":
-            judged.refute(STRICT, verdict.evidence)
+        _read_one_way(judged, registers, first)
         return
     best: Judged | None = None
     for writers in product(*(read.writers for read in reads)):
@@ -285,20 +277,31 @@ def _read_every_way(
         if best is None or _rank(tried) > _rank(best):
             best = tried
         if best.status == judged.status:
-            break
+            return
     assert best is not None
-    if best.status != judged.status:
-        judged.status, judged.evidence, judged.anomalies = (
-            best.status,
-            best.evidence,
-            best.anomalies,
-        )
-        judged.notes = dict.fromkeys(best.evidence, _ANY_WRITER)
+    judged.status, judged.evidence, judged.anomalies = best.status, best.evidence, best.anomalies
+    judged.notes = dict.fromkeys(best.evidence, _ANY_WRITER)
 
 
-_ANY_WRITER = (
-    "Values are written twice. Whose ever the reads found, something is wrong; this is one way."
-)
+def _read_one_way(
+    judged: Judged, registers: Sequence[RegisterKey], first: dict[Hashable, Any]
+) -> None:
+    """The same where the ways are too many. What holds with the likeliest writers holds; else one
+    order in real time is searched for."""
+    for register in registers:
+        register.take_likeliest()
+    likely = Judged(judged.ops, judged.keys, judged.budget)
+    for level in LADDER:
+        if judged.status[level] != "invalid" and likely.status[level] != "valid":
+            judged.status[level], judged.notes[level] = "unknown", _REPEATED
+    if judged.status[STRICT] == "unknown" and len(registers) == len(judged.keys):
+        verdict = in_real_time(judged.ops, first, judged.budget)
+        if verdict.status != "unknown":
+            del judged.notes[STRICT]
+        if verdict.status == "valid":
+            judged.status, judged.notes = dict.fromkeys(LADDER, "valid"), {}
+        elif verdict.evidence is not None:
+            judged.refute(STRICT, verdict.evidence)
 
 
 def _rank(judged: Judged) -> list[int]:
@@ -326,7 +329,8 @@ def _of_finding(ops: Sequence[Operation], finding: Finding) -> Evidence:
     some = finding.transactions[:2]
     evidence = evidence_of(ops, some[-1:], _problem(finding.name), some)
     if finding.name == "lost update":
-        evidence = _of_circle(ops, [(*pair, RW, finding.key) for pair in (some, some[::-1])])  # type: ignore[misc]
+        one, other = some
+        evidence = _of_circle(ops, [(one, other, RW, finding.key), (other, one, RW, finding.key)])
     evidence.anomaly, evidence.problem = finding.name, _problem(finding.name)
     evidence.key, evidence.value = _text(finding.key), None if evidence.circle else finding.value
     return evidence

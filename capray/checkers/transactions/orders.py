@@ -111,12 +111,9 @@ class Search:
             self.guesses.append(pair)
             self._add(pair, frozenset([len(self.guesses) - 1]))
             return True
-        rests = turned if against is None else against
-        assert rests is not None
-        if against is not None and turned is None:
-            pair = pair.turned()
-        elif against is not None and turned is not None:
-            rests = turned
+        if turned is None:
+            pair, turned = pair.turned(), against
+        rests = turned or _NONE  # why the other way is closed
         while (against := self._obstacle(pair)) is not None:
             if not (rests := rests | against):
                 self.last = list(pair.edges())

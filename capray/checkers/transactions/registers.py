@@ -10,6 +10,7 @@ taken for known.
 
 from __future__ import annotations
 
+from bisect import bisect_left
 from collections import defaultdict
 from collections.abc import Hashable, Iterator, Sequence
 from typing import Any
@@ -93,7 +94,7 @@ class RegisterKey:
         """Find whose write each read may have seen: one that others may see, if there is any."""
         first = canonical(initial)
         whole = {
-            mark: [at for at in dict.fromkeys(all_) if self.last[at] == mark and self._may_be(at)]
+            mark: [at for at in dict.fromkeys(all_) if self._leaves(at, mark)]
             for mark, all_ in self.written.items()
         }
         for read in self.reads:
@@ -103,8 +104,22 @@ class RegisterKey:
                 read.writers = self.written.get(read.mark, [])[:1]
             read.writer = read.writers[0] if len(read.writers) == 1 else None
 
-    def _may_be(self, at: int) -> bool:
-        return self.ops[at].type != "fail"
+    def take_likeliest(self) -> None:
+        """Where a read may have seen several writes, take the last that was over when it began; else
+        the first."""
+        ended = {
+            mark: sorted((end_of(self.ops[at]), at) for at in all_ if self._leaves(at, mark))
+            for mark, all_ in self.written.items()
+        }
+        for read in self.reads:
+            if len(read.writers) > 1:
+                some = ended[read.mark]
+                before = bisect_left(some, (self.ops[read.at].invoke, 0))
+                read.writer = some[before - 1][1] if before else read.writers[0]
+
+    def _leaves(self, at: int, mark: Hashable) -> bool:
+        """Whether a transaction may have left this write for others to see."""
+        return self.last[at] == mark and self.ops[at].type != "fail"
 
     def sources(self) -> Iterator[tuple[int, int]]:
         """Pairs of a transaction and one that happened if it did."""
