@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import json
 import time
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
@@ -18,12 +18,14 @@ from capray.commands.terminal_line import show_line
 from capray.engines.engine import Where
 from capray.errors import Failed
 from capray.scenario.scenario import Scenario
-from capray.scenario.story import OWN
+from capray.scenario.story import story_from_dict
 from capray.searching.claims import claim_named
 from capray.searching.find import Find, earlier
 from capray.searching.search import Search
 from capray.searching.session import search
+from capray.searching.story import given_by
 
+STRONGEST = ("linearizable", "no-lost-writes")  # what people take for granted
 EVERY_S = 0.2  # of the line in a terminal
 
 
@@ -34,9 +36,10 @@ class Line:
         self.policy = policy
         self.shown = 0.0
         self.tried = 0
+        self.state: Search | None = None
 
     def __call__(self, tried: int, state: Search) -> None:
-        self.tried = tried
+        self.tried, self.state = tried, state
         now = time.monotonic()
         if state.found:
             show_line(f"{self.policy}: {tried} schedules; makes a find small: {state.found}")
@@ -45,9 +48,6 @@ class Line:
             newest = state.leads[-1].states[0] if state.leads else "none"
             states = f"{len(state.seen)} states, the newest: {newest}"
             show_line(f"{self.policy}: {tried} schedules, {states}")
-
-
-DRAWN = (*OWN, "faults", "requests", "duration", "duration_us", "quiet", "quiet_us")
 
 
 def search_and_tell(
@@ -62,29 +62,43 @@ def search_and_tell(
     """Search around a scenario, and print each find when it is there. Raises Failed where there are
     any."""
     policy = raw.get("policy", Scenario().policy)
-    asked |= {name: value for name, value in raw.items() if name not in (*DRAWN, "policy")}
+    story = story_from_dict(raw)
+    asked |= {name: value for name, value in given_by(story).items() if name != "policy"}
+    claims = claims or [story.claim] * bool(story.claim)
     out = out or Path("results") / f"search-{policy.replace(':', '.')}"
     line = Line(policy)
 
     def found(find: Find) -> None:
-        show_line("")
         if as_json:
             print(json.dumps(msgspec.to_builtins(find)), flush=True)
             return
         files = "\n".join(f"  capray {do} {find.story}" for do in ("run", "play", "why"))
         if find.figure:
             files += f"\n  {find.figure}: who sent what to whom when it was decided"
-        print(f"{find}\n{files}", flush=True)
+        late = (
+            "" if find.small else "\n  The time was over before it was small: try a longer --for."
+        )
+        print(f"{find}{late}\n{files}", flush=True)
 
     for name in claims:  # a slip is told first
         claim_named(name)
     for file, said in () if as_json else earlier(out):
         print(f"found earlier: {file} {said}", flush=True)
     finds = search(policy, claims, budget, where=where, out=out, tell=line, found=found, **asked)
-    show_line("")
     tried = f"{line.tried} schedules"
     if finds:
         broken = "1 claim is" if len(finds) == 1 else f"{len(finds)} claims are"
         raise Failed(f"{broken} broken, after {tried}")
     if not as_json:
         print(f"{policy}: nothing found in {tried}")
+        if not claims and line.state is not None and line.state.judged:
+            print(_what_held(line.state.judged, line.tried))
+
+
+def _what_held(judged: Mapping[str, int], tried: int) -> str:
+    """What it means that nothing was found, where a store was held to its own promises."""
+    usual = [claim for claim, trials in judged.items() if 2 * trials >= tried] or list(judged)
+    said = f"It kept what it promises under such faults: {', '.join(usual)}."
+    if more := next((claim for claim in STRONGEST if claim not in usual), ""):
+        said += f" It does not promise {more}: to see why, add --claim {more}"
+    return said

@@ -29,12 +29,14 @@ from capray.checkers.models import MODELS
 from capray.checkers.sequential import sequential, version_order
 from capray.checkers.values import canonical
 from capray.checkers.verdict import Verdict
-from capray.errors import show_us, wrong
+from capray.errors import InputError, show_us, wrong
 from capray.measures import expectations
 from capray.measures.holdings import KeyHoldings, Tombstone
+from capray.measures.locks import at_once, holds
+from capray.measures.logs import lost_records
 from capray.measures.measure import measure
 from capray.measures.observed import Observed
-from capray.measures.phases import Calendar, unanswered
+from capray.measures.phases import Calendar, kind_of, unanswered
 from capray.measures.staleness import stale_reads
 from capray.record.record import Operation, Record
 from capray.replica.own_module import import_own
@@ -47,6 +49,11 @@ from capray.studies.ladder.trial import LEVELS, commutes, eventual, levels, orde
 
 FUNCTIONS = {"read", "write", "delete"}  # of every store's clients
 BUDGET = 20_000  # configurations of a checker: what takes longer is not looked at further
+SETTLED_US = 30_000_000  # of rest, after which what is to hold in the end shows
+
+
+class Unmeasured(InputError):
+    """A claim is about a measure that a trial does not have."""
 
 
 class Ended:
@@ -55,7 +62,7 @@ class Ended:
 
     def __init__(self, trial: Trial, end_us: int, noticed: dict[str, str]) -> None:
         self.trial = trial
-        self.record = trial.record(end_us)
+        self.record = with_last_reads(trial.record(end_us))
         self.noticed = noticed
 
     @cached_property
@@ -72,6 +79,21 @@ class Ended:
     def last(self) -> list[Operation]:
         """What every node read in the end."""
         return list({(op.node, op.key): op for op in self.record.history if op.final}.values())
+
+
+def with_last_reads(record: Record) -> Record:
+    """The record of a story with last reads: those that it asks once all has been still for
+    SETTLED_US. A load has its own."""
+    history = record.history
+    if any(op.final for op in history):
+        return record
+    changes = [op.invoke for op in history if kind_of(op) != "read"]
+    since = SETTLED_US + max([*changes, *(it.until or it.at for it in record.faults)], default=0)
+    marked = [
+        replace(op, final=True) if op.invoke >= since and (op.f != "poll" or op.value == 0) else op
+        for op in history
+    ]
+    return replace(record, history=marked)
 
 
 def with_what_was_read(history: Sequence[Operation]) -> list[Operation]:
@@ -159,17 +181,28 @@ def judge(ended: Ended, name: str) -> Verdict:
 # ---- what replicas hold --------------------------------------------------------------------------
 def _no_lost_writes(ended: Ended) -> str:
     """No write is gone that was acknowledged, or that a read has answered."""
-    seen = ended.seen
-    lost = [
-        f"{key} = {value}"
-        for key, held in (seen.keys or {}).items()
-        for value, write in held.number.items()
-        if held.acked[write] is not None and write not in seen.kept[key]
-    ]
-    if not lost:
-        return ""
+    return _lost(ended.seen, "acknowledged, or read")
+
+
+def _keeps_acknowledged(ended: Ended) -> str:
+    """No write is gone that was acknowledged."""
+    record = ended.record
+    calendar = Calendar(record.faults, record.nodes)
+    return _lost(Observed(record.history, calendar, record=record), "acknowledged")
+
+
+def _lost(seen: Observed, was: str) -> str:
+    if seen.logs is not None:
+        lost = [f"{seen.history[at].value} of {seen.history[at].key}" for at in lost_records(seen)]
+    else:
+        lost = [
+            f"{key} = {value}"
+            for key, held in (seen.keys or {}).items()
+            for value, write in held.number.items()
+            if held.acked[write] is not None and write not in seen.kept[key]
+        ]
     more = f" and {len(lost) - 1} more" if len(lost) > 1 else ""
-    return f"a write is gone that was acknowledged, or read: {lost[0]}{more}"
+    return f"a write is gone that was {was}: {lost[0]}{more}" if lost else ""
 
 
 def _fresh_in_the_end(ended: Ended) -> str:
@@ -222,7 +255,8 @@ def _one_order(ended: Ended) -> str:
         if (key, value) != write:
             number = ".".join(map(str, version.order))
             other = f"{write[0]} = {write[1]} on node {version.node}"
-            return f"a committed entry changes: {number} is {key} = {value} on node {node}, {other}"
+            both = f"{key} = {value} on node {node}, and {other}"
+            return f"two writes are committed under one number, {number}: {both}"
     return ""
 
 
@@ -236,9 +270,17 @@ def _tells_the_record(ended: Ended) -> str:
         for node in nodes:
             if node.up and node.id in held.replicas and not held.merges:
                 shown, told = _shown(node.peek(key)), _in_words(_plain(held, node.id))
+                if twice := _twice(node.peek(key)):
+                    return f"one write was applied twice: node {node.id} holds {key} = {twice}"
                 if shown != told:
                     return f"node {node.id} holds {shown} for {key}, but told the record of {told}"
     return ""
+
+
+def _twice(held: Any) -> str:
+    """Siblings of which two are the same value; else "": the values that a load writes differ."""
+    values = [canonical(value) for value in held] if isinstance(held, (list, tuple)) else []
+    return _in_words(values) if len({*values}) < len(values) else ""
 
 
 def _shown(held: Any) -> str:
@@ -257,6 +299,25 @@ def _one_leader_a_term(replicas: Sequence[Any]) -> str:
             if state.term in led:
                 return f"two leaders of term {state.term}"
             led.add(state.term)
+    return ""
+
+
+# ---- locks ---------------------------------------------------------------------------------------
+def _one_holder(ended: Ended) -> str:
+    """No two clients take one lock for their own at a time."""
+    for key, held in holds(ended.record.history, ended.record.end).items():
+        for _, later, both_us in at_once(held):
+            when = f"from {show_us(later.since)} on, for {show_us(both_us)}"
+            return f"two hold the lock {key} at once: {when}"
+    return ""
+
+
+def _fenced(ended: Ended) -> str:
+    """Where two do, the later one has the higher token."""
+    for key, held in holds(ended.record.history, ended.record.end).items():
+        for earlier, later, _ in at_once(held):
+            if later.token <= earlier.token:
+                return f"two hold the lock {key}, and the later has no higher token: {later.token}"
     return ""
 
 
@@ -324,7 +385,7 @@ def _undisturbed(scenario: Scenario, record: Record) -> Iterator[Operation]:
     for op in record.history:
         if op.invoke + scenario.workload.deadline_us >= first:
             return
-        if op.node in served and op.f != "cas":
+        if op.node in served and op.f not in ("cas", "acquire"):
             yield op
         elif op.type == "ok" and op.complete is not None and op.complete < op.invoke + 100_000:
             served.add(op.node)
@@ -336,10 +397,13 @@ Invariant = Callable[[Sequence[Any]], object]  # the same of all replicas at one
 CLAIMS: dict[str, Claim] = {
     **{name: _consistency(name) for name in LEVELS},
     "no-lost-writes": _no_lost_writes,
+    "keeps-acknowledged": _keeps_acknowledged,
     "fresh-in-the-end": _fresh_in_the_end,
     "converges": _converges,
     "one-order": _one_order,
     "tells-the-record": _tells_the_record,
+    "one-holder": _one_holder,
+    "fenced": _fenced,
     "answers": _answers,
     "clocks-end-nothing": _clocks_end_nothing,
     "answers-with-a-majority": _answers_with_a_majority,
@@ -348,7 +412,7 @@ CLAIMS: dict[str, Claim] = {
 IN_THE_END = frozenset(
     (
         *("eventual", "no-lost-writes", "fresh-in-the-end", "converges", "tells-the-record"),
-        *("answers", "answers-with-a-majority"),
+        *("keeps-acknowledged", "answers", "answers-with-a-majority"),
     )
 )
 
@@ -421,8 +485,13 @@ def asked(function: Callable[[Any], object], about: Any) -> str:
 
 
 def not_as_expected(record: Record, sentence: str) -> str:
-    """What a story's sentence finds instead; "" where it holds."""
+    """What a story's sentence finds instead; "" where it holds. Raises Unmeasured."""
     names = [str(node) for node in range(record.nodes)]
     seen = expectations.Seen(record, measure(record), names)
-    judged = expectations.judge(sentence, seen)
+    try:
+        judged = expectations.judge(sentence, seen)
+    except InputError as error:
+        raise Unmeasured(str(error).replace("expect", "claim", 1)) from None
+    if not judged.holds and judged.found == expectations.show_measure("", None):
+        raise Unmeasured(str(wrong("claim", sentence, "a measure that these trials have")))
     return "" if judged.holds else f"not {sentence}: {judged.found}"

@@ -5,31 +5,53 @@ May not know: what must hold, or how a trial went but for its `Moment`s.
 
 - Faults last as long as the store's own time-outs, somewhat shorter or longer: what a protocol does
   when it gives up, it does after those. They are read from its settings.
+- A store with a leader also gets one blow after the other, each on whoever leads next. Such a trial
+  is as long as the store needs to replace them.
 - Most faults begin near the beginning or the end of another, since mistakes hide where two meet.
 """
 
 from __future__ import annotations
 
+import warnings
 from collections.abc import Callable, Sequence
-from typing import Any, NamedTuple, TypeVar
+from contextlib import suppress
+from typing import Any, NamedTuple
 
 import msgspec
+from msgspec.structs import replace
 
-from capray.errors import InputError
+from capray.errors import InputError, Note
 from capray.replica.replica import Replica, majority
 from capray.replica.streams import Stream
+from capray.scenario.scenario import Scenario, from_dict
 from capray.scenario.settings import settings_of
+from capray.searching.loads import locks, one_of, written_once
+from capray.searching.timing import CUT_US, LONGEST_US, shortened, takeover_us
 
-T = TypeVar("T")
 Raw = dict[str, Any]
 
 MS, SECOND = 1_000, 1_000_000
 LENGTHS_S = (6, 12, 24, 48)  # of the load
 OPERATIONS = 100  # of a trial, about
 BOOT_MS = 1_500  # nothing goes wrong before: a cluster that has elected nobody is soon dull
-SIZES = (3, 3, 3, 4, 5)  # of a cluster: small ones show most, and cost least
+SIZES = (
+    3,
+    3,
+    3,
+    3,
+    3,
+    3,
+    3,
+    4,
+    4,
+    5,
+    5,
+    2,
+    1,
+)  # of a cluster: small ones show most, and cost least
 MORE = range(6, 13)  # where none of these will do
 MOST_FAULTS = 6
+LOCKED_S = 24  # of a trial with locks, at least: a session must have time to run out
 EVENT = ("on", "nth", "on_node")  # the fields of what sets a fault off
 # where links or disks are slow, those who ask wait longer: the clients, and a policy's own driver
 PATIENCE = 3 * SECOND
@@ -64,13 +86,42 @@ class Plan(msgspec.Struct, frozen=True, kw_only=True):
     checks: bool  # whether clients can write under a condition
     for_good: bool  # whether a minority may crash and stay away
     patience: Raw  # settings where links or disks are slow
+    logs: bool = False  # whether keys are logs
+    locks: int = 0  # one of so many schedules has locks; 0: none
+    takeover_ms: int = 0  # until another leads where the leader is silent; 0: nobody does
+    short: Plan | None = None  # the same with short time-outs, where the store's own are long
+
+    def of(self, raw: Raw) -> Plan:
+        """The plan that a schedule was drawn from."""
+        short = self.short
+        is_short = short and short.base["settings"].keys() <= raw.get("settings", {}).keys()
+        return short if short and is_short else self
+
+
+def read(raw: Raw) -> Scenario:
+    """A schedule's scenario, without notes: nobody wrote it.  Raises InputError."""
+    with warnings.catch_warnings():
+        warnings.simplefilter("ignore", Note)
+        return from_dict(raw)
 
 
 def plan_for(
-    policy: type[Replica], base: Raw, kinds: Sequence[str], for_good: bool = False
+    policy: type[Replica], base: Raw, kinds: Sequence[str], for_good: bool = False, locks: int = 0
 ) -> Plan:
-    """What is drawn for a policy with these settings.  Raises InputError where no cluster takes
-    them."""
+    """What is drawn for a policy with these settings; one of so many schedules has `locks`.  Raises
+    InputError where no cluster takes them."""
+    plan = _plan_for(policy, base, kinds, for_good, locks)
+    given = base.get("settings", {})
+    if short := shortened(policy.name, given):
+        with suppress(InputError):  # they do not go with what is given
+            raw = {**base, "settings": {**short, **given}}
+            return replace(plan, short=_plan_for(policy, raw, kinds, for_good, locks))
+    return plan
+
+
+def _plan_for(
+    policy: type[Replica], base: Raw, kinds: Sequence[str], for_good: bool, locks: int
+) -> Plan:
     settings = settings_of(policy, base.get("settings", {}))
     sizes = [base["nodes"]] if "nodes" in base else SIZES
     complaints = {nodes: settings.problems(nodes) for nodes in sizes}
@@ -96,17 +147,33 @@ def plan_for(
         checks="cas" in policy.answers(settings),
         patience={name: us for name, us in DRIVERS.items() if hasattr(settings, name)},
         for_good=for_good and "crash" in kinds and "members" not in kinds,
+        logs=policy.keeps_logs(settings),
+        locks=locks,
+        takeover_ms=_takeover_ms(base, fitting) if policy.has_leader else 0,
     )
 
 
-def one_of(dice: Stream, values: Sequence[T]) -> T:
-    return values[dice.below(len(values))]
+def _takeover_ms(base: Raw, sizes: Sequence[int]) -> int:
+    nodes = 3 if 3 in sizes else max(sizes)
+    cut = {"shape": "isolate-leader", "at_us": CUT_US}
+    given: Raw = {name: base[name] for name in ("policy", "settings") if name in base}
+    calm = {"faults": [cut], "duration_us": CUT_US + LONGEST_US, "workload": {"rate": 1, "keys": 1}}
+    return takeover_us(read({**given, **calm, "nodes": nodes})) // MS if nodes > 1 else 0
 
 
 # ---- a new schedule ------------------------------------------------------------------------------
 def draw(dice: Stream, plan: Plan, length_s: int) -> Schedule:
     """A schedule that follows from the dice alone, with so many seconds of load."""
+    if plan.short is not None and dice.below(8):
+        plan = plan.short
     nodes = one_of(dice, plan.nodes)
+    own_load = "workload" in plan.base or "requests" in plan.base
+    locked = plan.locks and not own_load and not dice.below(plan.locks)
+    blows = _blows(dice, plan, nodes) if not dice.below(_blows_once_in(plan)) else []
+    last_us = max((one["at_us"] + one["for_us"] for one in blows), default=0)
+    if blows:
+        length_s = (last_us + (len(blows) > 1) * plan.takeover_ms * MS) // SECOND + 2
+    length_s = max(length_s, LOCKED_S) if locked else length_s
     raw = {
         **_surroundings(dice, plan, nodes, length_s),
         "duration_us": length_s * SECOND,
@@ -115,13 +182,20 @@ def draw(dice: Stream, plan: Plan, length_s: int) -> Schedule:
     }
     if "deadline_us" in raw["workload"]:
         raw["settings"] = {**plan.patience, **raw.get("settings", {})}
-    faults: list[Raw] = []
-    while plan.kinds and len(faults) < MOST_FAULTS and (not faults or dice.below(5) > 1):
+    faults = [_within(one, raw) for one in blows]
+    while (
+        plan.kinds and len(faults) < MOST_FAULTS and (not faults or dice.below(5) > 1 + bool(blows))
+    ):
         faults.append(_fault(dice, plan, raw, faults))
     if plan.for_good and nodes > 2 and not dice.below(4):
         at_us, kind = _begins(dice, raw, faults) * MS, one_of(dice, ("crash-host", "crash-process"))
         gone = {"kind": kind, "nodes": _some(dice, plan, nodes)[:1], "at_us": at_us, "for_us": 0}
         faults = [*faults[: MOST_FAULTS - 1], _within(gone, raw)]
+    if locked:
+        usual = {name: value for name, value in raw.items() if name not in ("link", "disk")}
+        raw = {**usual, **plan.base, **locks(dice, raw)}
+    elif not own_load and "clients" not in raw and dice.below(6) < (4 if blows else 1):
+        raw |= written_once(dice, raw, faults, plan.logs, plan.has_leader)
     return Schedule({**raw, "faults": faults}, dice.below(1_000))
 
 
@@ -157,7 +231,7 @@ def _surroundings(dice: Stream, plan: Plan, nodes: int, length_s: int) -> Raw:
 # ---- faults --------------------------------------------------------------------------------------
 def _fault(dice: Stream, plan: Plan, raw: Raw, others: Sequence[Raw]) -> Raw:
     """One fault more, with its time."""
-    what = FAULTS[one_of(dice, plan.kinds)](dice, plan, raw["nodes"])
+    what = _fault_kind(dice, plan, raw["nodes"])
     at_ms = _begins(dice, raw, others)
     fault = {"at_us": at_ms * MS, "for_us": _lasts(dice, plan) * MS, **what}
     if plan.events and not dice.below(4):
@@ -166,6 +240,38 @@ def _fault(dice: Stream, plan: Plan, raw: Raw, others: Sequence[Raw]) -> Raw:
             fault["on_node"] = dice.below(raw["nodes"])
             fault["nodes"] = [fault["on_node"]]
     return _within(fault, raw)
+
+
+def _blows_once_in(plan: Plan) -> int:
+    """A store that is slow to replace its leader hardly does so under other faults."""
+    return 2 if plan.takeover_ms >= LENGTHS_S[0] * 1_000 // 2 else 4
+
+
+def _blows(dice: Stream, plan: Plan, nodes: int) -> list[Raw]:
+    """The leader is struck for so long that another takes over; then perhaps that one, at once or a
+    while later, and the next. None where the store would not replace it."""
+    ways = [way for kind in dict.fromkeys(plan.kinds) for way in BLOWS.get(kind, ())]
+    if not (ways and plan.takeover_ms and nodes > 1):
+        return []
+    at_ms = dice.between(BOOT_MS, 2 * BOOT_MS + min(plan.takeover_ms, 5_000))
+    blows: list[Raw] = []
+    for number in range(one_of(dice, (1, 1, 2, 2, 2, 3))):
+        lasts_ms = plan.takeover_ms * one_of(dice, (120, 150, 200, 300)) // 100
+        lasts_ms = min(lasts_ms, plan.takeover_ms + 15_000)
+        blow = {**one_of(dice, ways), "at_us": at_ms * MS, "for_us": lasts_ms * MS}
+        if number and dice.below(2):  # just as it begins to lead
+            blow |= {"at_us": blows[-1]["at_us"] + MS, "on": "role:leader", "nth": 1}
+        elif number and dice.below(2):  # anything, once the others have gone on without it
+            blow = {**_fault_kind(dice, plan, nodes), "at_us": at_ms * MS}
+            blow["for_us"] = _lasts(dice, plan) * MS
+        blows.append(blow)
+        at_ms += one_of(dice, (plan.takeover_ms, lasts_ms)) + dice.below(plan.takeover_ms + 1_500)
+    return blows
+
+
+def _fault_kind(dice: Stream, plan: Plan, nodes: int) -> Raw:
+    """What a fault does, and to whom."""
+    return FAULTS[one_of(dice, plan.kinds)](dice, plan, nodes)
 
 
 def _within(fault: Raw, raw: Raw) -> Raw:
@@ -272,6 +378,12 @@ FAULTS: dict[str, Callable[[Stream, Plan, int], Raw]] = {
 WHERE_NAMED = ("members",)  # drawn only where somebody asks for them
 
 
+# by the same names: how a leader is silenced
+BLOWS: dict[str, tuple[Raw, ...]] = {
+    "cut": ({"shape": "isolate-leader"},) * 2,
+    "crash": tuple({"kind": kind, "nodes": ["leader"]} for kind in ("crash-process", "crash-host")),
+    "pause": ({"kind": "pause", "nodes": ["leader"]},),
+}
 OFTEN = {"cut": 4, "crash": 3}  # in place of once
 
 
@@ -280,6 +392,7 @@ def vary(dice: Stream, plan: Plan, schedule: Schedule, moments: Sequence[Moment]
     """One that differs in a thing or two. `moments` are those of the schedule's own trial: until a
     fault that is added there, the new trial is the same."""
     raw, seed = schedule
+    plan = plan.of(raw)
     for _ in range(dice.between(1, 2)):
         faults = list(raw["faults"])
         way = dice.below(8)

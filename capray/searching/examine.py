@@ -19,7 +19,15 @@ from capray.scenario.faults import Fault
 from capray.scenario.scenario import Scenario
 from capray.scenario.shapes import resolve
 from capray.scenario.workload import LEADER
-from capray.searching.claims import INVARIANTS, Ended, Invariant, away, claim_named, is_of_the_end
+from capray.searching.claims import (
+    INVARIANTS,
+    Ended,
+    Invariant,
+    Unmeasured,
+    away,
+    claim_named,
+    is_of_the_end,
+)
 from capray.searching.draw import SECOND, Moment
 from capray.searching.promises import Promises
 from capray.simulation.events import DELIVERY, FINAL, REQUEST, push
@@ -40,6 +48,8 @@ class Outcome(msgspec.Struct, kw_only=True):
     quiet_us: int = 0  # the rest after which it was
     states: tuple[str, ...] = ()  # in which faults struck
     moments: tuple[Moment, ...] = ()  # at which others would hurt
+    judged: tuple[str, ...] = ()  # the claims that it was held against
+    unmeasured: dict[str, str] = {}  # those whose measure it has not, each with what is wrong
 
 
 class Judge:
@@ -63,8 +73,11 @@ class Judge:
 
     def claims(self, scenario: Scenario) -> list[str]:
         """What must hold of a trial."""
-        names = (*(self.named or self.promises.of(scenario)), *self.also)
-        return [name for name in dict.fromkeys(names) if name not in self.done]
+        return [name for name in self.owed(scenario) if name not in self.done]
+
+    def owed(self, scenario: Scenario) -> list[str]:
+        """The same with those that have been found broken already."""
+        return list(dict.fromkeys((*(self.named or self.promises.of(scenario)), *self.also)))
 
     def __call__(self, scenario: Scenario, record: Record) -> Outcome:
         """Of a trial that an engine has run already: the same once more, to look into it."""
@@ -87,7 +100,13 @@ class Judge:
         moments, state = _moments(ended.record)
         found = Outcome(quiet_us=rest_us, states=tuple(sorted({*states, state})), moments=moments)
         for name, (claim, _) in claims.items():
-            if claim(ended):
+            try:
+                said = claim(ended)
+            except Unmeasured as error:
+                found.unmeasured[name] = str(error)
+                continue
+            found.judged += (name,)
+            if said:
                 quiet_us = REST_US if is_of_the_end(name, scenario.keeps_logs) else rest_us
                 rested = msgspec.structs.replace(scenario, quiet_us=quiet_us)
                 if complaint := self.complaint(rested, seed, name):
@@ -181,8 +200,8 @@ def run_to_rest(
 
 def _agree(trial: Trial) -> bool:
     """Whether all replicas of each key show the same."""
-    for number in range(trial.scenario.workload.keys):
-        key = f"k{number}"
+    drawn = (f"k{number}" for number in range(trial.scenario.workload.keys))
+    for key in dict.fromkeys((*drawn, *(ask.key for ask in trial.scenario.requests))):
         up = [trial.nodes[node] for node in trial.scenario.placement(key)]
         if len({repr(node.peek(key)) for node in up if node.up}) > 1:
             return False

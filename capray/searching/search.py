@@ -9,6 +9,7 @@ so the same seed makes the same finds, wherever the trials run.
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Sequence
 from typing import NamedTuple
 
@@ -36,6 +37,8 @@ class Search:
         self.seed = seed
         self.tried = 0
         self.found = ""  # the claim of a find that is being made small
+        self.judged: Counter[str] = Counter()  # how many trials were held against each claim
+        self.unmeasured: dict[str, str] = {}  # those whose measure some trial had not
         self.leads: list[Lead] = []
         self.seen: dict[str, int] = {}  # state -> how many trials met it
         self.lengths = {
@@ -66,6 +69,11 @@ class Search:
             if at < 0:
                 break
         return length
+
+    def note(self, outcome: Outcome) -> None:
+        """Remember what a trial was held against."""
+        self.judged.update(outcome.judged)
+        self.unmeasured |= outcome.unmeasured
 
     def take(self, schedules: Sequence[Schedule], outcomes: Sequence[Outcome]) -> None:
         """Learn from a batch."""

@@ -12,18 +12,22 @@ from pathlib import Path
 from typing import Any
 
 from capray.engines.engine import Engine, Where
-from capray.errors import Failure, duration_us, wrong
+from capray.errors import Failure, InputError, duration_us, wrong
 from capray.policies import load
 from capray.replica.replica import Replica
+from capray.scenario.scenario import Scenario
 from capray.searching.claims import name_of
-from capray.searching.draw import FAULTS, Raw, Schedule, plan_for
+from capray.searching.draw import FAULTS, Raw, Schedule, plan_for, read
 from capray.searching.examine import RUNS, Judge, Outcome
-from capray.searching.find import Find, make_small, read, write
+from capray.searching.find import Find, as_found, make_small, write
 from capray.searching.promises import Promises
-from capray.searching.search import Search
+from capray.searching.search import BATCH, Search
 from capray.searching.story import written
 from capray.sweep.replay import toml
 
+MEASURED_BY = 2 * BATCH  # a measure that so many trials have not is none
+OF_LOCKS = ("one-holder", "fenced", "lock_")  # how such claims begin
+LOCKS_ONCE_IN = 8  # schedules, where locks are among what a store promises
 Claimed = str | Callable[[Any], object]  # a claim's name, or a function of the user's own
 Tell = Callable[[int, Search], None]  # told after each trial how many there were, and what is known
 
@@ -48,11 +52,11 @@ def search(
 
     claims: names (docs/searching.md), what a story expects, or functions of your own; none: what the
         policy promises. `also`: more of them, beside these.
-    budget: how long to look; `schedules`: how many to try at most, in place of a time.
+    budget: how long to look, and to make finds small; `schedules`: how many to try at most, in place of a time.
     faults: some of cut, crash, power, pause, slow, clock, link; none: all under which the policy
         promises something.
     against: a policy that is to keep the claim on the same schedule, such as your last version.
-    out: where each find is written at once; `found` is called with it.
+    out: where each find is written at once; and again when it is small; `found` is called with it then.
     scenario: fields that are not to be drawn: `nodes=5`, `settings={...}`.
 
     >>> search("abd", ["linearizable"], schedules=3)
@@ -64,23 +68,49 @@ def search(
         raise wrong("schedules", schedules, "a whole number, or 0: as many as there is time for")
     ends = None if schedules else time.monotonic() + duration_us(budget, "for") / 1_000_000
     finds: list[Find] = []
+    folder, tell = None if out is None else Path(out), tell or (lambda *_: None)
     with Engine(where if isinstance(where, Where) else Where(engine=where)) as engine:
         for number, schedule, outcome in _trials(state, judge, engine, schedules, ends):
+            state.note(outcome)
+            if number == MEASURED_BY:
+                _refuse_unmeasured(state)
             if outcome.broken and outcome.broken not in {find.claim for find in finds}:
                 state.found = outcome.broken
-                if tell is not None:
-                    tell(number, state)
-                rested = schedule._replace(raw={**schedule.raw, "quiet_us": outcome.quiet_us})
-                find = make_small(judge, rested, outcome.broken, outcome.complaint, number)
-                finds.append(find if out is None else write(find, Path(out)))
+                tell(number, state)
+                finds.append(_find(judge, schedule, outcome, number, folder, ends))
                 if found is not None:
                     found(finds[-1])
                 state.found = ""
-            if tell is not None:
-                tell(number, state)
+            tell(number, state)
             if names and {find.claim for find in finds}.issuperset((*names, *judge.also)):
                 break
+    if not finds:
+        _refuse_unmeasured(state)
     return finds
+
+
+def _find(
+    judge: Judge,
+    schedule: Schedule,
+    outcome: Outcome,
+    number: int,
+    folder: Path | None,
+    ends: float | None,
+) -> Find:
+    """A find, written as it is, then made small until the search `ends`, and written again."""
+    rested = schedule._replace(raw={**schedule.raw, "quiet_us": outcome.quiet_us})
+    what = rested, outcome.broken, outcome.complaint, number
+    if folder is not None:
+        write(as_found(*what), folder, drawn=False)
+    find = make_small(judge, *what, lambda: ends is None or time.monotonic() < ends)
+    return find if folder is None else write(find, folder)
+
+
+def _refuse_unmeasured(state: Search) -> None:
+    """Raise InputError for a claim whose measure no trial had."""
+    for claim, said in state.unmeasured.items():
+        if claim not in state.judged:
+            raise InputError(said)
 
 
 def _begun(
@@ -106,8 +136,20 @@ def _begun(
     promises = Promises(load(name), base["settings"])
     named, also = claims
     for_good = promises.for_good if not named else "answers-with-a-majority" in named
-    plan = plan_for(load(name), base, faults or promises.kinds, for_good)
+    locks = _locks_once_in(read(base), promises, named, also)
+    plan = plan_for(load(name), base, faults or promises.kinds, for_good, locks)
     return Judge(promises, named, against, also), Search(plan, seed)
+
+
+def _locks_once_in(base: Scenario, promises: Promises, named: list[str], also: list[str]) -> int:
+    """One of how many schedules has locks: all where no other claim is named. Raises InputError for
+    a claim about locks of a store that has none."""
+    about = [one for one in (*named, *also) if one.startswith(OF_LOCKS)]
+    if about and "acquire" not in base.answers:
+        raise wrong("claim", about[0], f"one that is not about locks: {base.policy} has none")
+    if about:
+        return 1 if about == [*named, *also] and named else 2
+    return LOCKS_ONCE_IN if promises.has_locks and not named else 0
 
 
 class Broken(AssertionError):

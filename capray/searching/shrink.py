@@ -13,8 +13,11 @@ import re
 from collections.abc import Callable, Iterator
 from typing import Any
 
+from capray.scenario.workload import Workload
 from capray.searching.draw import DRIVERS, EVENT, MS, SECOND, Raw, Schedule
+from capray.searching.timing import SHORT
 
+KEYS = "xyz"
 MOST = 300  # trials for one find
 Breaks = Callable[[Schedule], bool]
 Way = Callable[[Schedule], Iterator[Schedule]]  # simpler schedules, the simplest first
@@ -67,6 +70,9 @@ def _usual_surroundings(schedule: Schedule) -> Iterator[Schedule]:
             name: us for name, us in raw.get("settings", {}).items() if DRIVERS.get(name) != us
         }
         yield _with(schedule, workload=_without(load, "deadline_us"), settings=settings)
+    short, given = SHORT.get(raw["policy"], {}), raw.get("settings", {})
+    if short and short.items() <= given.items():
+        yield _with(schedule, settings={name: given[name] for name in given if name not in short})
     for name in USUAL:
         if name in raw:
             yield schedule._replace(raw=_without(raw, name))
@@ -86,7 +92,8 @@ def _fewer_nodes(schedule: Schedule) -> Iterator[Schedule]:
             return
         smaller = {**fault, "nodes": named} if "nodes" in fault else fault
         faults.append({**smaller, "shape": shape} if shape else smaller)
-    if nodes > 1:
+    asked = schedule.raw.get("requests", ())
+    if nodes > 1 and all(ask["node"] < nodes for ask in asked):
         yield _with(schedule, nodes=nodes, faults=faults)
 
 
@@ -108,12 +115,11 @@ def _fewer_requests(schedule: Schedule) -> Iterator[Schedule]:
     load = schedule.raw["workload"]
     if "requests" in schedule.raw:
         return
-    for rate in {1, load["rate"] // 2}:
-        if 1 <= rate < load["rate"]:
-            yield _with(schedule, workload={**load, "rate": rate})
-    for keys in {1, load["keys"] // 2}:
-        if 1 <= keys < load["keys"]:
-            yield _with(schedule, workload={**load, "keys": keys})
+    for name in ("rate", "keys"):
+        there = load.get(name, getattr(Workload(), name))
+        for less in sorted({1, there // 2}):
+            if 1 <= less < there:
+                yield _with(schedule, workload={**load, name: less})
 
 
 def _simpler_faults(schedule: Schedule) -> Iterator[Schedule]:
@@ -158,11 +164,9 @@ def _sooner(schedule: Schedule) -> Iterator[Schedule]:
 
 
 def _round_requests(schedule: Schedule) -> Iterator[Schedule]:
-    """Requests at times that are easily read, of the key x, with values from 1 on."""
-    requests = schedule.raw.get("requests", ())
-    values = {one["value"]: 1 + at for at, one in enumerate(requests) if one["value"] is not None}
-    plain = [{**one, "key": "x", "value": values.get(one["value"])} for one in requests]
-    if len({one["key"] for one in requests}) == 1 and plain != requests:
+    """Requests at times that are easily read, of the keys x, y, z, with values from 1 on."""
+    requests = schedule.raw.get("requests", [])
+    if not schedule.raw["workload"].get("rate", 1) and (plain := _plain(requests)) != requests:
         yield _with(schedule, requests=plain)
     for at, ask in enumerate(requests):
         for unit in (SECOND, 100 * MS, 10 * MS, MS):
@@ -172,6 +176,22 @@ def _round_requests(schedule: Schedule) -> Iterator[Schedule]:
                 if us <= schedule.raw["duration_us"]:
                     moved = {**ask, "at_us": us}
                     yield _with(schedule, requests=[*requests[:at], moved, *requests[at + 1 :]])
+
+
+def _plain(requests: list[Raw]) -> list[Raw]:
+    drawn = dict.fromkeys(one["key"] for one in requests if re.fullmatch(r"k\d+", one["key"]))
+    keys = dict(zip(drawn, KEYS)) if len(drawn) <= len(KEYS) else {}
+    written = dict.fromkeys(one["value"] for one in requests if one["f"] in ("write", "append"))
+    simple = all(one["f"] in ("read", "write", "delete", "append", "poll") for one in requests)
+    values = {value: 1 + at for at, value in enumerate(written) if isinstance(value, int)}
+    return [
+        {
+            **one,
+            "key": keys.get(one["key"], one["key"]),
+            "value": values.get(one["value"], one["value"]) if simple else one["value"],
+        }
+        for one in requests
+    ]
 
 
 def _simplest_seed(schedule: Schedule) -> Iterator[Schedule]:

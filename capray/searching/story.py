@@ -10,13 +10,21 @@ import re
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
+import msgspec
+
+from capray.measures.observed import LOCKS
 from capray.record.record import Operation
 from capray.scenario.shapes import SHAPES
-from capray.scenario.steps import FAULTS, read_steps, show_time
-from capray.scenario.story import AFTER_US, LETTERS, Story
+from capray.scenario.steps import ANY, FAULTS, Step, read_step, show_time
+from capray.scenario.story import AFTER_US, ASKED, LETTERS, NOTHING, Story
+from capray.scenario.workload import LEADER, Workload
 from capray.searching.draw import Raw, Schedule
 
 DO = {kind: do for do, kind in FAULTS.items() if do != "unplug"}
+STEPS = {f: do for do, f in ASKED.items()}  # where a story says otherwise than a history
+ASKED_AGAIN = ("read", "write", "delete", "remove", "cas", "append", "poll")  # of a load, as steps
+DRAWN = ("faults", "requests", "quiet", "quiet_us")  # also where a file has them
+LOAD = ("rate", "keys")
 # of a fault that is said as a step
 SAID = {"kind", "shape", "nodes", "at_us", "for_us", "factor", "offset_us"}
 
@@ -40,37 +48,43 @@ def _inner(value: Any) -> Any:
     return [_inner(one) for one in value] if isinstance(value, (list, tuple)) else value
 
 
-def story_of(schedule: Schedule, said: str, expect: Sequence[str]) -> Story:
-    """The schedule as a story. `said`: what goes wrong; `expect`: what should hold."""
+def story_of(schedule: Schedule, said: str, expect: Sequence[str], claim: str = "") -> Story:
+    """The schedule as a story. `said`: what goes wrong; `expect`: what should hold; `claim`: the
+    same by its name in a search."""
     raw, seed = schedule
-    lines: list[tuple[int, str]] = []
+    lines: list[str] = []
     others = []
     for fault in raw["faults"]:
         steps = list(_fault_lines(fault))
         lines += steps
         others += [] if steps else [fault]
     requests = raw.get("requests", ())
-    lines += [(one["at_us"], _request_line(one)) for one in requests]
     own = {name: value for name, value in raw.items() if name not in ("faults", "requests")}
-    if any(" crash" in line for _, line in lines) and not requests:
-        own.setdefault("clients", [])  # each stays with its server, as in the search
-    if requests:  # what a story has by itself
-        own = {name: value for name, value in own.items() if name != "workload"}
-        if not own["quiet_us"]:
-            del own["quiet_us"]
-        ends = [one["at_us"] + one.get("for_us", 0) for one in (*raw["faults"], *requests)]
-        if own["duration_us"] == max(ends) + AFTER_US:
-            del own["duration_us"]
+    people = Story(setup=own).people()
+    if raw["workload"].get("rate", 1):
+        if any(" crash" in line for line in lines):
+            own.setdefault("clients", [])  # each stays with its server, as in the search
+    else:
+        own = _without_the_usual(own, [*raw["faults"], *requests])
     own = {name: value for name, value in own.items() if value != {}}
-    setup = written({**own, **({"faults": others} if others else {})})
-    ordered = [line for _, line in sorted(lines, key=lambda one: one[0])]
+    asked = [_request_step(one, raw["nodes"], people) for one in requests]
     return Story(
-        setup=setup,
-        steps=read_steps(ordered),
+        setup=written({**own, **({"faults": others} if others else {})}),
+        steps=tuple(sorted([*map(read_step, lines), *asked], key=lambda step: step.at_us)),
         story=with_letters(said),
         seed=seed,
         expect=tuple(expect),
+        claim=claim,
     )
+
+
+def _without_the_usual(own: Raw, events: Sequence[Raw]) -> Raw:
+    """Without what a story with requests of its own has by itself."""
+    last = max((one["at_us"] + one.get("for_us", 0) for one in events), default=0)
+    usual = {"quiet_us": 0, "duration_us": last + AFTER_US}
+    load = {name: it for name, it in own["workload"].items() if name not in ("rate", "keys")}
+    kept = {name: value for name, value in own.items() if usual.get(name, []) != value}
+    return {**kept, "workload": load}
 
 
 def with_letters(said: str) -> str:
@@ -78,23 +92,23 @@ def with_letters(said: str) -> str:
     return re.sub(r"(?<=node )\d+", lambda number: LETTERS[int(number[0])], said)
 
 
-def _fault_lines(fault: Raw) -> Iterator[tuple[int, str]]:
+def _fault_lines(fault: Raw) -> Iterator[str]:
     """A fault as steps, one for each node; none where steps cannot say it."""
     do = DO.get(fault.get("kind", "partition"))
     if do is None or not fault.keys() <= SAID:
         return
     if do in ("slow", "skew") and "leader" in fault["nodes"]:
         return
-    at = fault["at_us"]
+    at = show_time(fault["at_us"])
     lasts = f" for {show_time(fault['for_us'])}" if fault["for_us"] else ""
     if do == "cut":
-        yield at, f"{show_time(at)} cut {_letters(fault['shape'])}{lasts}"
+        yield f"{at} cut {_letters(fault['shape'])}{lasts}"
         return
     by = f" by {fault['factor']}" if do == "slow" else ""
     if do == "skew":
         by = f" by {_signed(fault['offset_us'])}"
     for node in fault["nodes"]:
-        yield at, f"{show_time(at)} {do} {_name(node)}{by}{lasts}"
+        yield f"{at} {do} {_name(node)}{by}{lasts}"
 
 
 def _name(node: int | str) -> str:
@@ -108,34 +122,85 @@ def _letters(shape: str) -> str:
     return re.sub(r"\d+", lambda number: LETTERS[int(number[0])], shape)
 
 
-def _request_line(ask: Raw) -> str:
+def _request_step(ask: Raw, nodes: int, people: Sequence[str]) -> Step:
     """A request as a step."""
-    what = f"{ask['f']} {ask['key']}" + ("" if ask["value"] is None else f" = {ask['value']}")
-    return f"{show_time(ask['at_us'])} {what} at {_name(ask['node'])}"
+    node, f, value = ask["node"], ask["f"], ask["value"]
+    server = ask.get("to") if node >= nodes else node
+    said: Raw = {"do": STEPS.get(f, f), "value": value}
+    if f == "cas":
+        said = {"do": "write", "old": NOTHING if value[0] is None else value[0], "value": value[1]}
+    if f == "write-for":
+        said = {"do": "write", "value": value[0], "for_us": value[1]}
+    return Step(
+        at_us=ask["at_us"],
+        on=ANY if server is None else "leader" if server == LEADER else _name(server),
+        key=ask["key"],
+        who=people[node - nodes] if node >= nodes else "",
+        level=ask.get("level", ""),
+        **said,
+    )
+
+
+def given_by(story: Story) -> Raw:
+    """What a search keeps of a story: its cluster, and its requests with who asks them."""
+    scenario = story.scenario()
+    raw = {name: value for name, value in story.setup.items() if name not in DRAWN}
+    if not scenario.requests:
+        return raw
+    load = msgspec.to_builtins(scenario.workload)
+    usual = msgspec.to_builtins(Workload())
+    raw = {name: value for name, value in raw.items() if name != "duration"}
+    return {
+        **raw,
+        "nodes": story.nodes,
+        "duration_us": scenario.load_us,
+        "workload": {name: it for name, it in load.items() if it != usual[name] or name in LOAD},
+        "requests": list(msgspec.to_builtins(scenario.requests)),
+        **({"clients": _groups(story)} if scenario.clients else {}),
+    }
+
+
+def _groups(story: Story) -> list[Raw]:
+    """Its clients, and those that its steps name, who ask nothing else."""
+    named = [dict(group) for group in story.setup.get("clients", ())]
+    known = Story(setup={"clients": named}).people()
+    return [*named, *({"name": who, "rate": 0} for who in story.people() if who not in known)]
 
 
 # ---- requests in place of a load -----------------------------------------------------------------
 def as_requests(
     schedule: Schedule, history: Sequence[Operation], key: str | None
 ) -> Schedule | None:
-    """The same trial with the requests of one key written out, the last reads too; None where there
-    are others than reads, writes and deletes."""
-    asked = [op for op in history if key is None or op.key == key]
-    if not asked or any(op.f not in ("read", "write", "delete") for op in asked):
+    """The same trial with the requests of one key written out, the last reads too, and no load; None
+    where there are some that no step can ask."""
+    raw = schedule.raw
+    asked = [op for op in history if key in (None, op.key) and op.f != "update"]
+    if any(op.f in LOCKS for op in asked):  # libraries ask for them again by themselves
+        requests = raw.get("requests", [])
+    elif all(op.f in ASKED_AGAIN for op in asked):
+        requests = [_request_of(op, raw["nodes"]) for op in asked]
+    else:
         return None
-    requests = [
-        {"at_us": op.invoke, "node": op.node, "f": op.f, "key": op.key, "value": op.value}
-        for op in asked
-    ]
-    end = max(op.invoke for op in asked) + 1
-    load = {"rate": 0, "keys": 1}
-    raw = {**schedule.raw, "requests": requests, "workload": load}
-    return Schedule({**raw, "duration_us": max(end, schedule.raw["duration_us"])}, schedule.seed)
+    if not requests:
+        return None
+    patience = {name: us for name, us in raw["workload"].items() if name == "deadline_us"}
+    end = max(raw["duration_us"], *(one["at_us"] + AFTER_US for one in requests))
+    load = {"rate": 0, "keys": 1, **patience}
+    quiet = {"quiet_us": 0} if any(op.final for op in asked) and end > raw["duration_us"] else {}
+    return schedule._replace(
+        raw={**raw, "requests": requests, "workload": load, "duration_us": end, **quiet}
+    )
+
+
+def _request_of(op: Operation, nodes: int) -> Raw:
+    value = tuple(op.value) if isinstance(op.value, list) else op.value
+    ask = {"at_us": op.invoke, "node": op.node, "f": op.f, "key": op.key, "value": value}
+    return ask if op.session is None else {**ask, "node": nodes + op.session, "to": op.node}
 
 
 def fewer(schedule: Schedule) -> Iterator[Schedule]:
     """Without some of its requests: half of them, a quarter, ..., one."""
-    requests = schedule.raw["requests"]
+    requests = schedule.raw.get("requests", ())
     size = len(requests) // 2
     while size:
         for at in range(0, len(requests), size):

@@ -43,7 +43,7 @@ def test_a_find_is_a_story_of_a_few_lines_that_shows_it_again(tmp_path: Path) ->
     [find] = capray.search(AnswersAlone, ["linearizable"], schedules=40, out=tmp_path)
     assert find.complaint.startswith("not linearizable: ") and " node " in find.complaint
     story = read_story(find.story)
-    assert len(story.steps) <= 6 and story.expect == ("linearizable",)
+    assert len(story.steps) <= 6 and story.claim == "linearizable"
     record = simulate(story.scenario(), story.seed)
     assert measure(record)["linearizable"] == "invalid"
     assert "Messages between the machines" in Path(find.figure).read_text()
