@@ -6,20 +6,20 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 from pathlib import Path
 
-import msgspec
 import pytest
 from chromium import CHROMIUM, Browser, driven
 
-from capray.commands.loop import draw_lesson
 from capray.look import DARK, LIGHT
 from capray.play.cast import stage_of
-from capray.play.gallery import Measured, incident_card, incident_page, index_page
+from capray.play.clicks import clicks, story
+from capray.play.gallery import Measured, incident_card, index_page
+from capray.play.incident_page import incident_page
 from capray.play.incidents import file_of
 from capray.play.page import page
 from capray.play.story_page import story_page
 from capray.play.told import telling_of
 from capray.report.figures.dots import draw_cut
-from capray.report.figures.svg import PAGE, four_looks
+from capray.report.figures.svg import PAGE
 from capray.report.headline import headline
 from capray.report.report import shown_cut, write_report
 from capray.sweep.results import Results
@@ -87,12 +87,12 @@ return [...new Set(faults)].slice(0, 8);
 
 def index() -> str:
     """The gallery's first page, with one card."""
-    lesson = msgspec.to_builtins(stage_of(None, [], [], {}).show())
     cut = shown_cut(RESULTS.ordered(), RESULTS.manifest())
     wide, narrow = (draw_cut(cut, one, PAGE, titled=False, clicks=False) for one in (True, False))
     return index_page(
         {INCIDENT: incident_card(telling_of(file_of(INCIDENT)))},
-        four_looks("lesson", lambda *look: draw_lesson(lesson, *look)),
+        clicks(story()),
+        "Everybody got an answer, but 47% of reads were out of date.",
         Measured(headline(cut)[0], wide, narrow),
     )
 

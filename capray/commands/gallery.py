@@ -21,9 +21,12 @@ from capray.errors import InputError, wrong
 from capray.files import replace_file
 
 if TYPE_CHECKING:
-    from capray.play.gallery import Measured
+    from capray.play.gallery import Card, Measured
 
-AFTER_LESSON = {"report.html": "See it measured", "index.html#c0": "See what happened to others"}
+AFTER_LESSON = {
+    "report.html": "See it measured",
+    "index.html#incidents": "See what happened to others",
+}
 MOST_AT_ONCE = 8  # incidents: each takes a fraction of a second
 RESULTS = ("results/partition-sweep", "results/ci-partition-sweep")
 
@@ -53,27 +56,31 @@ def gallery(
     print(build(out, results, url))
 
 
-def build(out: Path, results: Path | None, url: str) -> Path:
-    """Write the site. Returns its first page."""
+def build(out: Path, results: Path | None, url: str, touch: bool = False) -> Path:
+    """Write the site. `touch`: it has play.html and own.html, so links lead there. Returns its first
+    page."""
     from concurrent.futures import ProcessPoolExecutor
 
+    from capray.play import clicks
+    from capray.play.card import card
     from capray.play.gallery import index_page
     from capray.play.incidents import incidents
 
     out.mkdir(parents=True, exist_ok=True)
-    jobs = [Job(name, str(out), url) for name in incidents()]
+    jobs = [Job(name, str(out), url, touch) for name in incidents()]
     pool = ProcessPoolExecutor(max_workers=min(MOST_AT_ONCE, os.cpu_count() or 1))
     try:
-        cards = pool.map(write_incident, jobs)
-        drawn = dict(zip(incidents(), _counted(cards, len(jobs))))
+        cards = dict(zip(incidents(), _counted(pool.map(write_incident, jobs), len(jobs))))
     finally:
         pool.shutdown(cancel_futures=True)  # after an error nothing more is begun
-    lesson = write_lesson(out)
+    write_lesson(out, touch)
+    told = clicks.story()
+    replace_file(out / clicks.PICTURE, card(told))
     measured = write_measured(out, results)
     if url:
-        write_previews(out, list(drawn))
+        write_previews(out, list(cards))
     page = out / "index.html"
-    replace_file(page, index_page(drawn, lesson, measured))
+    replace_file(page, index_page(cards, clicks.clicks(told, touch), cut_notes(), measured, touch))
     return page
 
 
@@ -83,23 +90,37 @@ class Job(NamedTuple):
     name: str
     out: str
     url: str
+    touch: bool = False
 
 
-def write_incident(job: Job) -> str:
-    """Write an incident's page and its picture. Returns its card for the first page."""
+def write_incident(job: Job) -> Card:
+    """Write an incident's page, its player and its picture. Returns its card for the first page."""
     from capray.play.card import card
-    from capray.play.gallery import incident_card, incident_page
+    from capray.play.gallery import incident_card
+    from capray.play.incident_page import incident_page, player_file, player_page
     from capray.play.incidents import file_of
     from capray.play.told import telling_of
 
     told, out = telling_of(file_of(job.name)), Path(job.out)
     replace_file(out / f"{job.name}.svg", card(told))
-    page = incident_page(told, job.url, f"{job.name}.png")
+    replace_file(out / player_file(job.name), player_page(told, job.touch))
+    page = incident_page(told, job.url, f"{job.name}.png", job.touch)
     replace_file(out / f"{job.name}.html", page)
     return incident_card(told)
 
 
-def _counted(cards: Iterator[str], count: int) -> Iterator[str]:
+def cut_notes() -> str:
+    """What the first page's command says of its small store."""
+    from capray.commands.named_trial import Cut, named_trial
+    from capray.commands.story import run_here
+    from capray.report.told_trial import in_words, trial_of
+
+    cut = Cut("leader-minority", lasts="20s")
+    trial = named_trial(None, "", None, cut, None, [], policy="capray.play.notes:Notes")
+    return in_words(trial_of(run_here(trial.scenario, trial.seed)))
+
+
+def _counted(cards: Iterator[Card], count: int) -> Iterator[Card]:
     """The cards as they come, counted on a terminal."""
     for number, card in enumerate(cards, 1):
         show_line(f"{number} of {count} incidents")
@@ -118,19 +139,14 @@ def write_previews(out: Path, names: list[str]) -> None:
         raise InputError(f"url: {why}")
 
 
-def write_lesson(out: Path) -> dict[str, str]:
-    """Write the lesson's page. Returns its moving picture in its four looks."""
-    import msgspec
-
-    from capray.commands.loop import draw_lesson
+def write_lesson(out: Path, touch: bool) -> None:
+    """Write the lesson's page."""
     from capray.play.cast import stage_of
     from capray.play.page import page
-    from capray.report.figures.svg import four_looks
 
+    after = AFTER_LESSON | ({"play.html": "Now break it your own way"} if touch else {})
     shown = stage_of(None, [], [], {}).show()
-    replace_file(out / "lesson.html", page(shown, AFTER_LESSON))
-    plain = msgspec.to_builtins(shown)
-    return four_looks("lesson", lambda *look: draw_lesson(plain, *look))
+    replace_file(out / "lesson.html", page(shown, after, "" if touch else "capray play"))
 
 
 def write_measured(out: Path, results: Path | None) -> Measured:
@@ -148,6 +164,7 @@ def write_measured(out: Path, results: Path | None) -> Measured:
         replace_file(out / "report.html", page.read_bytes())
         found = Results(directory)
         cut = shown_cut(found.ordered(), found.manifest())
+    replace_file(out / "headline.svg", draw_cut(cut))
     wide, narrow = (draw_cut(cut, one, PAGE, titled=False, clicks=False) for one in (True, False))
     return Measured(headline(cut)[0], wide, narrow)
 

@@ -37,7 +37,7 @@ def play(
     set_: Annotated[
         list[str],
         typer.Option(
-            "--set", help="A setting, KEY=VALUE; 2.KEY=VALUE for the second store alone; repeat."
+            "--set", help="A setting, KEY=VALUE; 2.KEY=VALUE for the second database alone; repeat."
         ),
     ] = [],  # noqa: B006
     page: Annotated[
@@ -53,12 +53,13 @@ def play(
     """Touch a cluster: write, read, cut and heal on a page of this machine, and see why it answers
     as it does."""
     from capray.play.cast import stage_of
-    from capray.play.incidents import story_file
+    from capray.play.incidents import incidents, story_file
     from capray.play.page import page as page_of
 
     refuse_unwritable(page=page)
     given = {"nodes": nodes, "seed": seed, "link": link}
     setup = {name: value for name, value in given.items() if value is not None}
+    named = story.stem if story is not None and story.stem in incidents() else ""
     story = story_file(story)
     stage = stage_of(story, policy, set_, setup, variant)
     if why:
@@ -69,7 +70,7 @@ def play(
     if page is None:
         _serve(stage, port, browser)
     else:
-        replace_file(page, page_of(shown))
+        replace_file(page, page_of(shown, command=f"capray play {named}".strip()))
         print(page)
 
 

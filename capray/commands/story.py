@@ -11,6 +11,8 @@ from typing import Any
 
 import msgspec
 
+from capray.engines.jobs import run_local
+from capray.errors import Failed
 from capray.measures.expectations import READS, Seen, answered, judge, judge_answer, show_held
 from capray.measures.held import held_at
 from capray.measures.observed import LOCKS
@@ -23,6 +25,7 @@ from capray.play.verdict import verdict_of
 from capray.record.record import FaultWindow, Operation, Record
 from capray.report.story import Line, Told, cut_words, seconds
 from capray.scenario.members import CHANGES
+from capray.scenario.scenario import Scenario
 from capray.scenario.shapes import SHAPES
 from capray.scenario.steps import ASKS, Step, step_words
 from capray.scenario.story import Story, asked_by
@@ -77,7 +80,17 @@ def tell(story: Story, record: Record, measurement: Mapping[str, Any]) -> Told:
         from capray.searching.find import claimed
 
         expect.append(claimed(story, record.seed))
-    return Told(lines=lines, expect=expect, truth=verdict.truth, verdict=verdict.line)
+    return Told(
+        lines=lines, expect=expect, truth=verdict.truth, wrong=verdict.wrong, verdict=verdict.line
+    )
+
+
+def run_here(scenario: Scenario, seed: int) -> Record:
+    """The record of a trial in this process. Raises Failed where its policy did."""
+    [(_, outcome, _)] = run_local([(0, scenario, seed)])
+    if not isinstance(outcome, Record):
+        raise Failed(str(outcome))
+    return outcome
 
 
 def operations_of(story: Story, record: Record) -> list[tuple[Step, Operation]]:

@@ -36,7 +36,8 @@ def three(moments: Sequence[Moment], still: int | None = None) -> list[Moment]:
     first = worst(moments) if still is None else still
     kind, end = moments[first].cells[0].kind, len(moments) - 1
     like = [i for i, one in enumerate(moments) if i > first and one.cells[0].kind == kind]
-    last = like[-1] if like else end
+    gone = [i for i in like if moments[i].cells[0].told.endswith(" gone")]
+    last = (gone or like or [end])[-1]
     between = [i for i in range(first + 1, last) if moments[i].between or moments[i].cells[0].told]
     if first < last and between:
         chosen = {first, between[0], last}

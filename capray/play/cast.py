@@ -18,6 +18,7 @@ from capray.look import database_name, policy_name
 from capray.play.incidents import incidents
 from capray.play.stage import Stage, Store
 from capray.policies import load
+from capray.scenario.scenario import from_dict
 from capray.scenario.settings import fields_of
 from capray.scenario.story import story_from_dict, variants_of, varied
 from capray.scenario.workload import Workload
@@ -70,7 +71,9 @@ def stage_of_raw(
     raw = dict(raw)
     if variant:
         raw = varied(raw, variant)
-    if is_lesson and raw.get("nodes", LESSON_NODES) != LESSON_NODES:
+    if is_lesson and (
+        raw.get("nodes", LESSON_NODES) != LESSON_NODES or any(map(_is_log, policies))
+    ):
         _empty(raw)
     load = raw.get("workload", {})
     if not raw.get("steps") and isinstance(load, dict):
@@ -124,9 +127,16 @@ def _by_what_differs(stores: list[Store]) -> list[Store]:
     return titled
 
 
+def _is_log(policy: str) -> bool:
+    """Whether its clients send records, and write no values."""
+    return "append" in from_dict({"policy": policy}).answers
+
+
 def _empty(raw: dict[str, Any]) -> None:
-    """Leave nothing of the lesson but its stores: a cluster of another size is not told of."""
+    """Leave nothing of the lesson but its stores: a cluster of another size is not told of, nor a
+    log."""
     del raw["names"], raw["steps"]
+    raw.setdefault("nodes", LESSON_NODES)
     raw |= {"story": f"{raw['nodes']} machines", "workload": {"rate": 0}}
 
 
@@ -173,12 +183,14 @@ def _set(sides: Sequence[dict[str, Any]], pair: str) -> None:
     name, equals, value = pair.partition("=")
     number, dot, rest = name.partition(".")
     if not equals or not name or (dot and not number.isdecimal()):
-        raise wrong("--set", pair, "KEY=VALUE, or 2.KEY=VALUE for the second store alone")
+        raise wrong("--set", pair, "KEY=VALUE, or 2.KEY=VALUE for the second database alone")
     chosen = sides if not dot else sides[int(number) - 1 : int(number)]
     key = (rest if dot else name).replace("-", "_")
     having = [one for one in chosen if _has(one.get("policy", "zookeeper"), key)]
     if not having:
-        raise wrong("--set", pair, "a setting of a store that is shown; capray policies lists them")
+        raise wrong(
+            "--set", pair, "a setting of a database that is shown; capray policies lists them"
+        )
     for one in having:
         one["settings"] = {**one.get("settings", {}), key: value}
 

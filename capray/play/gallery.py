@@ -1,56 +1,70 @@
-"""The gallery: pages that any web server or a double click shows. A first page with the lesson, all
-incidents as cards, and what was measured; and a page for each incident.
+"""The gallery's first page: three clicks that lose a write, six doors, all incidents as cards, a store
+of one's own, and what was measured. Any web server or a double click shows it.
 
-Decides: what stands on which page. Links between them are relative, and no page asks anybody.
+Decides: what stands on it. Its links are relative, and it asks nobody for anything.
 May not know: where files are written, how the main figure is drawn.
 """
 
 from __future__ import annotations
 
-from base64 import b64encode
-from collections.abc import Mapping, Sequence
+import re
+from collections import Counter
+from collections.abc import Iterable, Mapping
 from html import escape
+from pathlib import Path
 from typing import NamedTuple
 
 from capray.look import Cast, policy_name
 from capray.play.card import worst
-from capray.play.incidents import Incident, chapters, incidents
+from capray.play.incidents import chapters, first_shown
 from capray.play.machines import machines_svg
 from capray.play.moments import films_of, is_busy, moments_of
-from capray.play.page import page
-from capray.play.story_page import static_page, tables, web
-from capray.play.told import Telling, for_player, source_words
+from capray.play.story_page import static_page, web
+from capray.play.told import Telling
 
 FRAMES = 7  # of a card
+TITLE = "Make Redis lose a write: capray, the CAP theorem measured"
 INDEX = """
-<header><b>capray</b><a href="lesson.html">The lesson</a><a href="#c0">{count} incidents</a>
-<a href="#measured">Measured</a></header>
-<h1>When the network breaks, a database must turn people away or tell them different things.</h1>
-<a class="lesson" href="lesson.html">{lesson}</a>
-<a class="go" href="lesson.html">Play the lesson, 2 minutes</a>
-{chapters}
-<h2 id="measured">Measured</h2><p><b>{sentence}</b>
-<a href="report.html">Every database, every length of the cut</a></p>
+<header><b>capray</b><a href="lesson.html">Lesson</a><a href="#incidents">Incidents</a>
+<a class="far" href="#own">Your own store</a><a class="far" href="#measured">Measured</a></header>
+<h1>Make Redis lose a write</h1>
+<p class="lead faint">Three clicks, and you have seen the CAP theorem happen.</p>{clicks}
+<nav class="who" aria-label="Where to begin">
+<a href="lesson.html"><b>New to CAP?</b>Two people buy one seat. 2 minutes.</a>
+<a href="#incidents"><b>Had an outage?</b>{count} that happened, and what helps.</a>
+<a href="#measured"><b>Need a slide?</b>All databases in one picture.</a>
+<a href="#own"><b>Wrote a store?</b>See what a cut does to it.</a>
+<a href="report.html"><b>Need numbers?</b>Every database, every length of a cut.</a>
+<a href="#log"><b>Have a log?</b>Was it one truth? capray says.</a></nav>
+<h2 id="incidents">{count} incidents that happened</h2>
+<p class="faint">Each plays step by step, and says what helps.</p>
+<div class="chips"><span>what broke</span>{harms}</div>
+<div class="chips"><span>database</span>{databases}</div>
+<div class="cards">{cards}</div><p class="none faint" hidden>No incident is both.</p>
+<button class="go all" type="button" hidden>Show all {count}</button>
+<h2 id="own">Write your own store</h2>
+<p class="faint">These {lines} lines are a whole one. Each machine keeps what it hears.</p>
+<div class="own"><pre>{code}</pre><div><h3>Save it as notes.py, and cut its network</h3>
+<pre>capray run --policy notes:Notes \\\n  --partition leader-minority --for 20s</pre>
+<p class="answer">{met}</p>
+<p>Nobody tells a machine what it missed. Mend that, and run it again.</p>{touch}</div></div>
+<h2 id="measured">Measured</h2><p class="faint">{sentence}</p>
 <div class="figure"><div class="desk">{wide}</div><div class="phone">{narrow}</div></div>
-<h2>Now break your own</h2><pre>capray play</pre>"""
+<p><a class="go" href="report.html">Every length of the cut</a>
+<a class="also" href="headline.svg" download>The picture for a slide, SVG</a></p>
+<h2 id="log">Check your own log</h2>
+<p class="faint">What the clients of a real database asked and were told, as CSV, JSON lines or
+Jepsen's EDN. capray says whether one copy could have given those answers, and if not, which.</p>
+<pre>capray check history.csv --figure why.html</pre>
+<footer class="faint">The machines are simulated, and the databases' protocols written anew.</footer>"""
+TOUCH = '<p><a class="go" href="own.html">Write one here, and break it</a></p>'
 CARD = """
-<a class="card" href="{name}.html" data-still="{still}">
+<a class="card" href="{name}.html" data-still="{still}" data-is="{harm}|{database}">
 <div class="film">{frames}<span class="bar"></span></div>
-<h3>{title}</h3><p>{line}</p><small>{database}</small></a>"""
+<div class="about"><h3>{title}</h3><p>{line}</p><small>{database}</small></div></a>"""
 FRAME = """<div class="frame {kind}{on}"><span class="says">{says}</span>{machines}
 <span class="heard">{told}</span></div>"""
-INCIDENT = """
-<header><b><a href="index.html">capray</a></b><a href="index.html">All incidents</a>
-<a href="{next}.html">Next: {next_title}</a></header>
-<p class="faint">{title}</p><h1>{line}</h1>
-<iframe class="player" title="The film of this incident" srcdoc='{player}'></iframe>
-<h2>Step by step</h2>{tables}
-<h2>It happened</h2><p>{source}</p><h2>Change it</h2><pre>capray play {name}</pre>
-<a class="go" href="{next}.html">Next: {next_title}</a>"""
-PREVIEW = """
-<meta property="og:title" content="{title}"><meta property="og:description" content="{line}">
-<meta property="og:image" content="{url}/{picture}">
-<meta name="twitter:card" content="summary_large_image">"""
+CHIP = '<button type="button" aria-pressed="false" data-is="{0}">{0} <small>{1}</small></button>'
 
 
 class Measured(NamedTuple):
@@ -61,45 +75,43 @@ class Measured(NamedTuple):
     narrow: str
 
 
-def index_page(cards: Mapping[str, str], lesson: Mapping[str, str], measured: Measured) -> str:
-    """The first page. `cards`: by incident; `lesson`: its moving picture, by the names that
-    `four_looks` gives."""
-    parts = []
-    for i, chapter in enumerate(chapters()):
-        own = "".join(cards[one.file] for one in chapter.incidents if one.file in cards)
-        if own:
-            count = f"<small>{len(chapter.incidents)}</small>"
-            heading = f'<h2 id="c{i}">{escape(chapter.title)}{count}</h2>'
-            parts.append(f'{heading}<div class="cards">{own}</div>')
+class Card(NamedTuple):
+    """An incident on the first page: how it went wrong, in which database, and the card itself."""
+
+    harm: str
+    database: str
+    drawn: str
+
+
+def index_page(
+    cards: Mapping[str, Card], clicks: str, met: str, measured: Measured, touch: bool = False
+) -> str:
+    """`cards`: by incident; `clicks`: of capray.play.clicks; `met`: what a cut did to the people of
+    capray.play.notes, in a sentence; `touch`: the site has own.html."""
+    order = dict.fromkeys([*(name for name in first_shown() if name in cards), *cards])
+    code = Path(__file__).with_name("notes.py").read_text(encoding="utf-8").split('"""')[2].strip()
     body = INDEX.format(
+        clicks=clicks,
         count=len(cards),
-        lesson=_picture(lesson),
-        chapters="".join(parts),
+        harms=_chips(Counter(card.harm for card in cards.values()).items()),
+        databases=_chips(Counter(card.database for card in cards.values()).most_common()),
+        cards="".join(cards[name].drawn for name in order),
+        lines=code.count("\n") + 1,
+        code=escape(code),
+        met=escape(met),
+        touch=TOUCH * touch,
         sentence=escape(measured.sentence),
         wide=measured.wide,
         narrow=measured.narrow,
     )
-    title = "What happens when the network breaks"
-    return static_page(title, body, web("gallery.css"), web("gallery.js"))
+    return static_page(TITLE, body, web("site.css") + web("gallery.css"), web("gallery.js"))
 
 
-def _picture(lesson: Mapping[str, str]) -> str:
-    """The lesson's moving picture, by width and theme."""
-
-    def data(name: str) -> str:
-        return "data:image/svg+xml;base64," + b64encode(lesson[name].encode()).decode()
-
-    sources = (
-        ("(max-width:760px) and (prefers-color-scheme:dark)", "lesson-narrow-dark.svg"),
-        ("(max-width:760px)", "lesson-narrow.svg"),
-        ("(prefers-color-scheme:dark)", "lesson-dark.svg"),
-    )
-    parts = [f'<source media="{media}" srcset="{data(name)}">' for media, name in sources]
-    alt = "One database refuses ann, the other says yes to both ann and bob"
-    return f'<picture>{"".join(parts)}<img src="{data("lesson.svg")}" alt="{alt}"></picture>'
+def _chips(counted: Iterable[tuple[str, int]]) -> str:
+    return "".join(CHIP.format(escape(name), count) for name, count in counted)
 
 
-def incident_card(told: Telling) -> str:
+def incident_card(told: Telling) -> Card:
     """An incident on the first page: a small film of its first database."""
     shown = told.sides[0].shown
     film, cast, moments = films_of(shown)[0], Cast(), moments_of(shown)
@@ -118,48 +130,20 @@ def incident_card(told: Telling) -> str:
         for i, moment in enumerate(moments)
         if first <= i < first + FRAMES
     ]
-    return CARD.format(
+    harm = next(
+        chapter.title
+        for chapter in chapters()
+        for one in chapter.incidents
+        if one.file == told.name
+    )
+    database = re.split(", | with | under ", policy_name(told.policy, len(film.names)))[0]
+    drawn = CARD.format(
         name=told.name,
         still=still - first,
+        harm=escape(harm),
+        database=escape(database),
         frames="".join(frames),
         title=escape(told.title),
         line=escape(told.line),
-        database=escape(policy_name(told.policy, len(film.names))),
     )
-
-
-def incident_page(told: Telling, url: str = "", picture: str = "") -> str:
-    """An incident's own page: its film, the story as a table, where it happened, the command.
-    `url`: where the site will stand, for sites that show previews; `picture`: the card's file."""
-    after = _after(told.name)
-    about = {"title": escape(told.title), "line": escape(told.line)}
-    body = INCIDENT.format(
-        **about,
-        next=after.file,
-        next_title=escape(after.title),
-        player=_quoted(page(for_player(told))),
-        tables=tables(told),
-        source=_linked(told.source),
-        name=told.name,
-    )
-    head = PREVIEW.format(**about, url=escape(url.rstrip("/")), picture=picture) if url else ""
-    return static_page(told.line, body, web("gallery.css"), head=head)
-
-
-def _quoted(text: str) -> str:
-    """A page as an attribute in single quotes: films are full of double ones, which stay short
-    so."""
-    return escape(text, quote=False).replace("'", "&#39;")
-
-
-def _after(name: str) -> Incident:
-    """The incident that follows in the gallery's order; after the last one the first."""
-    every: Sequence[Incident] = list(incidents().values())
-    names = [one.file for one in every]
-    return every[(names.index(name) + 1) % len(every)]
-
-
-def _linked(source: str) -> str:
-    """A source with its address as a link."""
-    said, address = source_words(source)
-    return f'<a href="{escape(address)}">{escape(said)}</a>' if address else escape(said)
+    return Card(harm, database, drawn)

@@ -39,11 +39,27 @@ class Chapter(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     incidents: tuple[Incident, ...]
 
 
+class Table(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+    """incidents.toml."""
+
+    first: tuple[str, ...]
+    chapters: tuple[Chapter, ...]
+
+
 @cache
+def _table() -> Table:
+    plain = tomllib.loads(Path(__file__).with_suffix(".toml").read_text(encoding="utf-8"))
+    return msgspec.convert(plain, Table)
+
+
 def chapters() -> tuple[Chapter, ...]:
     """The gallery's table."""
-    table = tomllib.loads(Path(__file__).with_suffix(".toml").read_text(encoding="utf-8"))
-    return msgspec.convert(table["chapters"], tuple[Chapter, ...])
+    return _table().chapters
+
+
+def first_shown() -> tuple[str, ...]:
+    """The incidents that the gallery shows before any is asked for."""
+    return _table().first
 
 
 def incidents() -> dict[str, Incident]:

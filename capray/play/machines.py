@@ -81,7 +81,7 @@ class Picture:
         )
         lines = (values if look.up else ["off"])[:3]
         for i, one in enumerate(lines):
-            size = min(17 if len(lines) < 2 else 11, 60 / max(1, len(one)))
+            size = min(17 if len(lines) < 2 else 11, 50 / max(1, len(one)))
             y = MIDDLE + size * 0.36 + 11 * (i - (len(lines) - 1) / 2)
             self.text(x, y, one, size, "ink" if look.up else "faint", bold=True)
         self.text(x, 62, self.now.film.names[node], 12, "faint", bold=False)

@@ -20,6 +20,8 @@ from capray.play.plain import listed
 from capray.play.stage import Scene, Shown
 from capray.play.verdict import NO, OPEN
 from capray.play.writes import FEW
+from capray.record.record import FaultWindow
+from capray.scenario.members import CHANGES
 
 MENDED_US = 20_000_000  # after a cut has healed, machines compare their copies for as long
 SLOW_US = 1_500_000  # a lock that comes later than this has a moment of its own
@@ -102,6 +104,8 @@ def _cell(film: Film, scene: Scene, key: str, after: int) -> Cell:
     op = next(asked, None) if scene.f else None
     if op is not None:
         cell = _told(film, op, at, after)
+    elif notes := [one.note for one in film.faults if _is_refused(one, scene)]:
+        cell = Cell("refused", notes[0], NONE, at)
     elif is_busy(film):
         cell = _load(film, scene.at, after, at)
     else:
@@ -112,6 +116,11 @@ def _cell(film: Film, scene: Scene, key: str, after: int) -> Cell:
     return cell
 
 
+def _is_refused(fault: FaultWindow, scene: Scene) -> bool:
+    """Whether it is a change of the members that this step asked for in vain."""
+    return fault.kind in CHANGES and fault.at == fault.until == scene.at and bool(fault.note)
+
+
 def _told(film: Film, op: Asked, at: int, after: int) -> Cell:
     """What somebody was told who asked for one thing."""
     if op.f == "acquire":
@@ -120,7 +129,8 @@ def _told(film: Film, op: Asked, at: int, after: int) -> Cell:
     if op.no:
         return Cell("no", op.then, OK, at)
     if op.type != "ok":
-        said = "refused" if op.type == "fail" and op.error != "timeout" else "no answer"
+        is_silent = op.type != "fail" or (op.error or "").startswith("timeout")
+        said = "no answer" if is_silent else "refused"
         return Cell(said, op.then.rpartition("; ")[2].partition(":")[0], NONE, at)
     if op.f not in READS:
         if op.lost:

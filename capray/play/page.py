@@ -20,7 +20,7 @@ from capray import look
 from capray.play.stage import Shown
 
 # each after those that it imports
-MODULES = ("clock", "ring", "people", "outcome", "figures", "hands", "server", "main")
+MODULES = ("clock", "ring", "people", "outcome", "figures", "hands", "banner", "server", "main")
 # nothing is asked of anyone but the page's own server, and a saved page asks nobody
 ALLOWED = "default-src 'none'; style-src 'unsafe-inline'; script-src 'unsafe-inline'; img-src data:"
 LARGEST_PLAIN = 500_000  # bytes of films that stand in a page as they are
@@ -29,10 +29,12 @@ _EXPORT = re.compile(r"^export (?=(async )?(function|const|class|let)\b)", re.MU
 _EXPORTED = re.compile(r"^export \{[^}]*\};\n", re.MULTILINE)
 
 
-def page(shown: Shown, after: Mapping[str, str] = {}) -> str:
+def page(shown: Shown, after: Mapping[str, str] = {}, command: str = "capray play") -> str:
     """A page that plays these films; `shown.live`: and asks its server for others. `after`: pages
-    beside it to which the last step leads, with what each link says."""
+    beside it to which the last step leads, with what each link says; `command`: that it proposes, if any."""
     links = [f'<a href="{html.escape(to)}">{html.escape(says)}</a>' for to, says in after.items()]
+    if command:
+        links.append(f"<span>Now your own: <code>{html.escape(command)}</code></span>")
     data = (
         _packed(msgspec.json.encode(shown))
         .decode()

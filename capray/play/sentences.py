@@ -6,10 +6,13 @@ May not know: what comes of it.
 
 from __future__ import annotations
 
+import re
+
 from capray.errors import show_us
 from capray.play.plain import listed
-from capray.scenario.shapes import REST
+from capray.scenario.shapes import REST, SHAPES
 from capray.scenario.steps import ANY, Step, show_value
+from capray.scenario.story import NOTHING
 
 DOES = {
     "heal": "The network works again.",
@@ -40,6 +43,7 @@ CUTS = {  # by the name of their shape
     "bridge-leader-middle": "Only the leader reaches both halves",
     "flapping": "A minority is cut off by turns",
 }
+CREATES = "{who} creates {key} = {value}"  # a write where there is nothing yet
 ASKS = {
     "write": "{who} writes {key} = {value}",
     "read": "{who} reads {key}",
@@ -67,13 +71,15 @@ def sentence(step: Step) -> str:
         )
         return told[0].upper() + told[1:]
     value = show_value(step.value)
-    told = ASKS[step.do].format(who=step.who or "Somebody", key=step.key, value=value)
-    if step.old is not None:
+    form = CREATES if step.old == NOTHING else ASKS[step.do]
+    told = form.format(who=step.who or "Somebody", key=step.key, value=value)
+    told += "" if step.on == ANY else f" at {place}"
+    told += f" with {step.level}" if step.level else ""
+    if step.old not in (None, NOTHING):
         told += f", if it is {show_value(step.old)}"
     if step.for_us:
         told += f", for {show_us(step.for_us)}"
-    at = "" if step.on == ANY else f" at {place}"
-    return f"{told[0].upper()}{told[1:]}{at}{f' with {step.level}' if step.level else ''}."
+    return f"{told[0].upper()}{told[1:]}."
 
 
 def _cut(words: str) -> str:
@@ -85,5 +91,7 @@ def _cut(words: str) -> str:
         alone = min((side for side in sides if side != REST), key=lambda side: side.count(","))
         return f"The network breaks: {listed(alone.split(', '))} cannot reach the others."
     if len(sides) > 1:
-        return f"The network breaks: {' | '.join(sides)} do not reach each other."
+        return f"The network breaks: {len(sides)} parts do not reach each other."
+    if link := re.fullmatch(r"(\w+)-(\w+)", words) if words not in SHAPES else None:
+        return f"The network breaks: {link[1]} and {link[2]} do not reach each other."
     return f"The network breaks: {CUTS.get(words, words)}."

@@ -12,9 +12,11 @@ from typing import Any, NamedTuple
 import msgspec
 
 from capray.play.cast import stage_of_raw
+from capray.play.film import Camera
+from capray.play.helps import Table, table_of
 from capray.play.incidents import incidents
-from capray.play.stage import Shown, Stage
-from capray.scenario.story import variants_of
+from capray.play.stage import Shown, Stage, with_steps
+from capray.scenario.story import Story, variants_of
 from capray.scenario.written import read_toml
 
 
@@ -28,7 +30,7 @@ class Side(NamedTuple):
 class Telling(NamedTuple):
     """All that a page tells of one story. `name`: by which `capray play` finds it; `title` may be
     empty; `line`: what happened, in a sentence; `still`: the moment that a picture rests on, if the
-    table of incidents names one."""
+    table of incidents names one; `story`: the file's own sentence; `helps`: of an incident."""
 
     name: str
     title: str
@@ -37,6 +39,8 @@ class Telling(NamedTuple):
     policy: str
     sides: tuple[Side, ...]
     still: int | None = None
+    story: str = ""
+    helps: Table | None = None
 
 
 def telling_of(file: Path, variant: str = "") -> Telling:
@@ -67,6 +71,8 @@ def telling_of_raw(raw: dict[str, Any], file: Path, variant: str = "") -> Tellin
         policy=str(raw.get("policy", "")),
         sides=tuple(Side(own, one) for own, one in zip(columns, shown)),
         still=incident.still if incident else None,
+        story=str(raw.get("story", "")),
+        helps=table_of(file, raw) if incident else None,
     )
 
 
@@ -74,7 +80,7 @@ def for_player(told: Telling) -> Shown:
     """The films of the first side, their databases called as in its table."""
     side = told.sides[0]
     stores = [{**store, "title": name} for store, name in zip(side.shown.stores, side.columns)]
-    opening = side.shown.opening or f"It happened: {source_words(told.source)[0]}."
+    opening = side.shown.opening or f"{told.story}."
     return msgspec.structs.replace(side.shown, title=told.line, stores=stores, opening=opening)
 
 
@@ -88,5 +94,19 @@ def source_words(source: str) -> tuple[str, str]:
 
 
 def _whole(stage: Stage) -> Shown:
-    """The films to the end of the story: what is lost is known only then."""
-    return stage.show(until=max(one.story.scenario().duration_us for one in stage.stores))
+    """The films to the end of the story: what is lost is known only then. A film goes on for a while
+    after its last step; where others ask all the time it ends with the story, and counts as that."""
+    ends = [_end(store.story) for store in stage.stores]
+    shown = stage.show(until=max(ends))
+    stores = list(shown.stores)
+    for i, (store, end) in enumerate(zip(stage.stores, ends)):
+        if store.story.asks_load() and end < shown.until:
+            camera = Camera(with_steps(store.story, shown.scenes))
+            camera.advance(end)
+            stores[i] = {**stores[i], "film": camera.film()}
+    until = max(store["film"].until for store in stores)
+    return msgspec.structs.replace(shown, stores=stores, until=until)
+
+
+def _end(story: Story) -> int:
+    return story.scenario().duration_us if story.asks_load() else story.scenario().end_us

@@ -42,6 +42,11 @@ class Verdict(msgspec.Struct, frozen=True, kw_only=True):
     rivals: list[tuple[int, int]]
 
     @property
+    def wrong(self) -> str:
+        """What speaks against one truth: `1 write was lost`; empty where nothing does."""
+        return self.answer.partition(": ")[2]
+
+    @property
     def line(self) -> str:
         """`One truth told? No: 1 write was lost`."""
         return f"{self.question} {self.answer}{f'. {self.reach}' if self.reach else ''}"

@@ -5,6 +5,7 @@ Decides: how a story reads.  May not know: how it was run (capray.commands.story
 
 from __future__ import annotations
 
+import re
 import sys
 from collections.abc import Mapping, Sequence
 from itertools import permutations
@@ -16,6 +17,7 @@ from capray.measures.wrong_answers import LOST
 from capray.record.record import FaultWindow
 
 MOST_LINKS = 6  # that a cut's line names
+_CODE = re.compile(r"\(([A-Z_]{4,}) .*\)")  # an error that begins with its own short name
 ACROSS = {
     "fault": "yellow",
     "leader": "cyan",
@@ -48,11 +50,12 @@ class Line(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
 
 class Told(msgspec.Struct, frozen=True, kw_only=True):
     """A whole story: its lines, and the sentences about all of it. `truth`: yes, no or open, whether
-    one truth was told; `verdict`: the same as the story's last line."""
+    one truth was told; `wrong`: what spoke against it; `verdict`: the story's last line."""
 
     lines: list[Line]
     expect: list[Judged]
     truth: str = ""
+    wrong: str = ""
     verdict: str = ""
 
     def failed(self) -> list[tuple[str, Judged]]:
@@ -120,7 +123,8 @@ def print_story(title: str, told: Told, heading: str, width: int = 80) -> None:
         row = ["", at.rjust(widths[0]), *([line.said] if line.kind in ACROSS else cells)]
         console.print("  ".join(row).rstrip(), style=style)
         if held and not fits:
-            console.print(held.rjust(min(width, width - room + len(held))), style=style)
+            below = " " * (widths[0] + widths[1] + 8) + held
+            console.print(below if len(below) <= width else held.rjust(width), style=style)
         if line.judged is not None and failed:
             so = f"EXPECTED {line.judged.expect}, not {line.judged.found}"
             console.print(" " * (widths[0] + 6) + so, style=style)
@@ -134,7 +138,7 @@ def _columns(line: Line) -> tuple[str, str, str, str]:
     if line.kind in ACROSS:
         return seconds(line.at_us), "", "", ""
     took = f" in {_briefly(line.took_us)}" if line.took_us else ""
-    answer = line.answer + took + wrong_words(line)
+    answer = _CODE.sub(r"(\1)", line.answer) + took + wrong_words(line)
     return seconds(line.at_us), line.said, answer, show_nodes(line.held)
 
 

@@ -33,7 +33,7 @@ from capray.scenario.steps import (
 from capray.scenario.workload import LEADER
 from capray.scenario.written import read_toml
 
-OWN = ("story", "source", "names", "seed", "steps", "expect", "claim", "variants")
+OWN = ("story", "source", "names", "seed", "steps", "expect", "claim", "variants", "helps")
 AFTER_US = 1_000_000  # a story without load ends so long after its last step
 AFTER_LOAD_US = 20_000_000  # and one with load so long, as any scenario after its last fault
 LETTERS = "ABCDEFGHIJKLMNOPQRSTUVWXYZ"
@@ -243,7 +243,7 @@ def story_from_dict(raw: Mapping[str, Any]) -> Story:
         raise wrong("expect", expect, "a sentence, or a list of sentences")
     own = {
         name: raw[name]
-        for name in ("names", "story", "source", "seed", "claim", "variants")
+        for name in ("names", "story", "source", "seed", "claim", "variants", "helps")
         if name in raw
     }
     try:

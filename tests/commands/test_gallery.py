@@ -10,7 +10,14 @@ from chromium import CHROMIUM, driven
 from test_cli import call
 
 from capray.commands import gallery as module
+from capray.commands.story import tell
+from capray.measures.measure import measure
+from capray.play import clicks
 from capray.play import incidents as table
+from capray.play.incident_page import incident_page
+from capray.play.told import telling_of
+from capray.scenario.story import read_story
+from capray.simulation.trial import simulate
 
 ROOT = Path(__file__).parents[2]
 FEW = ("postgres-failover-in-43s", "lock-holder-stands-still")
@@ -23,6 +30,7 @@ def site(tmp_path_factory: pytest.TempPathFactory) -> Path:
     whole = table.incidents()
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(table, "incidents", lambda: {name: whole[name] for name in FEW})
+        patch.setattr("capray.play.incident_page.incidents", table.incidents)
         patch.setattr(module, "RESULTS", ("results/not-there", "results/ci-two-nodes"))
         patch.chdir(ROOT)
         module.gallery(out, None, "")
@@ -31,13 +39,30 @@ def site(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 def test_every_page_is_there_and_asks_nobody(site: Path) -> None:
     there = {path.name for path in site.iterdir()}
-    assert there == {"index.html", "lesson.html", "report.html"} | {
-        f"{name}.{kind}" for name in FEW for kind in ("html", "svg")
+    assert there == {"index.html", "lesson.html", "report.html", "lose.svg", "headline.svg"} | {
+        f"{name}.{kind}" for name in FEW for kind in ("html", "film.html", "svg")
     }
     for page in site.glob("*.html"):
         text = page.read_text(encoding="utf-8")
         assert "default-src 'none'" in text, page.name
         assert not re.search(r"""(src|srcset)=["']?https?:""", text), page.name
+        if page.name != "report.html":
+            for file, place in re.findall(r'<a [^>]*href="(?!https:)([^"#$]*)#?([^"]*)"', text):
+                assert f'id="{place}"' in (site / (file or page.name)).read_text() or not place
+                assert not file or file in there, (page.name, file)
+
+
+def test_where_the_site_can_be_touched_links_lead_there() -> None:
+    told = telling_of(table.file_of(FEW[0]))
+    assert f'href="play.html#story={FEW[0]}"' in incident_page(told, touch=True)
+
+
+@pytest.mark.parametrize("variant", ["", "etcd"])
+def test_the_three_clicks_end_as_the_page_says(variant: str) -> None:
+    story = read_story(clicks.FILE, variant)
+    record = simulate(story.scenario(), story.seed)
+    told = tell(story, record, measure(record))
+    assert not told.failed() and told.lines[0].said == "A leads"
 
 
 @pytest.mark.skipif(CHROMIUM is None, reason="no Chromium on this machine")
@@ -45,19 +70,34 @@ def test_a_visitor_clicks_through_from_a_file(site: Path) -> None:
     at = "return location.pathname.split('/').at(-1)"
     with driven() as browser:
         browser.open((site / "index.html").as_uri())
+        step = "document.querySelector('.step:not([hidden])')"
+        for press in ("Cut A off", "Cleo buys the seat at A", "Mend the network"):
+            browser.until(f"return {step}.querySelector('button')?.textContent === {press!r}")
+            browser.js(f"{step}.querySelector('button').click()")
+        said = browser.js(f"return {step}.innerText")
+        assert "You did it." in said and "her seat is free again" in said
+        shown = "return [...document.querySelectorAll('.card:not([hidden])')].map((c) => c.href)"
+        browser.js("document.querySelector('.chips [data-is=PostgreSQL]').click()")
+        assert browser.js(shown) == [(site / f"{FEW[0]}.html").as_uri()]
         card = f"document.querySelector('[href=\"{FEW[0]}.html\"]')"
+        browser.js("document.documentElement.style.scrollBehavior = 'auto'")
         browser.point(*browser.middle(card))
         browser.until(f"return {card}.querySelector('.bar').style.width !== '0px'")  # it plays
         browser.point(*browser.middle(f"{card}.querySelector('h3')"), click=True)
-        browser.until(f"{at} === '{FEW[0]}.html'")
-        film = "document.querySelector('iframe')?.contentWindow.page"
-        browser.until(f"return {film}")
-        browser.js(f"{film}.next()")
-        browser.until(f"return {film}.step === 0")
-        assert "No: 1 write was lost" in browser.js("return document.body.textContent")
-        browser.js("document.querySelector('header a').click()")
-        browser.until(f"{at} === 'index.html' && !!document.querySelector('.go')")
-        browser.js("document.querySelector('.go').click()")
+        browser.until(f"{at} === '{FEW[0]}.html' && document.readyState === 'complete'")
+        seen = browser.js("return document.body.innerText")
+        assert seen.index("2 is gone") < seen.index("Watch it happen") < seen.index("What helps")
+        browser.js("document.querySelector('.watch').click()")
+        frames = browser.js(
+            "return moments.map(() => { const said = moments[at].innerText;"
+            "document.querySelector('[data-by=\"1\"]').click(); return said; })"
+        )
+        assert "West takes over." in "".join(frames) and "No: 1 write was lost" in frames[-1]
+        browser.js("document.querySelector('.steer a').click()")
+        browser.until(f"{at} === '{FEW[0]}.film.html' && globalThis.page")
+        browser.js("page.go(page._end(2))")
+        assert "then West takes over" in browser.js("return document.body.innerText")
+        browser.open((site / "lesson.html").as_uri())
         browser.until(f"{at} === 'lesson.html' && globalThis.page")
         browser.js("page.go(page.shown.until)")
         browser.js(

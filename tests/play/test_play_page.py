@@ -17,6 +17,7 @@ from capray.play.server import Server
 pytestmark = pytest.mark.skipif(CHROMIUM is None, reason="no Chromium on this machine")
 NODE = "document.querySelectorAll('.ring')[{}].querySelector('[data-node=\"{}\"]')"
 STRICT, EAGER = "Cassandra, 2 machines must agree", "Cassandra, one machine may answer"
+SAID = "return document.querySelector('#said').textContent"
 LINES = "return page.shown.scenes.map((scene) => scene.words)"
 
 
@@ -249,7 +250,7 @@ def test_what_a_machine_is_called_is_explained_and_the_leader_has_a_star(
     assert browser.js(stars) == ["hidden", "hidden", "visible"]
     says = "return {}.querySelector('title').textContent"
     assert browser.js(says.format(NODE.format(0, 2))) == (
-        "C: holds nothing, leader (all writes go through it)"
+        "C: holds free, leader (all writes go through it)"
     )
     mark = "document.querySelectorAll('#marks i')[2]"
     assert browser.js(f"return {mark}.title") == "30.0 s write seat = ann at A"
@@ -400,3 +401,46 @@ def test_a_write_without_an_answer_may_have_happened(browser: Browser, tmp_path:
         "write ann at A was answered ok; bob came after it.",
         "write bob at C got no answer: C asked A, and waited; A could not be reached. It took effect all the same.",
     ]
+
+
+def test_the_banner_of_a_free_cluster_leads_to_a_lost_write(browser: Browser) -> None:
+    stage = stage_of(None, ["redis"], ["down_after=2s"], {"nodes": 4})
+    with Server(stage) as server:
+        thread = Thread(target=server.serve_forever, kwargs={"poll_interval": 0.02})
+        thread.start()
+        try:
+            browser.open(server.url)
+            said = [browser.js(SAID)]
+            for step, seconds in (
+                ("cut A|B,C,D", 0),
+                ("", 8),
+                ("write x = dan at A", 1),
+                ("heal", 19),
+            ):
+                if step:
+                    browser.js(f"return page.act({step!r}).then(() => page.stop())")
+                browser.js(f"page.go(page.at + {seconds}e6)")
+                said.append(browser.js(SAID))
+        finally:
+            server.shutdown()
+            thread.join()
+    assert said[0] == "Make Redis lose a write. First click A, and cut it off."
+    assert said[1].startswith("A is cut off, and still leads.")
+    assert said[2].startswith("Two leaders: A and ") and "Write ann at A." in said[2]
+    assert said[3].endswith("Now heal the network: whose write is gone?")
+    assert said[4].startswith("You did it. The write of dan was answered ok, and it is gone.")
+    assert not browser.errors()
+
+
+def test_on_a_phone_the_caption_says_that_both_were_told_yes(
+    browser: Browser, server: Server
+) -> None:
+    browser.size(390, 800)
+    browser.open(server.url)
+    browser.js("page.go(page._end(3))")
+    assert browser.js(SAID).endswith("which still reaches B. Below, both were told yes.")
+
+
+def test_a_log_gets_an_empty_cluster_in_place_of_the_lesson() -> None:
+    shown = stage_of(None, ["kafka"], [], {}).show()
+    assert not shown.scenes and "append" in shown.answers

@@ -23,7 +23,7 @@ INCIDENTS = Path(__file__).parents[2] / "experiments" / "incidents"
         ("1s cut A,B|C,D,E", "The network breaks: A and B cannot reach the others."),
         ("1s cut A|B", "The network breaks: A and B do not reach each other."),
         ("1s cut isolate-leader", "The network breaks: The leader reaches nobody."),
-        ("1s cut A|B|C", "The network breaks: A | B | C do not reach each other."),
+        ("1s cut A|B|C", "The network breaks: 3 parts do not reach each other."),
         ("1s skew B by -5s", "The clock of B jumps back by 5s."),
         ("1s slow A by 50", "A becomes 50 times as slow."),
     ],

@@ -37,7 +37,48 @@ for (const card of cards) {
 if (matchMedia("(hover: none)").matches) {
   addEventListener("scroll", () => {
     const far = (card) => Math.abs(card.getBoundingClientRect().top + 80 - innerHeight / 2);
-    const near = cards.reduce((least, card) => (far(card) < far(least) ? card : least));
+    const near = cards.filter((card) => !card.hidden).reduce((least, card) => (far(card) < far(least) ? card : least), cards[0]);
     play(far(near) < 140 ? near : null);
   }, {passive: true});
 }
+
+// The three clicks: the button, or the machines themselves.
+const ALONE_MS = 1800, steps = [...document.querySelectorAll(".step")];
+
+function turnTo(number) {
+  const hadFocus = document.activeElement.closest(".clicks") || steps.some((step) => !step.hidden && step.matches(".waits"));
+  steps.forEach((step, i) => { step.hidden = i !== number; });
+  if (hadFocus) steps[number].querySelector(".go")?.focus({preventScroll: true});
+  if (steps[number].matches(".waits")) setTimeout(() => turnTo(number + 1), ALONE_MS);
+}
+
+steps.forEach((step, i) => {
+  step.onclick = ({target}) => {
+    if (target.closest(".again")) turnTo(0);
+    else if (target.closest("button, .on-a .machines, .on-cut .machines")) turnTo(i + 1);
+  };
+});
+
+// The incidents by what broke and by database; a few at first.
+const FEW = 8, all = document.querySelector(".all"), chips = [...document.querySelectorAll(".chips button")];
+
+function sift(most) {
+  const chosen = chips.filter((chip) => chip.ariaPressed === "true").map((chip) => chip.dataset.is);
+  const shown = cards.filter((card) => chosen.every((one) => card.dataset.is.split("|").includes(one))).slice(0, most);
+  for (const card of cards) card.hidden = !shown.includes(card);
+  all.hidden = shown.length === cards.length;
+  document.querySelector(".cards + .none").hidden = shown.length > 0;
+}
+
+for (const chip of chips) {
+  chip.onclick = () => {
+    const was = chip.ariaPressed === "true";
+    for (const other of chip.parentElement.querySelectorAll("button")) other.ariaPressed = String(other === chip && !was);
+    sift();
+  };
+}
+all.onclick = () => {
+  for (const chip of chips) chip.ariaPressed = "false";
+  sift();
+};
+sift(FEW);

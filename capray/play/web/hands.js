@@ -5,6 +5,7 @@ import {make} from "./figures.js";
 import {keysTo} from "./people.js";
 
 const SHORT = 30; // a shorter stroke is a click
+const EDGE = 8; // between the menu and what is beside it
 const LOCK = "door", COUNTER = "likes"; // what is locked, and counted, by hand
 const NAMES = ["ann", "bob", "cleo", "dan", "eva", "finn", "gina", "hugo", "ida", "jack", "kim", "leo"];
 
@@ -29,7 +30,7 @@ export function sidesOf(stroke, places) {
 }
 
 /** A value that nobody has written yet: a name, or a number where numbers are added up. */
-function fresh(shown) {
+export function fresh(shown) {
   const used = new Set(writtenValues(shown)), name = NAMES.find((one) => !used.has(one));
   if (name && !shown.counts) return name;
   let value = 1;
@@ -120,7 +121,7 @@ export class Hands {
     const withLevel = () => (level.value ? ` with ${level.value}` : "");
     const write = make("form", {onsubmit: (event) => {
       event.preventDefault();
-      does(() => `write ${key.value} = ${written(value.value)} at ${name}${withLevel()}`)();
+      does(() => this._write(key.value, value.value, name) + withLevel())();
     }}, key, " = ", value, make("button", {class: "main"}, "Write"));
     const button = (text, words, title) => make("button", {type: "button", title, onclick: does(() => words)}, text);
     if (PHONE.matches) return this._sheet(node, {name, rest, does, value, key, button, withLevel}, [write,
@@ -130,7 +131,7 @@ export class Hands {
       rest.length > 1 ? this._linksOf(node, rest) : ""], near);
     this.menu.replaceChildren(
       make("b", {}, `At ${name}`), write,
-      make("button", {type: "button", onclick: does(() => `read ${key.value} at ${name}${withLevel()}`)}, "Read"),
+      make("button", {type: "button", onclick: does(() => this._read(key.value, name) + withLevel())}, "Read"),
       levels.length ? make("label", {}, "with ", level) : "",
       ...this._more(name, key, value, does),
       rest.length ? button("Cut off", `cut ${this._sides([[node], rest])}`, "Cut its links to all others") : "",
@@ -139,20 +140,42 @@ export class Hands {
       rest.length > 1 ? this._linksOf(node, rest) : "",
     );
     this.menu.hidden = false;
-    const at = near.getBoundingClientRect(), size = this.menu.getBoundingClientRect();
-    this.menu.style.left = `${Math.max(8, Math.min(at.x, innerWidth - size.width - 8))}px`;
-    this.menu.style.top = `${Math.min(at.bottom + 6, innerHeight - size.height - 8)}px`;
+    this._place(near);
     this.from = near;
     value.focus();
     value.select();
+  }
+
+  /** A write in a story's words; a log is sent to. */
+  _write(key, value, name) {
+    return `${this._isLog() ? `send ${key}` : `write ${key} =`} ${written(value)} at ${name}`;
+  }
+
+  _read(key, name) {
+    return `${this._isLog() ? `poll ${key} from 0` : `read ${key}`} at ${name}`;
+  }
+
+  _isLog() {
+    return this.page.shown.answers.includes("append");
+  }
+
+  /** Put the menu beside the cluster, on the node's side where there is room; else below the node. */
+  _place(near) {
+    const at = near.getBoundingClientRect(), all = near.parentElement.getBoundingClientRect(), size = this.menu.getBoundingClientRect();
+    const sides = [all.left - size.width - EDGE, all.right + EDGE];
+    if (at.x + at.width / 2 > all.x + all.width / 2) sides.reverse();
+    const left = sides.find((x) => x >= EDGE && x + size.width <= innerWidth - EDGE);
+    const top = left === undefined ? at.bottom + 6 : at.y + (at.height - size.height) / 2;
+    this.menu.style.left = `${left ?? Math.max(EDGE, Math.min(at.x, innerWidth - size.width - EDGE))}px`;
+    this.menu.style.top = `${Math.max(EDGE, Math.min(top, innerHeight - size.height - EDGE))}px`;
   }
 
   /** On a telephone: three choices from below, and the others behind "More". */
   _sheet(node, {name, rest, does, value, key, button}, others, near) {
     const isOff = rest.length > 0 && rest.every((other) => this.page.cutBetween(node, other) !== null);
     this.menu.replaceChildren(make("b", {}, name), make("div", {class: "three"},
-      make("button", {type: "button", onclick: does(() => `write ${key.value} = ${written(String(value.value))} at ${name}`)}, "Write ", make("small", {}, value.value)),
-      make("button", {type: "button", onclick: does(() => `read ${key.value} at ${name}`)}, "Read"),
+      make("button", {type: "button", onclick: does(() => this._write(key.value, value.value, name))}, "Write ", make("small", {}, value.value)),
+      make("button", {type: "button", onclick: does(() => this._read(key.value, name))}, "Read"),
       rest.length ? isOff ? button("Mend", "heal") : button("Cut off", `cut ${this._sides([[node], rest])}`) : ""),
     make("details", {}, make("summary", {}, "More"), ...others));
     this.menu.removeAttribute("style");

@@ -1,10 +1,11 @@
 // The page: films of stores side by side, time, and what is told of it.
 
 import {SECOND, isFast, isSlow, later, seconds, settled, stretches, turnsOf} from "./clock.js";
-import {Ring, answer, answered, decider, newest} from "./ring.js";
+import {PHONE, Ring, answer, answered, decider, newest, takeover} from "./ring.js";
 import {People, holdTogether, whyWaits} from "./people.js";
 import {Figures, doings, make, proof} from "./figures.js";
-import {Hands, isForPage} from "./hands.js";
+import {banner} from "./banner.js";
+import {Hands, fresh, isForPage} from "./hands.js";
 import {LACKS, bothTold, mended, outcome, reason} from "./outcome.js";
 import {Server} from "./server.js";
 
@@ -12,15 +13,14 @@ import {Server} from "./server.js";
 const $ = (id) => document.getElementById(id);
 const FAST = 10;
 const AHEAD = 20 * SECOND; // films are asked for so long before they are needed
-const YOURS = "Click a machine to write or read there. Draw a line across the links to cut them, or click one link.";
-const TAP = "Tap a machine to write or read there; draw a line across the links to cut them.";
-const TRY = (name) => `Try this: click ${name} and choose “Cut off”. Click it again, and write something.`;
+const TOLD_NEXT = /\s*[^.]*:$/; // how a remark ends that leads to what was told
 
 class Page {
   /** @param {import("./types.js").Shown} shown */
   constructor(shown) {
     this.server = new Server((text) => this.note(text));
     this.running = this.fast = false;
+    this.since = 0; // from when on the story is the visitor's
     this.told = shown.scenes.length > 0; // from step to step, as its author tells it; else time runs on
     this.columns = shown.stores.map((store) => this._column(shown, store));
     $("stores").style.setProperty("--count", shown.stores.length);
@@ -75,7 +75,10 @@ class Page {
     const {scenes} = this.shown, scene = scenes[step];
     if (!scene) return scenes[0].at - 1;
     const isLastWrite = step === scenes.length - 1 && !["read", "poll"].includes(scene.do); // its copies are under way
-    return isLastWrite ? this._last(step) : settled(this.shown, this.stretches, scene.at, this._last(step));
+    const last = this._last(step);
+    if (isLastWrite) return last;
+    const turns = this.shown.stores.map(({film}) => takeover(film, scene.at, last)?.[0] ?? 0);
+    return Math.max(settled(this.shown, this.stretches, scene.at, last), ...turns);
   }
 
   /** Go on to the next scene, and run until there is no more to see of it. */
@@ -175,6 +178,7 @@ class Page {
     const shown = await this.server.films({opening: this.shown.opening, scenes}, at + AHEAD);
     if (!shown) return;
     if (gone && !this.told) this.note(`What you did later (${gone}) is gone: time was turned back`);
+    this.since = this.told ? at : Math.min(this.since, at);
     this.told = false;
     this.load(shown);
     this.at = this.furthest = at;
@@ -183,6 +187,7 @@ class Page {
 
   /** From here on the story is the visitor's. */
   takeOver() {
+    this.since = this.at;
     this.told = false;
     this.draw();
     this.columns[0].ring.nodes[0].group.focus();
@@ -239,7 +244,7 @@ class Page {
     const clicks = {next: () => this.next(), previous: () => this.previous(), run: () => this.toggle(),
       back: () => this.moment(-1), on: () => this.moment(1), fast: () => this.hurry(), heal: () => this.heal(), more: () => this._more(),
       "save-story": () => this.server.saveStory(this.shown, this.at),
-      "save-page": () => this.server.savePage(this.shown, this.at)};
+      keep: () => this.server.savePage(this.shown, this.at), "save-page": () => this.server.savePage(this.shown, this.at)};
     for (const [id, does] of Object.entries(clicks)) $(id).addEventListener("click", does);
     document.addEventListener("keydown", (event) => {
       if (isForPage(event) && this.press(event.key)) event.preventDefault();
@@ -274,7 +279,7 @@ class Page {
     this.furthest = Math.max(this.furthest, this.at);
     this.columns.forEach((column, i) => {
       const {film} = this.shown.stores[i];
-      column.ring.show(this.at, before);
+      column.ring.show(this.at, before, this._opensWithValue() ? this._end(0) : this.at);
       column.people.show(this.at);
       column.figures.show(this.at, this.ended);
       this._doing(column, film);
@@ -291,6 +296,11 @@ class Page {
     this._line();
   }
 
+  /** Whether the story waits to be begun, and its first step only puts down what is there at first. */
+  _opensWithValue() {
+    return this.told && this.step < 0 && this.shown.scenes[0].do === "write";
+  }
+
   /** In a told story the machines show what its step is about. */
   _follow() {
     const scene = this.told ? this.shown.scenes[this.step] : undefined;
@@ -304,11 +314,14 @@ class Page {
   _caption() {
     const {scenes, opening, live} = this.shown;
     const {step} = this;
-    const yours = matchMedia("(max-width: 760px)").matches ? TAP : this.names.length > 1 ? `${YOURS} ${TRY(this.names[0])}` : YOURS;
-    const said = !this.told ? (live ? yours : opening) : step < 0 ? opening || this.shown.title : scenes[step].remark || scenes[step].says;
-    if ($("said").textContent !== said) $("said").textContent = said;
+    const {bold, says, kind = ""} = this.told ? this._remark() : live ? this._banner() : {bold: "", says: opening};
+    const said = bold + says, strong = make("b", {}, bold);
+    if (this.said !== said) $("said").replaceChildren(...(!bold ? [says] : this.told ? [`${says} `, strong] : [strong, ` ${says}`]));
+    this.said = said;
     $("said").className = said.length > 110 ? "long" : "";
     $("caption").hidden = !said;
+    $("caption").className = kind;
+    $("keep").hidden = kind !== "done";
     this._came(scenes[step]);
     const last = step === scenes.length - 1;
     $("next").hidden = !this.told || (last && !live);
@@ -317,6 +330,23 @@ class Page {
     document.body.classList.toggle("told", this.told);
     $("previous").hidden = this.told ? step < 0 : !live;
     $("previous").textContent = this.told ? "Back" : "Start over";
+  }
+
+  /** What the author says of the step that is on. A telephone has no room for each store's answer, but
+   * says where two were told yes. */
+  _remark() {
+    const {scenes, opening, title, stores} = this.shown, scene = scenes[this.step];
+    if (!scene) return {bold: "", says: opening || title};
+    const says = scene.remark || scene.says;
+    if (!PHONE.matches) return {bold: "", says};
+    const both = stores.map(({film}) => bothTold(film, this._asked(film, scene), this.at).length > 0);
+    const who = both.every(Boolean) ? "Both" : both[0] ? "Above, both" : "Below, both";
+    return {bold: both.includes(true) ? `${who} were told yes.` : "", says: says.replace(TOLD_NEXT, "") || says};
+  }
+
+  _banner() {
+    const {at, since, shown} = this;
+    return banner(shown.stores, {at, since, cut: this.cuts().at(-1), fresh: fresh(shown), phone: PHONE.matches});
   }
 
   /** On a screen without a pointer, what a title says is told by a tap. */
@@ -348,9 +378,10 @@ class Page {
   _cameOf(store, scene) {
     const {film} = store, op = this._asked(film, scene);
     if (scene.do === "heal") return mended(store, this.key, scene.at, this.at, this.running);
-    if (!op) return [];
+    const turn = scene.do === "cut" || op ? takeover(film, scene.at, this.at + 1) : undefined, took = turn ? `${film.names[turn[1]]} takes over` : "";
+    if (!op) return took ? [took, "stale"] : [];
     const both = bothTold(film, op, this.at), locked = holdTogether(film, this.at).find(({lock}) => lock === op.key);
-    const more = both.length ? `yes to both ${both.join(" and ")}` : locked ? `${locked.names.join(" and ")} both hold ${op.key}` : "";
+    const more = both.length ? `yes to both ${both.join(" and ")}` : locked ? `${locked.names.join(" and ")} both hold ${op.key}` : took && `then ${took}`;
     return [answered(op, this.at), answer(op, this.at)[1], more];
   }
 
@@ -412,8 +443,7 @@ function heading({title, about, film}) {
 /** Which of two stores stands where.
  * @param {import("./types.js").Store[]} stores */
 function places([one, other]) {
-  return [make("span", {}, "Two databases are asked the same. ",
-    `Left: ${one.title}. Right: ${other.title}.`)];
+  return [make("span", {}, `Left: ${one.title}. Right: ${other.title}.`)];
 }
 
 /** Every instant at which a node changed, or a client asked or was told.

@@ -2,9 +2,9 @@
 
 const SVG = "http://www.w3.org/2000/svg";
 export const WIDTH = 760, HEIGHT = 480;
-// on a telephone up to so many machines stand in a row, as the cut parts them
 export const PHONE = matchMedia("(max-width: 760px)");
-const MOST_IN_ROW = 5, END = 118, PARTED = 0.4; // room at its ends, and for a cut, in steps
+// in a column narrower than so many pixels a told story's few machines stand in a row, as the cut parts them
+const NARROW = 470, MOST_IN_ROW = 5, MOST_TO_CUT = 3, END = 118, PARTED = 0.4; // room at its ends, and for a cut, in steps
 // whose colours a value takes, as look.toml has them: people their own, other values the next free ones
 const PEOPLE = ["free", "ann", "bob", "cleo", "dan", "eve"];
 // a node's role in the protocol: how it is called here, and what that means
@@ -61,7 +61,7 @@ export function answer(op, at) {
   if (op.stale) return [`⚠ ${plain(op.result)}`, "stale", "out of date"];
   if (op.type === "ok") return reads(op) || op.f === "increment" ? [`✓ ${plain(op.result)}`, "ok"] : ["✓ ok", "ok"];
   if (op.no) return [op.f !== "cas" ? "no" : op.value[0] === null ? "no: taken" : `no: not ${plain(op.value[0])}`, "no"];
-  if (op.error === "timeout" || op.type === "info") return ["? no answer", "silent"];
+  if (op.error?.startsWith("timeout") || op.type === "info") return ["? no answer", "silent"];
   return ["✗ refused", "refused"];
 }
 
@@ -118,7 +118,8 @@ export class Ring {
   constructor(shown, store) {
     this.names = store.film.names;
     this.count = this.names.length;
-    this.row = PHONE.matches && this.count <= MOST_IN_ROW;
+    const narrow = PHONE.matches || innerWidth / shown.stores.length < NARROW;
+    this.row = narrow && this.count <= (shown.scenes.length ? MOST_IN_ROW : MOST_TO_CUT);
     this.high = !this.row ? HEIGHT : store.film.people.length ? 400 : 290;
     this.large = this.row ? (this.count > 3 ? 1.15 : store.film.people.length ? 1.35 : 1.7) : 1; // what clients were told
     if (this.row) this.places = inRow(store.film);
@@ -217,11 +218,11 @@ export class Ring {
     return [x + side * (this.radius + gap) - (side < 0 ? BOX : 0), y];
   }
 
-  /** Draw the store as it was at an instant; `before`: the instant that was drawn last. */
-  show(at, before) {
+  /** Draw the store as it was at an instant; `before`: the instant that was drawn last; `held`: the one of which the nodes show their values. */
+  show(at, before, held = at) {
     this._showSides(at);
-    const led = this._isLed(at);
-    for (let node = 0; node < this.count; node += 1) this._showNode(node, at, led);
+    const led = leadersAt(this.film, at).length > 0;
+    for (let node = 0; node < this.count; node += 1) this._showNode(node, held, led);
     this._showClients(at);
     this._showMessages(at, before);
   }
@@ -264,14 +265,6 @@ export class Ring {
     return apart ? groups : [];
   }
 
-  /** Whether some machine leads at an instant. */
-  _isLed(at) {
-    return this.film.looks.some((looks) => {
-      const [, up, , role] = looks[Math.max(0, newest(looks, at))];
-      return up && ROLES[role]?.[0] === "leader";
-    });
-  }
-
   _showNode(node, at, led) {
     const looks = this.film.looks[node];
     const place = newest(looks, at), drawn = this.nodes[node], now = `${place} ${led}`;
@@ -286,6 +279,7 @@ export class Ring {
     drawn.disc.setAttribute("stroke-dasharray", up ? "none" : "6 6");
     drawn.group.classList.toggle("down", !up);
     drawn.value.textContent = up ? (value === undefined ? "–" : plain(value)) : "off";
+    drawn.value.style.scale = this.small ? 1 : Math.min(1, (this.row || PHONE.matches ? 5 : 8) / drawn.value.textContent.length);
     const [called, meaning] = role === "follower" && !led ? ["no leader", "the one that it followed is gone"] : ROLES[role] ?? [role, ""];
     const leads = up && called === "leader";
     drawn.role.textContent = this.small || leads ? "" : paused ? "paused" : called;
@@ -411,6 +405,18 @@ function inRow({names, faults}) {
   });
   return places;
 }
+
+/** The nodes that take themselves for the leader. @param {import("./types.js").Film} film @param {number} at */
+export const leadersAt = ({looks}, at) => looks.flatMap((own, node) => {
+  const [, up, , role] = own[Math.max(0, newest(own, at))];
+  return up && ROLES[role]?.[0] === "leader" ? [node] : [];
+});
+
+/** When a node takes over while another still leads, between two instants: [when, who]; else undefined.
+ * @param {import("./types.js").Film} film @param {number} from @param {number} to */
+export const takeover = (film, from, to) => film.looks.flatMap((own, node) => own
+  .filter(([at, , , role], i) => from < at && at < to && ROLES[role]?.[0] === "leader" && own[i - 1]?.[3] !== role && leadersAt(film, at).length > 1)
+  .map(([at]) => [at, node])).sort(([a], [b]) => a - b)[0];
 
 /** Whether a client was answered, be it by a no. @param {import("./types.js").Asked} op */
 export const isAnswered = ({type, no}) => type === "ok" || Boolean(no);

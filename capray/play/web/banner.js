@@ -1,0 +1,67 @@
+// What stands above a cluster that is the visitor's own: a task, what has just happened, and what to
+// try next.
+
+import {isAnswered, leadersAt, plain, writes, wrote} from "./ring.js";
+
+/** @typedef {import("./types.js").Store} Store */
+/** @typedef {{bold: string, says: string, kind?: string}} Banner  `kind`: warn, or done */
+
+const HOW = "Click a machine to write or read there. Draw a line across the links to cut them, or click one link.";
+const HOW_TO_TAP = "Tap a machine to write or read there; draw a line across the links to cut them.";
+const BESIDE = " The same clicks at etcd: capray play --policy redis --policy etcd --nodes 5";
+
+/** A store's name without its settings. @param {Store} store */
+const brand = ({title}) => title.split(/, | with | under /)[0];
+
+/** A write that is gone, or a read that was out of date. @param {Store} store */
+function won({film}, {since, at}) {
+  const lost = film.asked.findLast((op) => op.at >= since && op.gone <= at);
+  if (lost) return `The write of ${plain(wrote(lost))} was answered ok, and it is gone.`;
+  const old = film.asked.findLast((op) => op.at >= since && op.stale && op.ended <= at);
+  return old && !film.asked.some((op) => op.at >= since && op.at <= at && op.lost) ? `A read found ${plain(old.result)}, which was out of date.` : "";
+}
+
+/** What there is to say while the network is cut. @param {Store} store @returns {Banner | undefined} */
+function whileCut({film, decides}, {at, cut, fresh}) {
+  const asked = film.asked.filter((op) => op.at >= cut.at && op.ended <= at), leaders = leadersAt(film, at);
+  const [old] = leadersAt(film, cut.at), small = cut.groups.reduce((least, side) => (side.length < least.length ? side : least), cut.groups[0] ?? []);
+  const name = (node) => film.names[node], told = asked.filter((op) => writes(op) && op.type === "ok");
+  const away = asked.findLast((op) => !isAnswered(op)), isLast = away && away === asked.at(-1);
+  if (leaders.length > 1 && decides === "primary" && !isLast) {
+    const then = told.some((op) => small.includes(op.node)) ? "Now" : `Write ${fresh} at ${name(old ?? leaders[0])}. Then`;
+    return {bold: `Two leaders: ${leaders.map(name).join(" and ")}.`, says: `Neither knows of the other. ${then} heal the network: whose write is gone?`, kind: "warn"};
+  }
+  const pair = film.verdict.rivals.findLast(([, second]) => told.includes(film.asked[second]));
+  if (pair) return {bold: `Yes to both ${pair.map((i) => plain(wrote(film.asked[i]))).join(" and ")}.`, says: "Now heal the network: whose write is gone?", kind: "warn"};
+  if (isLast) return {bold: `Turned away at ${name(away.node ?? small[0])}.`, says: "That is the price of one truth. Try the other side, or heal the network."};
+  if (decides === "primary" && small.includes(old)) {
+    return {bold: `${name(old)} is cut off, and still leads.`, says: "Let time run: do the others choose a new leader? 10× hurries."};
+  }
+  return undefined;
+}
+
+/** The first task. @param {Store[]} stores @returns {Banner} */
+function task(stores, {at, phone}) {
+  const store = stores.find(({decides}) => decides === "primary") ?? stores[0], {names} = store.film;
+  const how = phone ? HOW_TO_TAP : HOW, first = names[leadersAt(store.film, at)[0] ?? 0], click = phone ? "tap" : "click";
+  if (names.length < 2) return {bold: "", says: how};
+  if (brand(store) === "Redis") return {bold: "Make Redis lose a write.", says: `First ${click} ${first}, and cut it off.`};
+  return {bold: "", says: phone ? how : `${how} Try this: click ${first} and choose “Cut off”. Click it again, and write something.`};
+}
+
+/** `now`: {at; since: when the visitor took over; cut: the newest that is there; fresh: the value
+ * that would be written next; phone}. @param {Store[]} stores @returns {Banner} */
+export function banner(stores, now) {
+  const within = (store) => (stores.length > 1 ? `${store.title}: ` : "");
+  for (const store of stores) {
+    const says = won(store, now), beside = stores.length === 1 && brand(store) === "Redis" ? BESIDE : "";
+    if (says) return {bold: "You did it.", says: within(store) + says + beside, kind: "done"};
+  }
+  if (now.cut) {
+    const said = stores.map((store) => [store, whileCut(store, now)]).filter(([, one]) => one);
+    const [store, one] = said.find(([, {kind}]) => kind) ?? said[0] ?? [];
+    return one ? {...one, bold: within(store) + one.bold} : {bold: "The network is cut.", says: "Write on one side, then read or write on the other."};
+  }
+  const doomed = stores.some(({film}) => film.asked.some((op) => op.at >= now.since && op.at <= now.at && op.lost));
+  return doomed ? {bold: "The network works again.", says: "The machines compare their copies\u00a0…"} : task(stores, now);
+}

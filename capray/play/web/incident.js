@@ -1,0 +1,27 @@
+// "Watch it happen": the poster gives way to the film, which goes from moment to moment by itself.
+const EACH_MS = 2600;
+const movie = document.querySelector(".movie"), moments = [...movie.querySelectorAll(".moment")], last = moments.length - 1;
+const pause = movie.querySelector('[data-by="0"]'), dots = moments.map(() => document.createElement("i"));
+let at = 0, timer = 0;
+
+/** Show a moment, and go on from there or not. */
+function show(number, runs) {
+  at = Math.max(0, Math.min(last, number));
+  moments.forEach((moment, i) => { moment.hidden = i !== at; });
+  dots.forEach((dot, i) => dot.classList.toggle("on", i <= at));
+  clearTimeout(timer);
+  timer = runs && at < last ? setTimeout(() => show(at + 1, true), EACH_MS) : 0;
+  pause.textContent = timer ? "Pause" : at === last ? "Again" : "Run";
+}
+
+movie.querySelector(".dots").append(...dots);
+document.querySelector(".watch").onclick = ({target}) => {
+  document.querySelector(".poster").hidden = target.hidden = true;
+  movie.hidden = false;
+  show(0, true);
+  pause.focus({preventScroll: true});
+};
+movie.onclick = ({target: {dataset: {by}}}) => {
+  if (by === "0") show(at === last ? 0 : at, !timer);
+  else if (by) show(at + Number(by), false);
+};
