@@ -28,7 +28,8 @@ table{border-collapse:collapse;font-size:14px}td,th{padding:6px 14px 6px 0;text-
 th{color:var(--faint);font-weight:400}td small{display:block;color:var(--faint)}.scroll{overflow-x:auto}
 @media(max-width:760px){table,tbody{display:block}tr:first-child,td:empty{display:none}
 tr{display:flex;flex-wrap:wrap;border-bottom:1px solid var(--rule);padding:4px 0}td{border:0}
-td:first-child{width:100%;font-weight:700}td::before{content:attr(data-is);display:block;color:var(--faint);font-size:12px;font-weight:400}}
+td:first-child{width:100%;font-weight:700}td::before{content:attr(data-is);display:block;color:var(--faint);font-size:12px;font-weight:400}
+tr+tr+tr td:first-child::before{content:none}}
 .no{border-top:2px solid var(--ink);padding-top:12px;margin-top:10px}summary{font-weight:700;cursor:pointer;margin:18px 0 8px}
 pre{white-space:pre-wrap;overflow-wrap:anywhere}
 """

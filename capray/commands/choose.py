@@ -310,7 +310,7 @@ def _foot(answer: Answer, page: Path | None) -> str:
     if answer.left_out:
         are = "is" if answer.left_out == 1 else "are"
         said += f" {answer.left_out} more {are} not clearly better: --all shows every one."
-    return f"{said} {'Add --out DIR for a page.' if page is None else f'Page: {page}'}"
+    return f"{said} {'Add --out DIR for a page.' if page is None else f'Open it: {page}'}"
 
 
 def _print_json(answer: Answer, trials: Trials) -> None:

@@ -88,7 +88,6 @@ def explain(
         Results(out).refuse_other(manifest_of(request, out))
     names = trial.story.node_names() if trial.story else ()
     found = why_of(trial.scenario, trial.seed, end, _show_progress, names)
-    show_line("")
     if found is not None and (figure or out):
         record = only(trial.scenario, trial.seed, request.where)
         if figure is not None:
@@ -102,6 +101,8 @@ def explain(
         print(nothing + (", so nothing is drawn." if figure or out else "."))
     else:
         print(*in_sentences(found), sep="\n")
+        for page in filter(None, (figure, out and out / "report.html")):
+            print(f"Open it: {page}")
 
 
 def _draw(scenario: Scenario, record: Record, found: Why, file: Path) -> None:
@@ -137,6 +138,6 @@ def _show_progress(at: int, runs: int) -> None:
     """One line that is written over in a terminal; elsewhere one for each moment."""
     from capray.why.told import show_at
 
-    line = f"{runs} runs went on with other luck, the newest from {show_at(at)}"
+    line = f"{runs} repetitions, the newest from {show_at(at)}"
     if not show_line(line):
         print(line, file=sys.stderr)

@@ -116,7 +116,8 @@ class Judge:
 
     def complaint(self, scenario: Scenario, seed: int, name: str) -> str:
         """What a trial, run as it is written, has against one claim; "" where that is kept."""
-        complaint = complaint_of(scenario, seed, name)
+        promised = not self.named and name not in self.also
+        complaint = complaint_of(scenario, seed, name, self.promises if promised else None)
         if complaint and self.against:
             try:
                 other = msgspec.structs.replace(scenario, policy=self.against).resolved()
@@ -126,12 +127,13 @@ class Judge:
         return complaint
 
 
-def complaint_of(scenario: Scenario, seed: int, name: str) -> str:
-    """The same of one policy."""
+def complaint_of(scenario: Scenario, seed: int, name: str, promises: Promises | None = None) -> str:
+    """The same of one policy; nothing of what its `promises` do not cover."""
     try:
         claim, invariant = claim_named(name) if name != RUNS else (lambda ended: "", None)
         ended = run(scenario, seed, {} if invariant is None else {name: invariant})
-        return "" if is_late(ended) else claim(ended)
+        excused = promises is not None and promises.excuses(name, ended)
+        return "" if excused or is_late(ended) else claim(ended)
     except (Exception, SystemExit) as error:  # noqa: BLE001 (a policy's own)
         return reason_of(error_text(error)) if name == RUNS else ""
 

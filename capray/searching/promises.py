@@ -18,7 +18,7 @@ from capray.replica.replica import Replica, majority
 from capray.scenario.links import disk_preset, link_preset
 from capray.scenario.scenario import Scenario
 from capray.scenario.settings import settings_of
-from capray.searching.claims import CLAIMS, SETTLED_US
+from capray.searching.claims import CLAIMS, SETTLED_US, Ended
 from capray.searching.draw import FAULTS, WHERE_NAMED
 from capray.studies.ladder.claims import RUNGS, Claim
 from capray.studies.ladder.trial import LEVELS
@@ -173,6 +173,18 @@ def _dynamo(line: Line, settings: Any, nodes: int) -> Line:
     return line if mends else line._replace(unclaimed=MENDED)
 
 
+def _mongodb(line: Line, settings: Any, nodes: int) -> Line:
+    """MongoDB manual 8.0, Write Concern and Read Preference."""
+    name = "mongodb linearizable" if settings.read_concern == "linearizable" else "mongodb"
+    safe = (
+        settings.default_w(nodes) == "majority" and settings.write_concern_majority_journal_default
+    )
+    line = LINES[name if safe else "mongodb w=1"]
+    if settings.read_preference == "primary" and settings.w != 0:
+        return line
+    return line._replace(claims={"": line.claims[""]._replace(level="eventual")})
+
+
 # a policy -> its line, from the ladder's that is most like its settings, these, and the nodes
 BY_SETTINGS: dict[str, Callable[[Line, Any, int], Line]] = {
     "kafka": _kafka,
@@ -180,6 +192,21 @@ BY_SETTINGS: dict[str, Callable[[Line, Any, int], Line]] = {
     "postgres": _postgres,
     "cassandra": _cassandra,
     "dynamo": _dynamo,
+    "mongodb": _mongodb,
+}
+
+
+def _one_timeline_twice(ended: Ended) -> bool:
+    """Whether two promotions got one timeline's number: a standby that has not heard of the first
+    numbers its own alike. PostgreSQL then has nothing to tell the branches apart by."""
+    servers = [getattr(node.replica, "replica", node.replica) for node in ended.trial.nodes]
+    logs = [one.instance.log for one in servers if hasattr(one, "instance")]
+    return len({(log.timeline, log.forks) for log in logs}) > len({log.timeline for log in logs})
+
+
+# a policy and a claim -> whether a trial took a course in which the real store breaks it, too
+EXCUSED: dict[tuple[str, str], Callable[[Ended], bool]] = {
+    ("patroni", "converges"): _one_timeline_twice,
 }
 
 
@@ -231,7 +258,14 @@ class Promises:
         unclaimed = (*line.unclaimed, *UNCLAIMED.get(line.name or self.policy, ()))
         if groups & {"crash", "power"}:
             unclaimed += UNCLAIMED_RESTARTED.get(line.name or self.policy, ())
+        if "no-lost-writes" in claims and "no-lost-writes" in unclaimed and line.name == "mongodb":
+            claims += ("keeps-acknowledged",)
         return tuple(one for one in claims if one not in unclaimed)
+
+    def excuses(self, claim: str, ended: Ended) -> bool:
+        """Whether a promise does not cover what happened in a trial."""
+        excused = EXCUSED.get((self.policy, claim))
+        return excused is not None and excused(ended)
 
     def _locks(self, scenario: Scenario) -> tuple[str, ...]:
         if not self.has_locks or not any(ask.f == "acquire" for ask in scenario.requests):

@@ -29,6 +29,13 @@ SHORT: dict[str, dict[str, Any]] = {
         "start_jitter": "500ms",
     },
     "postgres": {"reconnect_attempts": 2, "reconnect_interval": "1s", "monitor_interval": "1s"},
+    "mongodb": {
+        "election_timeout": "2s",
+        "heartbeat_timeout": "2s",
+        "heartbeat_interval": "400ms",
+        "heartbeat_frequency": "2s",
+        "connect_timeout": "4s",
+    },
     # without pg_rewind an old primary never follows, and nothing after a failover is promised
     "patroni": {"ttl": "20s", "loop_wait": "2s", "retry_timeout": "3s", "use_pg_rewind": True},
 }

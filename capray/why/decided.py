@@ -10,6 +10,7 @@ time over which more of them end so is halved, event by event.
 
 - The end is asked for as a whole: at least half as many requests fare so as in the trial itself. So
   it has a meaning for runs whose clients ask otherwise.
+- Of several faults each is left out in turn, to see which of them it takes.
 - Halving finds the event that looks steepest, which may be chance. So both its sides get runs of
   their own, and where these do not differ a wider time is taken.
 - All follows from the scenario and the seed: what bounds the number of runs is their messages, not a
@@ -18,19 +19,21 @@ time over which more of them end so is halved, event by event.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from typing import Any
 
 import msgspec
+from msgspec.structs import replace
 
 from capray.errors import wrong
 from capray.record.record import Record
+from capray.scenario.faults import Fault
 from capray.scenario.scenario import Scenario
 from capray.simulation.trial import Trial, ready
 from capray.sweep.stats import wilson_interval
 from capray.why.branches import START, Branches
 from capray.why.ends import ENDS, ends_of
-from capray.why.happened import Happened, happened, instants
+from capray.why.happened import FAULT, Happened, fault_in_words, happened, instants
 
 S = 1_000_000
 WORK = 1_000_000  # messages of all runs: some 20 s of a slow processor
@@ -39,6 +42,7 @@ EACH = 3_000  # what a run costs beside them: the copy, and to judge it
 MOST_RUNS, LEAST_RUNS = 12, 5  # from a moment that is told of; none of 5 and all of 5 differ
 LUCK = 0.7  # where more trials of other seeds end so, it is not luck
 WIDER = 3  # halvings that are taken back at once
+MOST_FAULTS = 12  # of more none is left out: it would take minutes
 SETTLED_S = (2, 5, 10)  # after the last fault: when the end may show already
 
 
@@ -77,6 +81,8 @@ class Why(msgspec.Struct, frozen=True, kw_only=True):
     points: list[Point]
     turn: tuple[Point, Point] | None  # just before it was decided, and just after; None: it grew
     events: list[Happened]  # what happened between these, what tells most first
+    needed: list[Happened] = []  # of several faults those without which it does not end so
+    kinds: tuple[str, ...] = ()  # of all its faults
 
 
 class Line:
@@ -211,7 +217,40 @@ def why(
         points=[*(line.points[at] for at in sorted(line.points)), line.end],
         turn=turn,
         events=[] if turn is None else _events(Trial(scenario, seed), turn, record, names),
+        needed=list(_needed(line, seeds, names)),
+        kinds=tuple(fault.kind for fault in record.faults),
     )
+
+
+def _needed(line: Line, seeds: Point, names: Sequence[str]) -> Iterator[Happened]:
+    """The faults without which the trial ends otherwise, and so do its repetitions: surely more of
+    them than with all faults, or all. `seeds`: how those with all faults ended."""
+    whole, record = line.branches, line.record
+    faults = whole.scenario.faults
+    for at, index in _windows(faults, record) if 1 < len(faults) <= MOST_FAULTS else ():
+        others = (*faults[:at], *faults[at + 1 :])
+        fewer = replace(whole.scenario, faults=others, duration_us=whole.scenario.load_us)
+        branches = Branches(fewer, whole.seed, whole.until, whole.count)
+        line.tick(record.faults[index].at, line.runs)
+        counts = branches.leave(whole.until, [0])  # the trial itself: no luck is left to change
+        if counts[0] < line.enough:
+            counts = branches.leave(START, range(LEAST_RUNS), scheduled=True)
+            line.runs += len(counts)
+            without = Point(START, sum(count >= line.enough for count in counts), len(counts))
+            if not without.ended or without.is_below(seeds):
+                yield Happened(FAULT, record.faults[index].at, fault_in_words(record, index, names))
+
+
+def _windows(faults: Sequence[Fault], record: Record) -> list[tuple[int, int]]:
+    """Each fault that struck and its window, by their numbers, in the order in which they struck."""
+    left = dict(enumerate(record.faults))
+    found = []
+    for at, fault in sorted(enumerate(faults), key=lambda it: (bool(it[1].event), it[1].at_us)):
+        fitting = (i for i, one in left.items() if one.kind == fault.kind and one.at >= fault.at_us)
+        if (index := next(fitting, None)) is not None:
+            found.append((at, index))
+            del left[index]
+    return sorted(found, key=lambda pair: pair[1])
 
 
 def _records(scenario: Scenario, seed: int) -> tuple[Record, list[Record]]:

@@ -22,12 +22,14 @@ MANY = 0.05  # of all requests: fewer without an answer are no side without serv
 
 
 class End(NamedTuple):
-    """A bad end: how many requests fared so, and what it is called, of one and of several."""
+    """A bad end: how many requests fared so, and what it is called, of one and of several; `did`:
+    what a run did that ended so."""
 
     count: Callable[[Record], int]
     one: str
     several: str
     least: float = 0.0  # a smaller share of all requests is none
+    did: str = "ended so"
 
     def said(self, count: int) -> str:
         """`1 write was lost`."""
@@ -74,11 +76,27 @@ def _unanswered(record: Record) -> int:
 
 # The worst first: of several that a trial has, the first is asked about.
 ENDS = {
-    "lost": End(_lost, "write was lost", "writes were lost"),
-    "locks": End(_shared, "lock had two holders at once", "locks had two holders at once"),
-    "old": End(_old, "read was out of date", "reads were out of date"),
-    "truth": End(_torn, "pair of answers contradicted one another", "answers contradicted"),
-    "unanswered": End(_unanswered, "request got no answer", "requests got no answer", MANY),
+    "lost": End(_lost, "write was lost", "writes were lost", did="lost a write"),
+    "locks": End(
+        _shared,
+        "lock had two holders at once",
+        "locks had two holders at once",
+        did="gave a lock to two",
+    ),
+    "old": End(_old, "read was out of date", "reads were out of date", did="had reads out of date"),
+    "truth": End(
+        _torn,
+        "pair of answers contradicted one another",
+        "answers contradicted",
+        did="told two truths",
+    ),
+    "unanswered": End(
+        _unanswered,
+        "request got no answer",
+        "requests got no answer",
+        MANY,
+        "left requests unanswered",
+    ),
 }
 
 

@@ -14,6 +14,7 @@ from capray.report.figures.strips import Strips
 from capray.report.figures.svg import PAGE, for_any_window
 from capray.report.told_trial import Trial
 from capray.why.decided import Point, Why
+from capray.why.ends import ENDS
 from capray.why.told import in_sentences, show_at
 
 S = 1_000_000
@@ -36,7 +37,7 @@ def draw_why(
     """The figure as SVG."""
     figure = WithLine(trial, wide, colours)
     said = in_sentences(why)
-    figure.heading(name, said[:2])
+    figure.heading(name, said[:-1])
     figure.y += 20
     figure.sides()
     figure.line(why)
@@ -72,10 +73,12 @@ class WithLine(Strips):
         """How many of the runs that left at each moment ended as badly."""
         high = HIGH[self.wide]
         self.y += 40
-        said = "how many runs end so that go on from here with other luck"
-        self.text(
-            self.left, said if self.wide else "how many end so with other luck from here", 12.5
-        )
+        asked = f"how many runs {ENDS[why.end].did}?"
+        if self.wide:
+            self.text(self.left, f"Repeated from this moment on: {asked}", 12.5)
+        else:
+            self.text(self.left, "Repeated from this moment on:", 12.5, down=-16)
+            self.text(self.left, asked, 12.5)
         self.y += 10
         top, bottom = self.y, self.y + high
         for share in (0, 0.5, 1):

@@ -6,6 +6,7 @@ May not know: why anybody asks.
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable, Sequence
 from functools import partial
 from typing import Any, NamedTuple
@@ -36,6 +37,8 @@ class Happened(NamedTuple):
 
 
 FAULT, ROLE, OTHER, LITTLE = 3, 2, 1, 0
+# what a message is, by its class
+MESSAGES = dict(zip(range(4), ("a write", "an acknowledgement", "a question", "an answer")))
 Called = Callable[[int], str]  # what a machine is called
 
 
@@ -59,8 +62,10 @@ def happened(trial: Trial, until: int, record: Record, names: Sequence[str] = ()
         roles, windows = len(network.role_changes), len(network.windows)
         event = trial.step()
         said = _said(event, called) or _asked(trial, event, called)
+        if said and event[1] >= 0 and event[2] == TIMER and event[5] == REPLICA_TIMER:
+            said += _doing(trial, event[1], called)
         for index in range(windows, len(network.windows)):
-            out.append(Happened(FAULT, event[0], _fault(record, index)))
+            out.append(Happened(FAULT, event[0], fault_in_words(record, index, names)))
         took = [(node, role) for _, node, role in network.role_changes[roles:]]
         if took:
             became = ", and ".join(f"{called(node)} became {role}" for node, role in took)
@@ -74,10 +79,25 @@ def _called(names: Sequence[str], node: int) -> str:
     return names[node] if node < len(names) else f"machine {node}"
 
 
-def _fault(record: Record, index: int) -> str:
-    """`2 of 5 machines, the leader among them, were cut off for 20 s`."""
-    said = what_broke(msgspec.structs.replace(record, faults=[record.faults[index]]))
-    return said[0].lower() + said[1:]
+def fault_in_words(record: Record, index: int, names: Sequence[str] = ()) -> str:
+    """`2 of 5 machines, the leader among them, were cut off for 20 s`; with `names`, which they
+    were."""
+    fault = record.faults[index]
+    said = what_broke(msgspec.structs.replace(record, faults=[fault]))
+    struck = min(fault.groups, key=len) if fault.groups else fault.nodes
+    who = [names[node] for node in struck if node < len(names)]
+    return (
+        said[0].lower() + said[1:] + (f" ({', '.join(who)})" if 0 < len(who) < len(names) else "")
+    )
+
+
+def _doing(trial: Trial, node: int, called: Called) -> str:
+    """What a replica is about by its own account, as a part of a sentence; "" where it has none."""
+    replica = trial.nodes[node].replica
+    doing = getattr(replica, "replica", replica).doing() if trial.nodes[node].up else None
+    if doing is None:
+        return ""
+    return ", and now it " + re.sub(r"\{(\d+)\}", lambda it: called(int(it[1])), doing.says)
 
 
 def _said(event: Entry, called: Called) -> str:
@@ -106,10 +126,9 @@ def _delivery(node: int, event: Entry, called: Called) -> str:
     if event[6] < 0:
         how = "stood" if event[6] == CONNECTED else "was gone"
         return f"the connection of {called(event[3])} and {called(node)} {how}"
-    name = type(event[5]).__name__
-    if event[3] == node:
-        return f"{called(node)} told itself {name}"
-    return f"{called(node)} got {name} from {called(event[3])}"
+    what = MESSAGES.get(getattr(event[5], "kind", -1), "a message")
+    whose = "itself" if event[3] == node else called(event[3])
+    return f"{called(node)} got {what} from {whose} ({type(event[5]).__name__})"
 
 
 def _timer(node: int, event: Entry, called: Called) -> str:
@@ -117,13 +136,17 @@ def _timer(node: int, event: Entry, called: Called) -> str:
     if what == DISK_DONE:
         return f"the disk of {called(node)} had what it was to write"
     if what == REPLICA_TIMER:
-        return f"the timer {_name(event[7])} of {called(node)} ran out"
+        return f"{_name(event[7])} of {called(node)} ran out"
     if what == SERVED and event[7][2] == DELIVERY:
         return _delivery(node, event[7], called)
     return ""
 
 
 def _name(timer: Any) -> str:
-    """A timer's name; of one that calls a method the method's."""
+    """A timer by the name that it was given. One that calls a method has none: where that method's
+    name is several words, they say what it is for."""
     first = timer[0] if isinstance(timer, tuple) and timer else timer
-    return f"`{getattr(first, '__name__', first)}`"
+    if not callable(first):
+        return f"the timer `{first}`"
+    words = [word for word in first.__name__.split("_") if word not in ("", "on", "timer")]
+    return f"a timer ({' '.join(words)})" if len(words) > 1 else "a timer"

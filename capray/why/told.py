@@ -1,4 +1,4 @@
-"""Why a trial ended badly, in three sentences.
+"""Why a trial ended badly, in a few sentences.
 
 Decides: the words.
 May not know: how it was found out.
@@ -13,32 +13,45 @@ from capray.why.happened import FAULT
 
 MOST = 2  # events of a longer time that are named
 LONG_US = 100_000
+FAULTS = {
+    "partition": "cut",
+    "crash-process": "crash",
+    "crash-host": "loss of power",
+    "pause": "pause",
+}
 
 
 def in_sentences(why: Why) -> list[str]:
-    """What happened, when it was decided, and how sure that is."""
-    return [_what(why), _when(why), _how_sure(why)]
+    """What happened, when it was decided, which of several faults it took, and how sure that is."""
+    return [_what(why), _when(why), *_needed(why), _how_sure(why)]
 
 
 def _what(why: Why) -> str:
-    said = ENDS[why.end].said(why.count)
-    seeds = why.seeds
+    end, seeds = ENDS[why.end], why.seeds
+    again = f"{seeds.ended} of {seeds.runs} repetitions {end.did}"
     if why.by_luck:
-        others = f"{seeds.ended} of {seeds.runs} other seeds"
-        return f"{said}, and luck decided: under the same faults {others} end so."
-    if seeds.share == 1:
-        return (
-            f"{said}, whatever the luck: under the same faults all {seeds.runs} other seeds end so."
-        )
-    others = f"{seeds.ended} of {seeds.runs} other seeds"
-    return f"{said}, hardly by luck: under the same faults {others} end so."
+        return f"{end.said(why.count)}. Chance decided it: under the same faults {again}."
+    if why.turn is None:
+        return f"{end.said(why.count)}, and not by chance: {again}, too."
+    one = FAULTS.get(why.kinds[0], "fault") if len(why.kinds) == 1 else "faults"
+    return f"{end.said(why.count)}. The {one} decided it: {again}, too."
+
+
+def _needed(why: Why) -> list[str]:
+    """Nothing where there was one fault, or the one that it took is named already."""
+    said = [f"at {show_at(fault.at)} {fault.said}" for fault in why.needed]
+    if len(said) > 1:
+        return [f"It took {len(said)} faults, and none can be left out: {'; '.join(said)}."]
+    if said and why.needed[0].said not in _when(why):
+        return [f"It would not have happened without one fault: {said[0]}."]
+    return []
 
 
 def _when(why: Why) -> str:
     if why.turn is None:
         if why.by_luck:
             return "No single moment decided: it grew more likely bit by bit."
-        return "No fault decided: where none came it ended so too."
+        return "No fault decided: without any it happened too."
     before, after = why.turn
     sure = "certain" if after.share == 1 else "likely"
     events = _events(why)
@@ -62,14 +75,12 @@ def _events(why: Why) -> str:
 
 
 def _how_sure(why: Why) -> str:
+    did = f" runs {ENDS[why.end].did}"
     if why.turn is None:
         first = why.points[0]
-        return f"Of runs that went on from {show_at(first.at)} with other luck {_share(first)} ended so."
+        return f"Repeated from {show_at(first.at)} on, {_share(first, did)}."
     before, after = why.turn
-    return (
-        f"Just before that {_share(before, ' runs with other luck ended so')}, just after it "
-        f"{_share(after)}."
-    )
+    return f"Repeated from just before that, {_share(before, did)}; from just after it, {_share(after)}."
 
 
 def _share(point: Point, did: str = "") -> str:

@@ -18,11 +18,13 @@ from capray.play.cast import stage_of
 from capray.replica import Replica
 from capray.report.told_trial import trial_of
 from capray.scenario.scenario import Scenario, from_dict
+from capray.scenario.story import story_from_dict
 from capray.simulation.luck import go_on_with_luck
 from capray.simulation.trial import Trial, simulate
 from capray.why import Why, why
 from capray.why.branches import Branches
 from capray.why.figure import draw_why, why_section
+from capray.why.happened import happened
 from capray.why.told import in_sentences
 
 S = 1_000_000
@@ -141,6 +143,26 @@ def test_where_the_schedule_decides_the_fault_is_named() -> None:
     )
 
 
+def test_every_fault_is_named_without_which_it_ends_otherwise() -> None:
+    """A write has no majority only where two are gone; a clock that is set does not matter."""
+    steps = ["100ms cut A|B,C for 2s", "300ms skew C by 1s", "500ms crash B for 2s"]
+    story = story_from_dict({"policy": "abd", "nodes": 3, "steps": [*steps, "1s write x = 1 at C"]})
+    found = why(story.scenario(), names=story.node_names())
+    assert found is not None and [one.at for one in found.needed] == [100_000, 500_000]
+    what, _, took, _ = in_sentences(found)
+    assert what.endswith("The faults decided it: 5 of 5 repetitions left requests unanswered, too.")
+    assert took.startswith("It took 2 faults, and none can be left out: at 0.1 s 1 of 3 machines")
+    assert "for 2 s (A); at 0.5 s " in took and took.endswith("for 2 s (B).")
+
+
+def test_a_timer_that_calls_a_method_is_not_told_by_a_name_in_the_code() -> None:
+    trial = Trial(from_dict({"policy": "kafka", "nodes": 3, "duration": "1s"}), 0)
+    said = {one.said for one in happened(trial, 700_000, trial.record(0), "ABC")}
+    timers = [one for one in said if " ran out" in one]
+    assert timers and all(", and now it " in one for one in timers)
+    assert not any("_" in one or "{" in one for one in said)
+
+
 def test_the_same_runs_come_out_alike_however_many_go_at_once() -> None:
     branches = Branches(tossed(), 1, 3 * S, lambda record: record.history[-1].invoke)
     counts = []
@@ -189,7 +211,7 @@ def test_a_stage_marks_the_turn_of_its_own_steps_alone(tmp_path: Path) -> None:
     assert stage.show().turns == []
     stage.turns = turns_of(stage)
     [turn] = stage.show().turns
-    assert turn.at == S and turn.says.endswith("was cut off for 3 s.")
+    assert turn.at == S and turn.says.endswith("was cut off for 3 s (A).")
     assert stage.show(["1s cut A|B for 1s"]).turns == []
 
 
@@ -210,7 +232,10 @@ def test_a_directory_has_the_line_on_its_page(
     monkeypatch.setattr("capray.commands.report.keep_lesson", lambda _: None)
     trial = NamedTrial(scenario=tossed(), seed=unlucky(tossed()))
     explain(trial, "", None, tmp_path / "new", False)
-    assert capsys.readouterr().out.splitlines() == in_sentences(answer())
+    assert capsys.readouterr().out.splitlines() == [
+        *in_sentences(answer()),
+        f"Open it: {tmp_path / 'new' / 'report.html'}",
+    ]
     page = (tmp_path / "new" / "report.html").read_text()
     assert "Why it ended so" in page and "decided at 2.5 s" in page
     (tmp_path / "why.txt").write_text("somebody's own")
