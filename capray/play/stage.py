@@ -17,7 +17,7 @@ from capray.engines.watchdog import watched
 from capray.errors import Failed, InputError, error_text, show_us, wrong
 from capray.play.film import LONGEST_US, Camera, Film
 from capray.play.sentences import sentence
-from capray.scenario.steps import read_steps, show_time, step_line, step_words
+from capray.scenario.steps import Step, read_steps, show_time, step_line, step_words
 from capray.scenario.story import AFTER_US, Story, asked_by, story_toml
 from capray.simulation.trial import simulate
 
@@ -184,7 +184,16 @@ class Stage:
         last = scenes[-1].at if scenes else 0
         lasts = {"duration": show_time(until)} if until > last + AFTER_US else {}
         stories = [with_steps(store.story, scenes, lasts) for store in self.stores]
-        told = msgspec.structs.replace(stories[0], variants=variants)
+        first, *others = stories
+        variants = {
+            name: one
+            if own.steps == first.steps
+            else {**one, "steps": [*map(step_line, own.steps)]}
+            for (name, one), own in zip(variants.items(), others)
+        }
+        lines = [step_line(step) for step in first.steps]
+        scenes = [msgspec.structs.replace(one, line=line) for one, line in zip(scenes, lines)]
+        told = msgspec.structs.replace(first, variants=variants)
         if changed:
             told = msgspec.structs.replace(told, expect=(), story=self._title(scenes))
         beside = [f"capray run story.toml --variant {name}" for name in self.variants]
@@ -212,11 +221,21 @@ def unexpecting(scene: Scene) -> Scene:
 def with_steps(story: Story, scenes: Sequence[Scene], setup: Mapping[str, Any] = {}) -> Story:
     """The same story with other steps, and a changed set-up. Nobody else begins to ask."""
     steps = read_steps([scene.line for scene in scenes])
+    if story.scenario().keeps_logs:
+        steps = tuple(map(_for_a_log, steps))
     told = msgspec.structs.replace(story, steps=steps, setup={**story.setup, **setup})
     if told.asks_load() and not story.asks_load():
         nobody = {**told.setup.get("workload", {}), "rate": 0}
         return msgspec.structs.replace(told, setup={**told.setup, "workload": nobody})
     return told
+
+
+def _for_a_log(step: Step) -> Step:
+    """What a click means to a store that keeps logs: a write is sent, and a read polls from the
+    beginning."""
+    if step.do == "write" and step.old is None and not step.for_us:
+        return msgspec.structs.replace(step, do="send")
+    return msgspec.structs.replace(step, do="poll", value=0) if step.do == "read" else step
 
 
 def scenes_of(lines: Sequence[str]) -> tuple[str, list[Scene]]:

@@ -18,6 +18,8 @@ from capray.browser.worker import Worker
 from capray.engines import watchdog
 from capray.play.cast import stage_of
 from capray.play.incidents import file_of
+from capray.scenario.story import read_story
+from capray.simulation.trial import simulate
 
 SAMPLE = (OURS / "sample.py").read_text(encoding="utf-8")
 ASKED = "self.waiting.add(request.id)"  # a line that every request passes
@@ -136,3 +138,16 @@ def test_a_mistake_that_only_a_cut_reaches_is_told_with_that_cut(ask):
     assert (clicked[0], clicked[1]["line"]) == (422, line_of(GIVEN_UP))
     status, slip = ask("/break", cast, faults=["cut"], seconds=200)
     assert (status, slip["line"]) == (422, line_of(GIVEN_UP)) and "\nafter: cut" in slip["says"]
+
+
+@pytest.mark.parametrize("policies", [["kafka", "abd"], ["abd", "kafka"]])
+def test_a_log_takes_the_same_clicks_and_the_saved_story_tells_both(ask, tmp_path, policies):
+    cast, steps = {"policy": policies}, ["1s write x = ann at A", "3s read x at B"]
+    stores = ask("/films", cast, steps=steps)[1]["stores"]
+    asked = {name: [op["f"] for op in one["film"]["asked"]] for name, one in zip(policies, stores)}
+    assert asked == {"kafka": ["append", "poll"], "abd": ["write", "read"]}
+    saved = ask("/story", cast, steps=steps)[1]
+    (tmp_path / "story.toml").write_text(saved["toml"])
+    stories = [read_story(tmp_path / "story.toml", variant) for variant in ("", policies[1])]
+    digests = [simulate(story.scenario(), story.seed).digest() for story in stories]
+    assert digests == list(saved["digests"].values())
