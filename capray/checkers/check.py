@@ -135,7 +135,7 @@ def _comes_from_elsewhere(ops: Sequence[Operation], seen: Sequence[Operation], v
 
 
 def _is_pair(value: Any) -> bool:
-    return isinstance(value, list) and len(value) == 2
+    return isinstance(value, (list, tuple)) and len(value) == 2
 
 
 def refuse_level(consistency: str, known: Collection[str]) -> None:
