@@ -7,6 +7,7 @@ May not know: how schedules are drawn or judged.
 from __future__ import annotations
 
 import json
+import shlex
 import time
 from collections.abc import Mapping, Sequence
 from pathlib import Path
@@ -20,6 +21,8 @@ from capray.errors import Failed
 from capray.scenario.scenario import Scenario
 from capray.scenario.story import story_from_dict
 from capray.searching.claims import claim_named
+from capray.searching.draw import read
+from capray.searching.examine import RUNS, run
 from capray.searching.find import Find, earlier
 from capray.searching.search import Search
 from capray.searching.session import search
@@ -72,7 +75,8 @@ def search_and_tell(
         if as_json:
             print(json.dumps(msgspec.to_builtins(find)), flush=True)
             return
-        files = "\n".join(f"  capray {do} {find.story}" for do in ("run", "play", "why"))
+        commands = ("run", "play", "why") if _ends_badly(find) else ("run", "play")
+        files = "\n".join(f"  capray {do} {shlex.quote(find.story)}" for do in commands)
         if find.figure:
             files += f"\n  {find.figure}: who sent what to whom when it was decided"
         late = (
@@ -93,6 +97,13 @@ def search_and_tell(
         print(f"{policy}: nothing found in {tried}")
         if not claims and line.state is not None and line.state.judged:
             print(_what_held(line.state.judged, line.tried))
+
+
+def _ends_badly(find: Find) -> bool:
+    """Whether a find has one of the ends that `capray why` explains."""
+    from capray.why.ends import ends_of
+
+    return find.claim != RUNS and bool(ends_of(run(read(find.scenario), find.seed).record))
 
 
 def _what_held(judged: Mapping[str, int], tried: int) -> str:

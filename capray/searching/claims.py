@@ -122,6 +122,8 @@ def _consistency(name: str) -> Callable[[Ended], str]:
         if verdict.status != "invalid":
             return ""
         history, evidence = ended.record.history, verdict.evidence
+        if ended.trial.scenario.keeps_logs and (lost := _keeps_acknowledged(ended)):
+            return f"not {name}: {lost}"
         by_time = name in ("linearizable", "regular") and not commutes(ended.record)
         stale = stale_reads(history) if by_time else None
         if stale:
@@ -193,7 +195,10 @@ def _keeps_acknowledged(ended: Ended) -> str:
 
 def _lost(seen: Observed, was: str) -> str:
     if seen.logs is not None:
-        lost = [f"{seen.history[at].value} of {seen.history[at].key}" for at in lost_records(seen)]
+        lost = [
+            f"record {op.value} of {op.key}"
+            for op in map(seen.history.__getitem__, lost_records(seen))
+        ]
     else:
         lost = [
             f"{key} = {value}"
