@@ -147,12 +147,13 @@ class Strips(Drawing):
         x = self.left if self.wide else 0.0
         said = {"answered": "answered", **SAID}
         there = {one.mark for one in self.trial.requests}
-        for mark in ("answered", "stale", "lost", "missing"):
-            if mark in there or mark != "lost":
-                stroke = f"M{x + 3:g} {self.y - 11:.1f}v13"
-                self.path(stroke, LOOKS[mark][0], 3 if mark != "missing" else 1.5)
-                self.text(x + 10, said[mark], 13)
-                x += 112 if self.wide else 92
+        if "lost" in there:  # they look alike
+            said["stale"] = "out of date, or lost" if "stale" in there else said["lost"]
+        for mark in ("answered", "stale", "missing"):
+            stroke = f"M{x + 3:g} {self.y - 11:.1f}v13"
+            self.path(stroke, LOOKS[mark][0], 3 if mark != "missing" else 1.5)
+            self.text(x + 10, said[mark], 13)
+            x += (112 if self.wide else 92) + 6 * max(0, len(said[mark]) - len(SAID["stale"]))
         if self.wide:
             many = f"each line is one of {len(self.trial.requests):,} requests"
             self.text(self.width, many, 13, "faint", anchor="end")
