@@ -4,10 +4,9 @@ Decides: when the page is drawn, and what share of a processor that may take.
 May not know: how a page looks, how trials are run.
 
 The first page waits for no engine: one trial of each policy, the one that the page shows anyway, is
-run here, with the very row that the sweep will have of it. Where they take long, the first
-few are shown meanwhile. Another page is drawn as soon as every
-point has a trial. The next pages are drawn less and less often, so that drawing takes at most SHARE
-of a processor.
+run here, with the very row that the sweep will have of it; where they take long, the first few are
+shown meanwhile. Another page is drawn as soon as every point has a trial. The next pages are drawn
+less and less often, so that drawing takes at most SHARE of a processor.
 The sweep's process tells where the sweep stands, a line of JSON at a time, and at last that all trials
 are there. Then the whole page is drawn here, where all is at hand, and written once the sweep is over.
 When the lines end without that, the sweep was stopped or killed, and the page says so.

@@ -18,7 +18,6 @@ from capray.look import TERMINAL, mark, percent
 from capray.report.cut import BOTH, GROUPS, NONE_DID, THEOREM, Cut, Store
 from capray.report.headline import headline
 
-WIDTH = 80
 SIDE = 5  # columns of a side's share
 MOST = 12  # rows below one heading
 
@@ -27,7 +26,7 @@ def print_answer(cut: Cut, sizes: Sequence[Cut] = ()) -> None:
     """`sizes`: the same cut in clusters of each size."""
     console = Console(file=sys.stdout, highlight=False, soft_wrap=True, markup=False)
     between = " " + mark("cut", ascii=not encodes(console.encoding, mark("cut")))
-    for line in lines_of(cut, sizes, min(WIDTH, columns()), between):
+    for line in lines_of(cut, sizes, columns(), between):
         console.print(line)
 
 

@@ -27,7 +27,7 @@ _PIECE = re.compile(  # blanks, and what no line ends in if it can be helped
         (?: `[^`]*`                                # a command within a sentence
           | capray(?:\ [^ ]*[^ ,.;:])+             # the same, up to a comma or a full stop
           | --[a-z-]+\ (?!-)                       # an option and its value
-          | \d\ (?=(?:m?s|min|h)\b)                # a number and its unit
+          | \d\ (?=(?:m?s|min|h|writes?|reads?)\b) # a number and its unit
           | [^ ]
         )+)""",
     re.VERBOSE,
@@ -37,11 +37,13 @@ _ARGUMENT = re.compile(r"""( *)((?:--[a-z-]+ (?!-)|'[^']*'|"[^"]*"|[^ ])+)""")
 
 
 def columns(stream: Any = None) -> int:
-    """The width of the terminal that standard output, or `stream`, goes to; else USUAL."""
+    """The width of the terminal that standard output, or `stream`, goes to; else what COLUMNS
+    says, or USUAL."""
     with suppress(OSError, ValueError):
         if found := os.get_terminal_size((stream or sys.stdout).fileno()).columns:
             return found
-    return USUAL
+    said = os.environ.get("COLUMNS", "")
+    return int(said) if said.isdecimal() and int(said) else USUAL
 
 
 def wrapped(line: str, width: int) -> list[str]:

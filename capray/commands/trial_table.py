@@ -42,7 +42,7 @@ def page_of(
 ) -> list[Text]:
     """The lines. `name`: the database's; `notes`: what must be known of the trial's faults; `page`:
     where more of it is. A narrow terminal has the same rows, in more lines."""
-    width, words = min(width, WIDTH), f"{name}. {in_words(trial)}"
+    words = f"{name}. {in_words(trial)}"
     rows = _rows(trial)
     ends = notes or list(filter(None, [_remark(trial, rows, record, measurement)]))
     said = sum(len(wrapped(one, WIDTH)) for one in (words, *ends))

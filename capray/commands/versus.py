@@ -19,7 +19,6 @@ from capray.look import TERMINAL, dots, mark, percent
 from capray.report.cut import Served, Store
 from capray.report.told_comparison import DASH, MINUS, Versus
 
-WIDTH = 80
 KINDS = ("writes", "reads")
 DOTS = 10
 SURE = "(95% sure)"
@@ -29,7 +28,7 @@ _WITHOUT = str.maketrans({MINUS: "-", DASH: "-"})  # in a terminal that has only
 def print_versus(told: Versus, page: Path | None = None) -> None:
     """Print what changed. `page`: where it was drawn."""
     console = Console(file=sys.stdout, highlight=False, soft_wrap=True, markup=False)
-    ascii, width = not encodes(console.encoding, mark("stale")), min(WIDTH, columns())
+    ascii, width = not encodes(console.encoding, mark("stale")), columns()
     lines = [Text(line, TERMINAL["answer"]) for line in wrapped(told.said, width)]
     if told.cut is not None:
         table = _stores(told.cut.stores, ascii, KINDS)

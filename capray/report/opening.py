@@ -24,8 +24,9 @@ from capray.report.summary import numbers
 MOST_CUTS = 60  # that a page holds drawn; of more, some lengths are left out of its menu
 FIRST = """
 <section id=answer class=first>{heading}<p class=lead id=proof>{proof}</p>{menus}
-<div class=figure><p class=hint>The shares at the right are of the requests that were answered. A click on a database shows it second by second.</p>
-<div class=desk id=dots>{dots}</div><div class=phone id=dots-narrow>{narrow}</div></div>
+<div class=figure><p class=hint>A click on a database shows it second by second.</p>
+<div class=desk id=dots>{dots}</div><div class=phone id=dots-narrow>{narrow}</div>
+<p class=hint>Lost and out of date are shares of the requests that got an answer.</p></div>
 {links}{data}</section>"""
 LONGER = """
 <section id=longer><h2>When the cut is shorter, or longer</h2>

@@ -20,6 +20,7 @@ from capray.report.cut import Cut, cut_at, opens_with
 from capray.report.figures.points import DEFAULT_DEADLINE_US, Row
 from capray.sweep.differences import Line, Place
 
+Both = tuple[Sequence[Row], Sequence[Row]]  # the rows of the first result, and of the second
 NOBODY = 0.02  # a side of which so few were answered counts as not answered
 MINUS, DASH = "\u2212", "\u2013"
 # What is compared for people, in their words; what the sentence may name comes first. Sides are
@@ -63,7 +64,7 @@ class Versus(NamedTuple):
 
 
 def tell(
-    rows: tuple[Sequence[Row], Sequence[Row]],
+    rows: Both,
     manifests: tuple[Mapping[str, Any], Mapping[str, Any]],
     folders: tuple[str, str],
     table: Sequence[Line],
@@ -71,7 +72,7 @@ def tell(
     """Two results in words. `table`: what `compare_rows` found of them."""
     names = names_of(manifests, folders)
     if not any(map(_is_seen, table)):
-        return _nothing(rows[0], names, table)
+        return _nothing(rows, names, table)
     place = _place(table, opens_with(manifests[0], rows[0]))
     here = [line for line in table if _place_of(line) == place]
     cut = _both(rows, place, names)
@@ -82,9 +83,7 @@ def tell(
     labels = {line["label"] for line in table}
     said = f"{place[0]}: {said}" if len(labels) > 1 else said
     changes = [_change(line, few, many) for line in apart if not _is_part(line, apart)]
-    return Versus(
-        names, said, cut, changes, len(here) - len(apart), _ran(rows[0], place, table, here)
-    )
+    return Versus(names, said, cut, changes, len(here) - len(apart), _ran(rows, place, table, here))
 
 
 def _is_seen(line: Line) -> bool:
@@ -93,7 +92,7 @@ def _is_seen(line: Line) -> bool:
     return bool(line["told_apart"]) and first != second
 
 
-def _nothing(rows: Sequence[Row], names: tuple[str, str], table: Sequence[Line]) -> Versus:
+def _nothing(rows: Both, names: tuple[str, str], table: Sequence[Line]) -> Versus:
     """Two results that are alike wherever both were measured."""
     small = sum(line["told_apart"] is True for line in table)
     said = f"{names[0]} and {names[1]}: no difference that these runs can show."
@@ -148,9 +147,7 @@ def _time(name: str, value: str) -> str:
     return show_us(int(value)) if name.endswith("_us") and value.isdecimal() else value
 
 
-def _both(
-    rows: tuple[Sequence[Row], Sequence[Row]], place: Place, names: tuple[str, str]
-) -> Cut | None:
+def _both(rows: Both, place: Place, names: tuple[str, str]) -> Cut | None:
     """That point of both results as two stores of one cut, the first one first."""
     stores = []
     for own, name in zip(rows, names):
@@ -163,14 +160,15 @@ def _both(
     return cut._replace(stores=tuple(stores))
 
 
-def _ran(rows: Sequence[Row], place: Place, table: Sequence[Line], here: Sequence[Line]) -> str:
+def _ran(rows: Both, place: Place, table: Sequence[Line], here: Sequence[Line]) -> str:
     """What was run: `cassandra, 5 machines, cut for 20s, 8 runs of each`; and where else things
     changed."""
     label, nodes, duration = place
-    policy = next((row.get("policy") for row in rows if row["label"] == label), None)
-    label = (
-        LOOK.names.get(str(policy), label) if len({line["label"] for line in table}) == 1 else label
-    )
+    policies = {
+        next((row.get("policy") for row in own if row["label"] == label), None) for own in rows
+    } - {None}
+    if len({line["label"] for line in table}) == 1:  # of two databases neither is named
+        label = LOOK.names.get(str(next(iter(policies), "")), label) * (len(policies) < 2)
     length = took(duration_us(duration)) if duration[:1].isdigit() else ""
     cut = f", cut for {length}" if duration[:1].isdigit() and duration != "0s" else ""
     runs = max((line["trials"] for line in here), default=0)
@@ -179,7 +177,8 @@ def _ran(rows: Sequence[Row], place: Place, table: Sequence[Line], here: Sequenc
     more = f" Something changed at {len(also)} of {len(others)} other points, too." if also else ""
     if others and not also:
         more = f" Nothing changed at the {len(others)} other points."
-    ran = f"{label}, {nodes} machine{'s' * (nodes > 1)}{cut}, {runs} run{'s' * (runs > 1)} of each."
+    ran = f"{label}, " * bool(label)
+    ran += f"{nodes} machine{'s' * (nodes > 1)}{cut}, {runs} run{'s' * (runs > 1)} of each."
     return ran + more
 
 

@@ -256,9 +256,9 @@ def _what_people_met(trial: Trial) -> str:
     got, nothing = _got(main), _nothing(trial, main)
     if main.lost:  # the loss comes first
         confirmed = main.by_kind["write"][1]
-        lost, *others = _lost(main)
+        lost, *updates = _lost(main)
         share = f"{lost}, {percent(main.lost / confirmed)} of the {confirmed:,} that it confirmed"
-        return f"{share}; {', and '.join([*others, *_old(main), got])}"
+        return f"{share}; {', and '.join([*updates, *_old(main), got])}"
     if main.wrong:
         *first, last = [got, *_wrong(main)]
         joined = "but" if len(first) == 1 and (main.share or 0) >= WELL else "and"

@@ -1,8 +1,8 @@
 """The main job: what does each database give up while the network is cut, and for how long?
 
-Set-ups x lengths of the cut x cluster sizes x seeds. One cut for all: a clean one, with the leader
-among the (n - 1) / 2 nodes that are cut off. The same as `capray sweep`. Its page opens with a
-minute, for after 20 s Redis and PostgreSQL have no new leader yet, and lose nothing.
+Set-ups x lengths of the cut x cluster sizes x seeds. One cut for all: a clean one, with the leader,
+where there is one, among the (n - 1) / 2 nodes that are cut off. The same as `capray sweep`. Its
+page opens with a minute, for after 20 s Redis and PostgreSQL have no new leader, and lose nothing.
 
 `default` has what that page shows, and takes less than a minute on two cores. A point gets 3 seeds,
 and up to 8 where the 95 % interval of the share of requests that were answered during the cut is
@@ -108,11 +108,11 @@ SET_UPS = (
     _set_up("kafka, leader confirms", "Kafka, the leader confirms", "kafka", acks="1"),
     _set_up("mongodb, w=1", "MongoDB, the leader confirms", "mongodb", w=1),
     _set_up(PATRONI, "PostgreSQL under Patroni", "patroni"),
-    _set_up("cassandra ONE, RF n", "Cassandra, one machine may answer", "cassandra", **ONE, **EVERY_NODE),
+    _set_up("cassandra ONE, RF n", "Cassandra, one machine may answer", "cassandra", "majority", **ONE, **EVERY_NODE),
     _set_up("kafka, all confirm", "Kafka, all in sync confirm", "kafka"),
     _set_up("zookeeper, leader in minority", "ZooKeeper", "zookeeper"),
     _set_up("etcd", "etcd", "etcd"),
-    _set_up("cassandra QUORUM, RF n", "Cassandra, {majority} machines must agree", "cassandra", **QUORUM, **EVERY_NODE),
+    _set_up("cassandra QUORUM, RF n", "Cassandra, {majority} machines must agree", "cassandra", "majority", **QUORUM, **EVERY_NODE),
     _set_up("rdbms, server in minority", "A single server", "rdbms"),
     _set_up("patroni, synchronous", "PostgreSQL, a copy must confirm", "patroni", synchronous_mode=True),
 )  # fmt: skip

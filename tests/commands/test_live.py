@@ -12,6 +12,7 @@ from pathlib import Path
 
 import pytest
 
+from capray.commands.compare import compare_directories
 from capray.commands.early_page import Drawer, status_words
 from capray.commands.live import LivePage
 from capray.commands.report import draw
@@ -174,3 +175,25 @@ def test_failures_and_markup_are_told_as_they_are() -> None:
     where = {"done": 1000, "total": 1224, "failed": 3}
     said = status_words(where, False, {"command": "capray sweep <a>"})
     assert said.startswith("<b>1,000 of 1,224 trials</b>, 3 failed") and "&lt;a&gt;" in said
+
+
+def test_where_trials_take_long_the_first_are_shown_meanwhile(
+    half: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("capray.commands.early_page.FIRST_S", 0.0)
+    drawer, there = Drawer(half), []
+    drawer.run_ahead(lambda: there.append(len(drawer.rows)))
+    assert there == [1] and len(drawer.rows) == 2
+
+
+def test_a_single_run_says_that_it_is_one_of_several(whole: Path) -> None:
+    assert "One of 2 runs. 1 of 3 machines" in (whole / "report.html").read_text()
+
+
+@pytest.mark.parametrize(("out", "page"), [("both", "both/comparison.html"), ("a.html", "a.html")])
+def test_two_results_are_drawn_into_a_folder_or_a_page(
+    whole: Path, tmp_path: Path, capsys: pytest.CaptureFixture[str], out: str, page: str
+) -> None:
+    assert compare_directories(whole, whole, [], [], [], False, tmp_path / out, False) == 0
+    assert capsys.readouterr().out.endswith(f"Open it: {tmp_path / page}\n")
+    assert (tmp_path / page).read_text().startswith("<!doctype html>")

@@ -23,6 +23,7 @@ from capray.errors import InputError
     [
         ("ann asks Paris,Rome", ["ann asks Paris,Rome"]),
         ("the machines were cut off for 20 s", ["the machines were cut off for", "20 s"]),
+        ("it answered everybody, but 103 writes", ["it answered everybody, but", "103 writes"]),
         ("  it is said of zookeeper and of etcd", ["  it is said of zookeeper and of", "  etcd"]),
         ("5s  ann writes at London and at Rome", ["5s  ann writes at London and at", "    Rome"]),
         ("Now your own: capray play redis-x", ["Now your own:", "capray play redis-x"]),

@@ -19,13 +19,16 @@ BLIND = {"rate": 4, "keys": 1, "read_share": 0, "update_share": 1, "updates": "b
 CUT = {"shape": "0,1|2,3,4", **WINDOW}
 
 
-def printed(monkeypatch: pytest.MonkeyPatch, encoding: str = "utf-8", **given: Any) -> str:
+def printed(
+    monkeypatch: pytest.MonkeyPatch, encoding: str = "utf-8", width: int = WIDTH, **given: Any
+) -> str:
     """What a person is told of a trial."""
     scenario = from_dict({"policy": "etcd", "duration": "15s", "workload": {"rate": 8}, **given})
     record = simulate(scenario, 0)
     answer = {"policy": record.policy, "nodes": record.nodes, "measurement": measure(record)}
     out = io.TextIOWrapper(io.BytesIO(), encoding=encoding)
     monkeypatch.setattr("sys.stdout", out)
+    monkeypatch.setenv("COLUMNS", str(width))
     describe(answer, record, scenario=scenario)
     out.seek(0)
     return out.read()
@@ -136,7 +139,6 @@ def test_a_narrow_terminal_has_the_same_rows(monkeypatch: pytest.MonkeyPatch, po
     given = {"policy": policy, "faults": [LEADER_CUT]}
     given |= {"settings": {"down_after": "2s"}} if policy == "redis" else {}
     usual = printed(monkeypatch, **given)
-    monkeypatch.setattr("capray.commands.summary.columns", lambda: 60)
-    narrow = printed(monkeypatch, **given)
+    narrow = printed(monkeypatch, width=60, **given)
     assert max(map(len, narrow.splitlines())) <= 60 < max(map(len, usual.splitlines()))
     assert re.findall(r"[\d.,]+", narrow) == re.findall(r"[\d.,]+", usual)

@@ -17,6 +17,7 @@ from capray.report.figures.dots import (
     draw_narrow,
     outcomes,
 )
+from capray.report.figures.lengths import by_length
 from capray.report.figures.points import opened_at, tidy
 from capray.report.headline import headline, in_words
 from capray.report.reasons import LINES
@@ -387,3 +388,10 @@ def test_a_terminal_has_the_rows_and_headings_of_the_figure(width: int) -> None:
     (loser,) = [line for line in lines if "loser" in line]
     assert re.fullmatch(r"  loser +100% \|  50% +25% (of confirmed writes )?lost", loser)
     assert len({line.index("|") for line in lines if "|" in line}) == 1
+
+
+def test_a_panel_has_the_loss_and_says_where_there_is_one_length_only() -> None:
+    short = tidy([SLOW | {"duration": "2s", "duration_us": 2 * S}])
+    loser, slow = by_length([cut_at(short, 5, "2s", S), cut_of(LOSER, SLOW)])
+    assert "only measured at 20 seconds" in loser and "25% of confirmed writes lost" in loser
+    assert "only measured" not in slow and "lost" not in slow

@@ -104,3 +104,10 @@ def test_results_are_called_by_the_setting_in_which_they_differ(
 ) -> None:
     one, other = ({"spec": {"variants": [{"settings": some}]}} for some in settings)
     assert names_of((one, other), ("old", "new")) == names
+
+
+def test_two_databases_are_called_by_their_names() -> None:
+    runs = [{"spec": {"scenario": {"policy": policy}}} for policy in ("etcd", "zookeeper")]
+    assert names_of((runs[0], runs[1]), ("old", "new")) == ("etcd", "ZooKeeper")
+    other = [row | {"policy": "zookeeper"} for row in rows(stale_share_ordered_during=0.1)]
+    assert told(rows(), other).ran.startswith("5 machines, cut for 9 s")
