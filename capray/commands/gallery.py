@@ -16,6 +16,7 @@ from typing import TYPE_CHECKING, Annotated, NamedTuple
 
 import typer
 
+from capray.commands.course import write_touchable
 from capray.commands.terminal_line import show_line
 from capray.errors import InputError, wrong
 from capray.files import replace_file
@@ -40,6 +41,12 @@ def gallery(
     url: Annotated[
         str, typer.Option(help="Where the site will stand: then links to it have a picture.")
     ] = "",
+    touch: Annotated[
+        bool,
+        typer.Option(
+            help="Add the pages that run in a browser; the first time that takes Node.js and a network."
+        ),
+    ] = True,
 ) -> None:
     """Write the lesson, all incidents as films, and what was measured as pages to share."""
     if out.exists() and not out.is_dir():
@@ -53,7 +60,7 @@ def gallery(
 
         if not can_picture():
             raise InputError(f"url: the pictures that it leads to need {EXTRA}")
-    print(build(out, results, url))
+    print(build(out, results, url, touch and write_touchable(out)))
 
 
 def build(out: Path, results: Path | None, url: str, touch: bool = False) -> Path:

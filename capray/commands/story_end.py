@@ -62,7 +62,7 @@ def incident_of(raw: Raw, given: Path) -> Incident | None:
 def _changes(was: Raw, now: Raw) -> list[str]:
     """`down_after 10s`, `nodes 5`."""
     fields = {name: now[name] for name in ("policy", "nodes", "link", "disk") if name in now}
-    changed = {name: value for name, value in fields.items() if value != was.get(name)}
+    changed: Raw = {name: value for name, value in fields.items() if value != was.get(name)}
     had = {name: str(value).lower() for name, value in was.get("settings", {}).items()}
     for name, value in changed_settings(was, now).items():
         if str(value).lower() != had.get(name):

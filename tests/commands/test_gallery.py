@@ -33,7 +33,7 @@ def site(tmp_path_factory: pytest.TempPathFactory) -> Path:
         patch.setattr("capray.play.incident_page.incidents", table.incidents)
         patch.setattr(module, "RESULTS", ("results/not-there", "results/ci-two-nodes"))
         patch.chdir(ROOT)
-        module.gallery(out, None, "")
+        module.gallery(out, None, "", touch=False)
     return out
 
 
@@ -112,7 +112,7 @@ def test_a_full_disk_ends_it_at_the_first_file(
 ) -> None:
     first = next(iter(table.incidents()))
     (tmp_path / f"{first}.svg").symlink_to("/dev/full")
-    code, _, said = call(monkeypatch, capsys, "gallery", "--out", tmp_path)
+    code, _, said = call(monkeypatch, capsys, "gallery", "--out", tmp_path, "--no-touch")
     assert code == 2 and f"{first}.svg" in said and said.count("\n") == 1
     assert len(list(tmp_path.glob("*.html"))) < len(table.incidents()) / 2
 
