@@ -188,15 +188,15 @@ _DECIMAL_COMMA = re.compile(r"(-?[0-9]+),([0-9]+)(\s*[^\W\d_]*)")
 def unframed(text: str) -> str:
     """A table as psql, MySQL, SQLite, Markdown or pandas print it, with tabs between its cells, and
     each line where it was. Other text stays as it is."""
-    head = text[:4000]
+    head = re.sub(r"(?m)^\s*#.*", "", text[:4000])
     has_rule = bool(_RULE.search(head))
-    first = next(filter(str.strip, _RULE.sub("", head).split("\n")), "")
-    has_bars = any(bar in first for bar in _BARS)
-    is_spaced = "  " in first.strip() and not any(sign in first for sign in SEPARATORS)
-    if not has_rule and not is_spaced:
+    head = _RULE.sub("", head)
+    first = next(filter(str.strip, head.split("\n")), "")
+    has_signs = any(sign in head for sign in SEPARATORS)
+    if not has_rule and (has_signs or "  " not in first.strip()):
         return text
     text = _FOOTER.sub("", _RULE.sub("", text))
-    if has_bars:
+    if any(bar in first for bar in _BARS):
         text = re.sub(f"[{_BARS}]", "\t", text)
         return re.sub(r"(?m)^ *\t|\t *$", "", text) if first.lstrip()[0] in _BARS else text
     if any(sign in first for sign in SEPARATORS):
@@ -215,7 +215,12 @@ def _aligned(lines: Sequence[str]) -> str:
         return ""
     if any("  " in filled[0][begin:end].strip() for begin, end in spans):
         return ""
-    return "\n".join("\t".join(line[begin:end].strip() for begin, end in spans) for line in lines)
+    return "\n".join(
+        re.sub(" {2,}", "\t", line)
+        if line.startswith("#")
+        else "\t".join(line[begin:end].strip() for begin, end in spans)
+        for line in lines
+    )
 
 
 def has_decimal_commas(cells: Iterable[Any]) -> bool:

@@ -10,7 +10,6 @@ Sources of the presets are beside them.
 from __future__ import annotations
 
 import math
-import re
 from bisect import bisect_right
 from collections.abc import Sequence
 from functools import lru_cache, partial
@@ -24,10 +23,14 @@ from capray.errors import InputError, note, wrong
 from capray.scenario.measured import (
     column_of,
     is_number,
+    note_round_trips,
     percentiles,
+    percentiles_side_by_side,
     read_lines,
     read_samples_lines,
-    share_column,
+    share_and_time,
+    times_rise,
+    to_both_ends,
     unit_us,
 )
 from capray.scenario.printed import ROUND_TRIP, Lines
@@ -35,8 +38,6 @@ from capray.scenario.tables import BINS, Table
 from capray.text import unit_in
 
 CEILING_US = 1 << 50  # about 36 years: no draw is longer
-_TIME = re.compile(r"(?i)time|latency|delay|duration|trip|rtt")
-_ROUND_TRIP = re.compile(r"(?i)rtt|round.?trip")
 # The import of scipy's takes as long as hundreds of tables.
 _erfc = np.frompyfunc(math.erfc, 1, 1)
 MOST_TIMES = 2000  # that a scenario, and so each trial and each results directory, carries
@@ -395,14 +396,20 @@ def read_quantiles(path: str, field: str, unit: str = "", round_trip: bool = Fal
     them; times are microseconds unless `unit` or the first line says otherwise. Raises InputError
     naming the line that is wrong."""
     lines = read_lines(path, field, lambda cells: all(map(is_number, cells[:2])))
-    return _quantiles_of(percentiles(lines) or lines, path, field, unit, round_trip)
+    return _quantiles_of(
+        percentiles(lines) or percentiles_side_by_side(lines) or lines,
+        path,
+        field,
+        unit,
+        round_trip,
+    )
 
 
 def _quantiles_of(
     lines: Lines, path: str, field: str, unit: str, round_trip: bool, column: str = ""
 ) -> Empirical:
     names = lines.names
-    share, time = _share_and_time(names)
+    share, time = share_and_time(names)
     time = next((at for at, name in enumerate(names) if column and column == name), time)
     name = names[time] if len(names) > 1 else ""
     scale = unit_us(unit, name, field, "us") / (2 if round_trip else 1)
@@ -424,7 +431,7 @@ def _quantiles_of(
                 f" line; {high[1] / scale:g} at {high[0]:g} is below the line before"
             )
     whole = 100 if max((share for share, _ in points), default=0) > 1 else 1
-    points = _to_both_ends([(share / whole, at) for share, at in points], f"{field}: {path}")
+    points = to_both_ends([(share / whole, at) for share, at in points], f"{field}: {path}")
     found = Empirical(points=without_ties(points))
     if problems := found.problems():
         raise InputError(f"{field}: {path}: {problems[0]}")
@@ -433,22 +440,8 @@ def _quantiles_of(
             f"{field}: the times of {path} name no unit and are read as microseconds; a first line "
             "probability,time_ms says milliseconds"
         )
-    _note_round_trips(name, round_trip, field)
+    note_round_trips(name, round_trip, field)
     return found
-
-
-def _to_both_ends(points: list[tuple[float, float]], place: str) -> list[tuple[float, float]]:
-    """Percentiles that begin late or end early: no time is shorter than the first, none longer than
-    the last, which is said."""
-    if len(points) < 2 or not 0 <= points[0][0] < points[-1][0] <= 1:
-        return points
-    (first, least), (last, most) = points[0], points[-1]
-    if (first, last) != (0, 1):
-        note(
-            f"{place} has the percentiles from {100 * first:g} to {100 * last:g}: no time is drawn"
-            " below or above theirs"
-        )
-    return [(0.0, least)] * (first > 0) + points + [(1.0, most)] * (last < 1)
 
 
 def without_ties(points: Sequence[tuple[float, float]]) -> tuple[tuple[float, float], ...]:
@@ -471,28 +464,6 @@ def without_ties(points: Sequence[tuple[float, float]]) -> tuple[tuple[float, fl
     return tuple(reversed(found))
 
 
-def _note_round_trips(name: str, round_trip: bool, field: str) -> None:
-    """Say how a column is read that is called after round trips, where nobody said what it has."""
-    if _ROUND_TRIP.search(name) and not round_trip:
-        note(
-            f"{field}: the times of {name!r} are taken for one way; round_trip = true takes half of"
-            " each"
-        )
-
-
-def _share_and_time(names: Sequence[str]) -> tuple[int, int]:
-    """Which columns hold the probabilities and the times, by their names: a spreadsheet may have
-    them the other way round, or others before them. Without names the first two."""
-    columns = range(len(names))
-    timed = [at for at in columns if unit_in(names[at])]
-    share = share_column(names)
-    if share is None:
-        share = next((at for at in columns if at not in timed), 0)
-    called = [at for at in columns if _TIME.search(names[at])]
-    time = next((at for at in (*timed, *called, *columns[share:], *columns) if at != share), 1)
-    return share, time
-
-
 def read_samples(given: Samples, field: str) -> Samples | Empirical:
     """The same samples, counted in microseconds; of a file of percentiles, those. Raises InputError
     naming what is wrong, and the line where it is a file's."""
@@ -501,14 +472,15 @@ def read_samples(given: Samples, field: str) -> Samples | Empirical:
     name, values = "", list(given.values)
     if given.file:
         lines = read_samples_lines(given.file, field)
-        if shares := percentiles(lines):
+        shares = percentiles(lines) or (None if given.column else percentiles_side_by_side(lines))
+        if shares and times_rise(shares):
             return _in_place_of_samples(shares, given, field)
         name, values = column_of(lines, given.file, given.column, field)
     elif not all(0 <= value < float("inf") for value in values):
         raise wrong(f"{field}.values", min(values), "numbers, 0 or more")
     halved = given.round_trip or name == ROUND_TRIP
     scale = unit_us(given.unit, name, field) / (2 if halved else 1)
-    _note_round_trips(name, halved, field)
+    note_round_trips(name, halved, field)
     if max(values) * scale > CEILING_US:
         raise wrong(field, max(values), f"times of at most {CEILING_US} microseconds")
     return _counted(np.sort(np.rint(np.array(values) * scale).astype(np.int64)))
@@ -516,7 +488,7 @@ def read_samples(given: Samples, field: str) -> Samples | Empirical:
 
 def _in_place_of_samples(lines: Lines, given: Samples, field: str) -> Empirical:
     """Percentiles in a file that was named as one of samples. Raises InputError."""
-    names, time = lines.names, _share_and_time(lines.names)[1]
+    names, time = lines.names, share_and_time(lines.names)[1]
     if given.column and given.column not in names:
         raise wrong(f"{field}.column", given.column, "one of " + ", ".join(names))
     unit_us(given.unit, given.column or names[time], field)  # which samples must have

@@ -41,11 +41,14 @@ from capray.text import (
 
 UNITS = {"ns": 0.001, **UNITS_US}
 # A spreadsheet's errors begin like a remark, and are none.
-_REMARK = re.compile(r"\s*#(?!N/A|REF!|VALUE!|DIV/0!|NUM!|NAME\?|NULL!)")
+_REMARK = re.compile(r"\s*```|\s*#(?!N/A|REF!|VALUE!|DIV/0!|NUM!|NAME\?|NULL!)")
 _BLANKS_BETWEEN = re.compile(r"(?m)^ *[-+.0-9eE]+(?: +[-+.0-9eE]+)+ *$")
-_SHARE = re.compile(r"(?i)prob|quantile|percent|pctl|cdf|share|cumul|fraction|^(?:[pq%]|pct)$")
+_SHARE = re.compile(r"(?i)prob(?!e)|quantile|percent|pctl|cdf|share|cumul|fraction|^(?:[pq%]|pct)$")
 _NAMED_SHARE = re.compile(r"(?i)p([0-9]+(?:\.[0-9]+)?)|([0-9]+(?:\.[0-9]+)?) ?(?:%|th)")
+_TIME = re.compile(r"(?i)time|latency|delay|duration|trip|rtt")
+_ROUND_TRIP = re.compile(r"(?i)rtt|round.?trip")
 _WORD_SHARES = {"min": "0", "median": "50", "max": "100"}
+_SINCE_1970 = 1_200_000_000  # seconds: 2008
 BYTES_A_CELL = 350  # measured
 _TOTAL = re.compile(
     r"(?i)(?:grand |sub)?total|sum(?:me|ma)?|average|avg|mean|median|min(?:imum)?|max(?:imum)?"
@@ -66,6 +69,7 @@ _CLOCKS = frozenset(
         "since",
         "start",
         "started",
+        "starttime",
         "uptime",
         "offset",
         "second",
@@ -122,7 +126,8 @@ def _cells(text: str) -> tuple[Cells, list[str]]:
     lines = [(number, line) for number, line in enumerate(text.splitlines(), 1) if line.strip()]
     if lines and lines[0][1].startswith("sep="):
         del lines[0]
-    data = [one for one in lines if not _REMARK.match(one[1])] if "#" in text else lines
+    has_remarks = "#" in text or "```" in text
+    data = [one for one in lines if not _REMARK.match(one[1])] if has_remarks else lines
     if not data:
         return [], []
     separator = next((one for one in ";\t," for _, line in data[-2:] if one in line), ",")
@@ -310,7 +315,7 @@ def percentiles(lines: Lines) -> Lines | None:
     if not is_number(rows[0][1][at]):
         named = [(number, cells, _percent(cells[at])) for number, cells in rows]
         rows = [(n, [*cells[:at], share, *cells[at + 1 :]]) for n, cells, share in named if share]
-        if len(rows) < 2 or 2 * len(rows) < len(named):
+        if len(rows) < 2 or 2 * len(rows) < len(named) or float(rows[-1][1][at]) < 50:
             return None
         # as shares, since percentiles up to 1 % would be taken for those
         rows = [(n, [*row[:at], repr(float(row[at]) / 100), *row[at + 1 :]]) for n, row in rows]
@@ -322,6 +327,19 @@ def percentiles(lines: Lines) -> Lines | None:
     shares = [float(cells[at]) for _, cells in rows]
     is_rising = shares == sorted(shares) and 2 * len(set(shares)) > len(shares)
     return Lines(names, rows) if is_rising and 0 <= shares[0] < shares[-1] <= 100 else None
+
+
+def percentiles_side_by_side(lines: Lines) -> Lines | None:
+    """A table with a column for each percentile, as Locust and redis-benchmark write it: its only
+    line, or that of all requests, with a line for each. None for another table."""
+    shares = [_percent(re.split(r"[\s_(]", name)[0]) for name in lines.names]
+    rows = [row for row in lines.cells if len(lines.cells) == 1 or "Aggregated" in row[1]]
+    if len({*shares} - {"", "0", "50", "100"}) < 2 or len(rows) != 1:
+        return None
+    (number, cells), unit = rows[0], unit_in(lines.names[shares.index(max(shares))])
+    times = {float(share) / 100: cell for share, cell in zip(shares, cells) if share}
+    told = [(number, [repr(share), times[share]]) for share in sorted(times)]
+    return Lines(["percentile", f"time ({unit})" if unit else "time"], told)
 
 
 def _percent(cell: str) -> str:
@@ -354,11 +372,55 @@ def _place(lines: Lines, column: str, field: str) -> int:
 
 def _is_clock(lines: Lines, at: int) -> bool:
     """Whether a column says when something was measured, and not how long it took: it is called
-    after a clock, and never goes back."""
+    after a clock, and never goes back or has the seconds since 1970."""
     if without_unit(lines.names[at]) not in _CLOCKS:
         return False
     cells = [cells[at] for _, cells in lines.cells if at < len(cells) and cells[at]]
     if not all(map(is_number, cells)):
         return True  # dates
     times = [float(cell) for cell in cells]
-    return len(times) > 1 and all(one < after for one, after in pairwise(times))
+    is_rising = len(times) > 1 and all(one < after for one, after in pairwise(times))
+    return is_rising or min(times, default=0) > _SINCE_1970
+
+
+def share_and_time(names: Sequence[str]) -> tuple[int, int]:
+    """Which columns hold the probabilities and the times, by their names: a spreadsheet may have
+    them the other way round, or others before them. Without names the first two."""
+    columns = range(len(names))
+    timed = [at for at in columns if unit_in(names[at])]
+    share = share_column(names)
+    if share is None:
+        share = next((at for at in columns if at not in timed), 0)
+    called = [at for at in columns if _TIME.search(names[at])]
+    time = next((at for at in (*timed, *called, *columns[share:], *columns) if at != share), 1)
+    return share, time
+
+
+def times_rise(lines: Lines) -> bool:
+    """Whether the times of a table never fall, as those of percentiles do."""
+    at = share_and_time(lines.names)[1]
+    times = [float(row[at]) for _, row in lines.cells if at < len(row) and is_number(row[at])]
+    return times == sorted(times)
+
+
+def to_both_ends(points: list[tuple[float, float]], place: str) -> list[tuple[float, float]]:
+    """Percentiles that begin late or end early: no time is shorter than the first, none longer than
+    the last, which is said."""
+    if len(points) < 2 or not 0 <= points[0][0] < points[-1][0] <= 1:
+        return points
+    (first, least), (last, most) = points[0], points[-1]
+    if (first, last) != (0, 1):
+        note(
+            f"{place} has the percentiles from {100 * first:g} to {100 * last:g}: no time is drawn"
+            " below or above theirs"
+        )
+    return [(0.0, least)] * (first > 0) + points + [(1.0, most)] * (last < 1)
+
+
+def note_round_trips(name: str, round_trip: bool, field: str) -> None:
+    """Say how a column is read that is called after round trips, where nobody said what it has."""
+    if _ROUND_TRIP.search(name) and not round_trip:
+        note(
+            f"{field}: the times of {name!r} are taken for one way; round_trip = true takes half of"
+            " each"
+        )

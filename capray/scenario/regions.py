@@ -121,6 +121,8 @@ def _square(lines: Lines, path: str, field: str) -> tuple[str, list[str], Times]
     columns, unit = without_units(lines.names[1:])
     columns = columns or [str(at) for at in range(len(rows))]
     named = [cells[0] if own else str(at) for at, cells in enumerate(rows)]
+    spelled = {name.casefold(): name for name in named}
+    columns = [name if name in named else spelled.get(name.casefold(), name) for name in columns]
     if sorted(named) == sorted(columns) or named[1:] == columns[:-1]:
         names = list(dict.fromkeys([named[0], *columns]))
     elif named[:-1] == columns[1:]:  # a lower triangle without its empty line and column

@@ -34,6 +34,7 @@ PERCENTILES = {
     "50.000% <= 3 milliseconds (cumulative count 50)\n100.000% <= 90 milliseconds (cumulative)\n"
     "0.000% <= 0.1 milliseconds (cumulative count 0)\n",
     "csv": "quantile,latency_ms\n0,2\n0.5,3\n0.9,60\n1,400\n",
+    "wide": "test,rps,min_latency_ms,p50_latency_ms,p95_latency_ms,p99_latency_ms\nGET,9,1,3,8,70\n",
     "named": "stat,latency_ms\nmin,2\nmean,9\np50,3\np99.9,300\nmax,400\n",
     "markdown": "| percentile | time |\n|---|---|\n| 50% | 3 ms |\n| 99% | 0.4 s |\n",
 }
@@ -51,6 +52,10 @@ def test_percentiles_are_no_samples(tmp_path: Path, tool: str) -> None:
         "700\u00b5s\n1.5ms\n",
         "took\n0.7ms\n0.0015s\n",
         "0.7 ms\n1.5\n",
+        "seconds\ttook_ms\n1800000009\t0.7\n1800000002\t1.5\n",
+        "host,took_ms\np1,0.7\np2,1.5\n",
+        "probe,p,took_ms\n1,1,1.5\n2,2,0.7\n",
+        "```\n# n   took_ms\n  1       0.7\n  2       1.5\n```\n",
         "h : [0], 64 bytes, 1.4 ms (1.4 avg)\nh : [1], timed out\nh : [2], 64 bytes, 3 ms (2 avg)\n",
         (
             '{"type":"Point","data":{"value":0.7},"metric":"http_req_duration"}\n'
@@ -92,7 +97,7 @@ def test_times_for_which_there_is_no_room(tmp_path: Path, monkeypatch: pytest.Mo
     ("text", "options"),
     [
         ("rtt_ms,Bern,C\u00e1diz,Riga\nBern,,,\nC\u00e1diz,40,,\nRiga,30,60,\n", {}),
-        ("rtt_ms,Bern,C\u00e1diz\nC\u00e1diz,40,\nRiga,30,60\n", {}),
+        ("rtt_ms,Bern,c\u00e1diz\nC\u00e1diz,40,\nRiga,30,60\n", {}),
         ("rtt_ms,C\u00e1diz,Riga\nBern,40,30\nC\u00e1diz,,60\n", {}),
         (
             "rtt_ms,Bern,C\u00e1diz,Riga\nBern,\u2014,,30\nCa\u0301diz,40,\u2014,60\nRiga,30,60,x\n",

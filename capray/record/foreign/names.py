@@ -191,7 +191,9 @@ def nested(cells: Mapping[str, Any]) -> dict[str, Any]:
 def refuse_missing(row: Mapping[str, Any], names: Iterable[str], place: str) -> None:
     """Raise InputError where a row lacks one of these fields."""
     for name in names:
-        if row.get(name) is None:
+        if name in row and row[name] is None:
+            raise InputError(f"{place}: not an operation: no {name}; its cell is empty")
+        if name not in row:
             raise InputError(
                 f"{place}: not an operation: no {name}; it has "
                 f"{', '.join(filter(None, row)) or 'nothing'}"
