@@ -5,6 +5,7 @@ Decides: which of a replica's versions are its newest then.  May not know: polic
 
 from __future__ import annotations
 
+from itertools import chain
 from typing import Any
 
 import msgspec
@@ -25,10 +26,10 @@ def held_at(record: Record, key: str, at_us: int) -> dict[int, list[Any]] | None
     A replica whose process is down holds nothing to anyone, and is left out.
     Null where the policy does not tell its versions.
     """
-    if not record.versions:
-        return None
     if any(is_try(op) and key in op.value["rows"] for op in record.history):
         return _row_at(record, key, at_us)
+    if not record.versions:
+        return None
     known = [one for one in record.versions if one.at <= at_us and one.key in (key, "")]
     asked = [op for op in record.history if op.key == key and op.invoke <= at_us]
     part = msgspec.structs.replace(record, versions=known, history=asked)
@@ -45,8 +46,11 @@ def held_at(record: Record, key: str, at_us: int) -> dict[int, list[Any]] | None
 
 
 def _row_at(record: Record, row: str, at_us: int) -> dict[int, list[Any]] | None:
-    """The same of a row of transactions; null where nobody ever wrote it."""
-    first = next((one.superseded[0] for one in record.versions or () if one.key == row), None)
+    """The same of a row of transactions; null where nobody ever wrote or read it."""
+    steps = (step for op in record.history if is_try(op) for step in op.result)
+    read = (step[2] for step in steps if step[1] == row and step[3] is None)
+    written = (one.superseded[0] for one in record.versions or () if one.key == row)
+    first = next(chain(read, written), None)
     up = [node for node in record.placement["k0"] if not is_down(record, node, at_us)]
     held = {node: [books_of(record, node, at_us).now.get(row, first)] for node in up}
     return None if first is None else held

@@ -10,7 +10,9 @@ from typing import NamedTuple
 
 from capray.checkers.commuting import merged_linearizable
 from capray.measures.acknowledged import lost_operations
+from capray.measures.books import is_try, last_books, tries_in
 from capray.measures.commuting import BUDGET, merges, stale_in, witness_of
+from capray.measures.harms import harms, lost_among
 from capray.measures.inconsistency import verdict
 from capray.measures.logs import late_polls, lost_records
 from capray.measures.observed import Observed
@@ -35,6 +37,9 @@ def wrong_answers(record: Record, seen: Observed | None = None) -> dict[int, Wro
     where that was made already."""
     if seen is None:
         seen = Observed(record.history, Calendar(record.faults, record.nodes), record=record)
+    if "txn" in seen.history.functions and (tries := tries_in(record.history)):
+        gone = {id(one) for one in lost_among(tries, last_books(record).transactions)}
+        return {i: Wrong(LOST) for i, one in enumerate(record.history) if id(one) in gone}
     old = {i: Wrong(OLD, age) for i, age in out_of_date(seen).items()}
     lost = lost_operations(seen) if seen.logs is None else lost_records(seen)
     return {**old, **dict.fromkeys(lost, Wrong(LOST))}
@@ -55,6 +60,8 @@ def out_of_date(seen: Observed) -> dict[int, int]:
 def tells_one_truth(seen: Observed) -> bool | None:
     """Whether one copy could have given all of a trial's answers; null where that is not known."""
     status: str | None
+    if "txn" in seen.history.functions and any(map(is_try, seen.history)):
+        return not harms(seen.record)
     if seen.logs is not None:
         return not any(log.faults for log in seen.logs.values())
     if seen.keys is not None and merges(seen.keys):

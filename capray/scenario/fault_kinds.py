@@ -52,6 +52,8 @@ class Partition(FaultKind, frozen=True):
     takes = ("shape",)
 
     def problems(self, fault: Fault, count: int, regions: Regions) -> list[str]:
+        if fault.shape == "unplug" and fault.nodes:  # also the client of a single server
+            return []
         return shape_problems(fault.shape, count, regions)
 
     def begin(self, world: World) -> None:

@@ -5,6 +5,7 @@
     3s    cut London|Paris
     4s    ann writes x = 2 if 1
     5s    ann locks seat
+    6s    ann pays 80 from joint to shop
     +10s  heal
 
 Who is named walks: `ann reads x at Paris`, then `at any`, by the rules of her store's library.
@@ -23,7 +24,9 @@ import msgspec
 
 from capray.errors import UNITS_US, InputError, duration_us, show_us, wrong
 
-ASKS = ("write", "read", "delete", "remove", "lock", "unlock", "increment", "send", "poll")
+TRANSACTIONS = ("pay", "leave", "check")  # their `key` names their rows, with commas between
+NAMED = ("lock", "unlock", "increment", *TRANSACTIONS)  # by somebody with a name only
+ASKS = ("write", "read", "delete", "remove", "send", "poll", *NAMED)
 # what somebody with a name does
 VERBS = {"adds": "increment", **{f"{do}s": do for do in ASKS if do != "increment"}}
 ANY = "any"  # the server that a client's library chooses
@@ -55,6 +58,9 @@ FORMS = {  # for whom a step is misread
     "lock": "NAME locks KEY",
     "unlock": "NAME unlocks KEY",
     "increment": "NAME adds 1 to KEY",
+    "pay": "NAME pays 80 from ACCOUNT to ACCOUNT",
+    "leave": "NAME leaves if NAME stays",
+    "check": "NAME checks ROW and ROW: as many as you like, in one statement",
     "send": "send KEY VALUE at NODE: to a log, which has no values to write over",
     "poll": "poll KEY at NODE, or poll KEY from 0 at NODE: what is new in a log, or all from there",
     "cut": "cut A|B,C or a shape's name",
@@ -76,11 +82,15 @@ FORMS = {  # for whom a step is misread
     "expect": "expect SENTENCE",
 }
 _NODE = r"(?P<on>\S+)"
+_ROW = r"[^\s,]+"
 _LEVEL = r"(?: with (?P<level>[A-Za-z_]+))?"
 _TEXT = r'"(?:[^"\\]|\\.)*"'
 _PATTERNS = {
     "write": rf"(?P<key>\S+) *= *(?P<value>{_TEXT}|.+?)(?: if (?P<old>{_TEXT}|.+?)| for (?P<lasts>[0-9.]+ *[a-z]+))? at {_NODE}{_LEVEL}",
     "increment": rf"(?P<value>-?\d+) to (?P<key>\S+) at {_NODE}",
+    "pay": rf"(?P<value>\d+) from (?P<key>{_ROW} to {_ROW}) at {_NODE}",
+    "leave": rf"if (?P<key>{_ROW}) stays at {_NODE}",
+    "check": rf"(?P<key>{_ROW}(?:(?:, | and ){_ROW})*) at {_NODE}",
     "send": rf"(?P<key>\S+) (?P<value>{_TEXT}|\S+) at {_NODE}",
     "poll": rf"(?:(?P<key>(?!at |from )\S+) )?(?:from (?P<value>\d+) )?at {_NODE}",
     "read": rf"(?P<key>\S+) at {_NODE}{_LEVEL}",
@@ -176,7 +186,7 @@ def read_step(line: str, now_us: int = 0) -> Step:
     who, more = "", rest.removeprefix(verb)
     if do not in FORMS and verb in VERBS:
         who, do, rest = do, VERBS[verb], _somewhere(more.strip())
-    if do not in FORMS or (do in ("lock", "unlock", "increment") and not who):
+    if do not in FORMS or (do in NAMED and not who):
         raise wrong("step", line, "one of " + ", ".join(FORMS))
     if do == "remove" and re.fullmatch(_NODE, rest):
         do = "remove-member"
@@ -201,6 +211,9 @@ def read_step(line: str, now_us: int = 0) -> Step:
     for name in ("value", "old"):
         if name in given:
             given[name] = read_value(given[name])
+    if do in TRANSACTIONS:
+        rows = re.split(", | and | to ", given["key"])
+        given["key"] = ",".join([who] * (do == "leave") + rows)
     if "by" in given:
         given["by"] = _amount(do, given["by"])
     return Step(at_us=at_us, do=do, for_us=duration_us(lasting, "for") if lasting else 0, **given)
@@ -263,7 +276,11 @@ def step_words(step: Step) -> str:
     """What a step does, without its time and what is expected."""
     lasts = f" for {show_time(step.for_us)}" if step.for_us else ""
     condition = lasts if step.old is None else f" if {show_value(step.old)}"
+    rows = step.key.split(",")
     said = {
+        "pay": f"pay {step.value} from {' to '.join(rows)} at {step.on}",
+        "leave": f"leave if {rows[-1]} stays at {step.on}",
+        "check": f"check {' and '.join(rows)} at {step.on}",
         "write": f"write {step.key} = {show_value(step.value)}{condition} at {step.on}",
         "increment": f"add {step.value} to {step.key} at {step.on}",
         "send": f"send {step.key} {show_value(step.value)} at {step.on}",

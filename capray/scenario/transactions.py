@@ -6,24 +6,43 @@ May not know: how a transaction is carried out.
 
 from __future__ import annotations
 
-from collections.abc import Iterator
-from typing import TYPE_CHECKING
+from collections.abc import Iterator, Mapping
+from typing import TYPE_CHECKING, Any
 
 from msgspec.structs import replace
 
 from capray.clients.transactions.application import Application
 from capray.clients.transactions.settings import ApplicationSettings
-from capray.errors import complaints
+from capray.errors import complaints, wrong
 from capray.policies.transactions.settings import TransactionSettings
-from capray.scenario.clients import Clients
+from capray.scenario.clients import MOST, Clients
 from capray.scenario.workload import TRANSACTS
 
 if TYPE_CHECKING:
     from capray.scenario.scenario import Scenario
 
+PREFIX = "transactions."
+NODES, BESIDE_EACH = 5, 2  # as a scenario has by default; two, for doctors
 STORES = "a store with transactions: rdbms, postgres or patroni"
 SOMEBODY = "[[clients]] beside it, who run them: those beside a node only read and write"
 APART = "a key that no transaction names: those have a table of their own, which `checks` reads"
+
+
+def with_settings(raw: Mapping[str, Any], given: Mapping[str, Any]) -> dict[str, Any]:
+    """A scenario's plain data with what `--set` says: the policy's settings, and as
+    `transactions.NAME` the application's. Where nobody would run those, there are some clients
+    beside each node. Raises InputError."""
+    found = dict(raw)
+    for name, value in given.items():
+        table = "transactions" if name.startswith(PREFIX) else "settings"
+        if not isinstance(found.get(table, {}), dict):
+            raise wrong(table, found[table], f"a table: [{table}]")
+        found[table] = {**found.get(table, {}), name.removeprefix(PREFIX): value}
+    nodes = raw.get("nodes", NODES)
+    if "transactions" in found and not {"clients", "steps"} & raw.keys() and isinstance(nodes, int):
+        places = range(min(nodes, MOST // BESIDE_EACH))
+        found["clients"] = [{"beside": node, "count": BESIDE_EACH} for node in places]
+    return found
 
 
 def groups_of(scenario: Scenario) -> tuple[Clients, ...]:

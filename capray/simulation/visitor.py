@@ -63,6 +63,7 @@ class VisitingClient(Client):
         operation, library = self.history[-1], self.library
         if operation.f in TRANSACTS and isinstance(library, Application):
             one = library.tries.pop(request)
+            library.forget(request)
             if one.again is not None:
                 one.again.request = self.begin(now, operation.f, "", None)
                 library.tries[one.again.request] = one.again

@@ -47,6 +47,7 @@ STUDIES = {
     "real_servers": "capray.studies.real_servers",
     "redis_failover": "capray.studies.redis_failover",
     "repair_ablation": "capray.studies.repair_ablation",
+    "transactions": "capray.studies.transactions.study",
     "two_nodes": "capray.studies.two_nodes",
     "zookeeper_minority": "capray.studies.zookeeper_minority",
 }

@@ -54,6 +54,7 @@ class Try:
             "id": self.number,
             "first_try": self.order.number,
             "waited_us": self.waited_us + waits,
+            "ended_us": now,
         }
 
     @property
@@ -82,6 +83,7 @@ class Application(Libpq):
         self.named = -1  # the server that was named when it was opened
         self.hosts: list[int] = []  # those that are still to be tried
         self.begun = self.sessions = 0
+        self.rests_until = 0  # when it may connect again
 
     # ---- tries -----------------------------------------------------------------------------------
     def on_request(self, request: Request) -> None:
@@ -109,7 +111,7 @@ class Application(Libpq):
         if self.socket is None:
             known = [host for host in self.servers if host in self.replicas_of("")]
             self.named, self.hosts = one.to, [one.to] if one.to >= 0 else known or [self.servers[0]]
-            self._try_host()
+            self.later(max(0, self.rests_until - self.now), self._try_host)
         else:
             one.server = self.socket.peer
             self.program = PROGRAMS[one.order.do](one.order, self.settings)
@@ -131,6 +133,7 @@ class Application(Libpq):
             return
         one, socket = self.queue[0], self.socket
         one.awaits, one.sent_at, socket.watched = wanted.does, self.now, True
+        self.asked[one.request] = socket.peer
         rows = {row: self.settings.opening(row) for row in wanted.rows}
         socket.send(sql.Statement(socket.name, one.number, wanted.does, rows, *wanted[2:]))
         if self.settings.cancel_after_us:
@@ -166,6 +169,7 @@ class Application(Libpq):
             self._broke_off(TIMEOUT)
 
     def _broke_off(self, why: str) -> None:
+        self.rests_until = self.now + self.settings.reconnect_after_us
         self._end("info" if self.queue[0].may_be_done else "fail", why)
 
     def _end(self, outcome: str, error: str | None = None) -> None:
@@ -187,7 +191,7 @@ class Application(Libpq):
         """The next host's turn."""
         self._close()
         if not self.hosts:
-            self._end("fail", NO_HOST)
+            self._broke_off(NO_HOST)
             return
         host = self.queue[0].server = self.hosts.pop(0)
         self.sessions += 1

@@ -40,6 +40,8 @@ class ApplicationSettings(LibpqSettings, frozen=True, kw_only=True):
         what may be done (blindly); the same with a unique key that each payment inserts; by choice:
         never
     tries: how often it is tried at most; a number; by choice 10
+    reconnect_after: the pause after a connection has broken, or none was to be had; microseconds;
+        0.2 s, as the clients of the measured runs
     patient: it waits for as long as TCP does, as psycopg and pgjdbc do; else it closes its
         connection at the workload's deadline; yes
     cancel_after: when it cancels a statement; microseconds, 0: never; by choice: never
@@ -63,6 +65,7 @@ class ApplicationSettings(LibpqSettings, frozen=True, kw_only=True):
     together_us: Annotated[int, Meta(ge=1)] = 30_000
     retry: Literal["never", "refused", "blindly", "with_key"] = "never"
     tries: Annotated[int, Meta(ge=1, le=1000)] = 10
+    reconnect_after_us: int = 200_000
     patient: bool = True
     cancel_after_us: int = 0
     keepalives_idle_us: Seconds = KEEPALIVE_IDLE_US

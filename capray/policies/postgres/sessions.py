@@ -46,6 +46,7 @@ class Sessions:
         self.commits: dict[int, Write] = {}  # by LSN: logged, not visible yet
         self.queries: dict[tuple[int, int], Write] = {}  # by client node and query
         self.unwritten = 0  # how many of the log's last records no disk has been given yet
+        self.waking: list[Write] = []
         self.database = Database(self.owner, server.settings, self)
         self.log.on_cut = self.show_transactions
 
@@ -67,16 +68,21 @@ class Sessions:
         return write.cancelled
 
     def _wake(self, write: Write) -> None:
-        """A process wakes as the one does that replays the log."""
+        """A commit's process waits for a processor, as the one does that replays the log."""
         if not write.wakes:
             write.wakes = True
-            took = REPLAY_US[self.owner.stream.below(len(REPLAY_US))]
-            self.owner.later(took, self._woken, write.lsn)
+            self.waking.append(write)
+            if len(self.waking) == 1:
+                self.owner.later(REPLAY_US[self.owner.stream.below(len(REPLAY_US))], self._go_on)
 
-    def _woken(self, lsn: int) -> None:
-        if lsn in self.commits and self.commits[lsn].wakes:
-            del self.commits[lsn]
-            self.show(lsn)
+    def _go_on(self) -> None:
+        """Those that wait run one after another, in no order."""
+        write = self.waking.pop(self.owner.stream.below(len(self.waking)))
+        if self.waking:
+            self.owner.later(REPLAY_US[0], self._go_on)
+        if self.commits.get(write.lsn) is write:
+            del self.commits[write.lsn]
+            self.show(write.lsn)
 
     def show_transactions(self, lsn: int) -> None:
         """Those of the log up to here are visible, and no others."""

@@ -23,6 +23,7 @@ from capray.replica import NEVER_US, Message, Replica
 from capray.replica.tcp import (
     DIAL_FIRST_US,
     GIVE_UP_US,
+    JIFFY_US,
     RTO_FIRST_US,
     abandoned_at,
     retransmission_at,
@@ -31,6 +32,7 @@ from capray.replica.tcp import (
 
 KEEPALIVE_IDLE_US, KEEPALIVE_INTERVAL_US, KEEPALIVE_COUNT = 7_200_000_000, 75_000_000, 9
 DELAYED_ACK_US = 40_000  # TCP_DELACK_MIN: so long a kernel waits for an answer to send it with
+RTO_US = RTO_FIRST_US + JIFFY_US  # the least, and a round trip that is rounded up
 ONE_TRY_US = DIAL_FIRST_US * 9 // 10  # a dial is ended before its second try
 PROBE, RESET = "probe", "reset"
 TIMED_OUT = "could not receive data from server: Connection timed out"
@@ -86,7 +88,7 @@ class Socket:
 
     def is_overdue(self) -> bool:
         """Whether the network has ceased to retransmit, which this end does a little later."""
-        return 0 <= self.unconfirmed_since <= self.owner.elapsed - GIVE_UP_US + RTO_FIRST_US
+        return 0 <= self.unconfirmed_since <= self.owner.elapsed - GIVE_UP_US + RTO_US
 
     def _look_at(self, at: int) -> None:
         if at < self.looks_at:
@@ -109,13 +111,14 @@ class Socket:
         if now < since + DELAYED_ACK_US:
             return since + DELAYED_ACK_US
         if limit := self.kernel.patience.user_timeout_us:
-            ends = abandoned_at(since, limit, RTO_FIRST_US, boot, alone=True)
+            # from the first time-out on, which follows the tail loss probe: 2.4 s and 10.4 s seen
+            ends = abandoned_at(runs_out(since, RTO_US, boot), limit, RTO_US, boot)
         else:
-            ends = retransmission_at(since, since + GIVE_UP_US, boot=boot, alone=True)
+            ends = retransmission_at(since, since + GIVE_UP_US, RTO_US, boot, alone=True)
         if now >= ends:
             return None
         self.kernel.dial(self.peer, PROBE, self.name)
-        return min(ends, retransmission_at(since, now + 1, boot=boot, alone=True))
+        return min(ends, retransmission_at(since, now + 1, RTO_US, boot, alone=True))
 
     def _keep_alive(self, now: int) -> int | None:
         """tcp_keepalive_timer; when to look again, None: never."""

@@ -1,0 +1,1 @@
+"""Transactions beside a real PostgreSQL: study.py."""

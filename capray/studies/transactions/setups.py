@@ -1,0 +1,240 @@
+"""The settings in which a real PostgreSQL was measured (measured.py), as scenarios.
+
+Decides: which scenario stands for each.
+May not know: what came out.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any, NamedTuple
+
+S = 1_000_000
+Plain = dict[str, Any]
+Given = Mapping[str, Any]
+# The hosts were one machine: a statement took 0.2 ms there and back, a COMMIT 0.5 to 0.8 ms.
+# TCP's first time-out was 0.21 s.
+LOCAL: Plain = {
+    "link": {
+        "floor_us": 50,
+        "latency": {"shape": "exponential", "mean_us": 50},
+        "one_kernel": True,
+        "rto_us": 204_000,
+    },
+    "disk": {"shape": "lognormal", "median_us": 500, "sigma": 0.3},
+    "quiet": 0,
+}
+# after each transfer a pause of 20 ms on average
+BUSY: Plain = {"keys": 10, "rate": 50, "read_share": 0, "arrivals": "blocking"}
+
+
+class Setup(NamedTuple):
+    """One setting: of which part it is, its servers' settings, the rest of its scenario."""
+
+    part: str
+    settings: Plain
+    base: Plain
+    seconds: int
+    nodes: int = 1
+
+
+def _constant(us: int) -> Plain:
+    return {"shape": "constant", "value_us": us}
+
+
+# ---- eight clients, a healthy server -------------------------------------------------------------
+def _bank(style: str, isolation: str, accounts: int = 10, **settings: Any) -> Setup:
+    base = {"clients": [{"count": 8}], "workload": {**BUSY, "keys": accounts}}
+    base["transactions"] = {"style": style}
+    return Setup("bank", {"isolation": isolation, **settings}, {**LOCAL, **base}, 12)
+
+
+def _on_call(isolation: str) -> Setup:
+    base = {"clients": [{"count": 8}], "workload": {"rate": 18}}  # four shifts
+    base["transactions"] = {"work": "on_call"}
+    return Setup("on call", {"isolation": isolation}, {**LOCAL, **base}, 12)
+
+
+# ---- a client falls silent -----------------------------------------------------------------------
+SILENT_AT_US = 4_200_000  # it has changed two rows at 1 s
+HOLDER, OTHERS, BLOCKER = 1, (2, 3), 4  # machines
+NONE: Given = {}
+NEVER, FOR_GOOD = "1h", -1
+WATCHED_S = 3120  # as long as the real sessions were
+
+
+def _silent(
+    cut_s: int, server: Given = NONE, client: Given = NONE, blocked_s: int = 0, **base: Any
+) -> Setup:
+    """It is cut off, and sends COMMIT a second later. With `blocked_s` its second UPDATE runs for so
+    long after the cut: a third client has that row."""
+
+    def pays(machine: int, at: str, rows: str) -> Plain:
+        return {"at": at, "node": machine, "f": "pay", "key": rows, "value": 1}
+
+    requests = [pays(HOLDER, "1s", "a,b"), *(pays(other, "3s", "a,c") for other in OTHERS)]
+    cut = {"shape": "unplug", "nodes": [HOLDER], "at_us": SILENT_AT_US, "for_us": max(0, cut_s) * S}
+    scenario = {
+        "workload": {"rate": 0, "deadline": base.pop("deadline", "1s")},
+        "transactions": {"style": "in_place", "think": 0},
+        "clients": [
+            {"name": "holder", "settings": {"pause": "4.2s", **client}},
+            {"name": "other", "count": 2, "settings": {"retry": "refused", "tries": 99}},
+            {"name": "blocker", "settings": {"pause_us": SILENT_AT_US + blocked_s * S}},
+        ],
+        "requests": requests + [pays(BLOCKER, "0s", "b,d")] * bool(blocked_s),
+        "faults": [cut] * bool(cut_s),
+    }
+    return Setup("silence", dict(server), {**LOCAL, **scenario, **base}, WATCHED_S)
+
+
+def _keepalives(idle: int, interval: int, prefix: str = "tcp_") -> Plain:
+    given = {"idle": f"{idle}s", "interval": f"{interval}s", "count": 3}
+    return {f"{prefix}keepalives_{name}": value for name, value in given.items()}
+
+
+def _slow_commit(cut_s: int, **client: Any) -> Setup:
+    """COMMIT is sent a second before the cut, and its disk takes two."""
+    return _silent(cut_s, {}, {"pause": "2.2s", **client}, disk=_constant(2 * S))
+
+
+# ---- the link is cut at COMMIT -------------------------------------------------------------------
+TRIES, APART_US = 100, 50_000
+
+
+def _at_commit(there_us: int, back_us: int, pause_us: int = 0) -> Setup:
+    """Each client pays once, and is cut off for 3 s: between 0.15 of a COMMIT's time before that is
+    sent, and as much after its answer. Here a cut takes all that is in flight, so one that is near
+    the server is a link whose way there is the long one."""
+    trip = there_us + back_us
+    commit = trip + 500 + 150  # with the disk, and a process that wakes
+    # a dial, the startup packet, three statements
+    cut = 2 * back_us + 4 * trip + pause_us + commit * 115 // 100
+    starts = [S + number * APART_US for number in range(TRIES)]
+    how = {"style": "in_place", "think": 0, "jitter_us": commit * 130 // 100, "pause_us": pause_us}
+    scenario = {
+        "link": {
+            "floor_us": 0,
+            "latency": _constant(back_us),
+            "by_class": {"write": _constant(there_us)},
+        },
+        "disk": _constant(500),
+        "quiet": 0,
+        "workload": {"rate": 0},
+        "transactions": {**how, "retry": "blindly", "tries": 2, "tcp_user_timeout": "2s"},
+        "clients": [{"count": TRIES}],
+        "requests": [
+            {"at_us": at, "node": machine, "f": "pay", "key": f"a{machine},b{machine}", "value": 1}
+            for machine, at in enumerate(starts, 1)
+        ],
+        "faults": [
+            {
+                "shape": "unplug",
+                "nodes": [machine],
+                "at_us": at + cut - there_us + back_us,
+                "for": "3s",
+            }
+            for machine, at in enumerate(starts, 1)
+        ],
+    }
+    return Setup("COMMIT", {"lock_timeout": "1s"}, scenario, 15)
+
+
+# ---- two readers, two orders ---------------------------------------------------------------------
+def _forks(commit: str, names: str, standbys: int = 1) -> Setup:
+    """Four clients count, with pauses of 2 ms; two read at each server, with pauses of 1 ms."""
+    reads = {"count": 2, "rate": 1000, "read_share": 1}
+    scenario = {
+        "workload": {**BUSY, "keys": 4, "rate": 500},
+        "transactions": {"work": "counters", "target_session_attrs": "any"},
+        "clients": [
+            {"name": "writer", "count": 4, "knows": [0]},
+            {"name": "at the primary", "knows": [0], **reads},
+            {"name": "at the standby", "knows": [1], **reads},
+        ],
+    }
+    settings = {"standbys": list(range(1, standbys + 1)), "synchronous_commit": commit}
+    settings["synchronous_standby_names"] = names
+    return Setup("fork", settings, {**LOCAL, **scenario}, 2, 1 + standbys)
+
+
+# ---- a failover ----------------------------------------------------------------------------------
+FAILS_AT_US = 2 * S
+
+
+def _failover(killed: bool = False, cancels: str = "0s", **settings: Any) -> Setup:
+    """An operator promotes the standby after 5 s, which took 0.23 s. On that busy machine a
+    transfer took 22 ms: here each of its four statements takes 4."""
+    timeouts = {"tcp_user_timeout": "2s", "keepalives_idle": "1s", "keepalives_interval": "1s"}
+    fault = {"kind": "crash-process", "nodes": [0]} if killed else {"shape": "0|1"}
+    sides = [{"name": "new side", "beside": 1}, {"name": "old side", "beside": 0}]
+    scenario = {
+        "link": {"floor_us": 0, "latency": {"shape": "exponential", "mean_us": 2000}},
+        "workload": BUSY,
+        "transactions": {"style": "in_place", "in_order": True, "think": 0, "balance": 10**6}
+        | {"cancel_after": cancels, **timeouts},
+        "clients": [{**side, "count": 4} for side in sides[: 1 if killed else 2]],
+        "faults": [{**fault, "at_us": FAILS_AT_US}],
+    }
+    settings |= {"standby": 1, "promote_at_us": FAILS_AT_US + 5_230_000, "after_promotion": "alone"}
+    return Setup("failover", settings, {**LOCAL, **scenario}, 27, 2)
+
+
+COMMITTED, REPEATABLE, SERIALIZABLE = "read-committed", "repeatable-read", "serializable"
+IDLE = "idle_in_transaction_session_timeout"
+KILLED: Plain = {"patient": False, "pause": NEVER}
+GIVES_UP: Plain = {"tcp_user_timeout": "10s"}
+SETUPS = {
+    "read, write; read committed": _bank("read_then_write", COMMITTED),
+    "read, write; repeatable read": _bank("read_then_write", REPEATABLE),
+    "read, write; serializable": _bank("read_then_write", SERIALIZABLE),
+    "read, write; serializable, scans": _bank("read_then_write", SERIALIZABLE, plan="scan"),
+    "in place; read committed": _bank("in_place", COMMITTED),
+    "in place; serializable": _bank("in_place", SERIALIZABLE),
+    "FOR UPDATE; read committed": _bank("for_update", COMMITTED),
+    "FOR UPDATE; 100 accounts": _bank("for_update", COMMITTED, accounts=100),
+    "FOR UPDATE; repeatable read": _bank("for_update", REPEATABLE),
+    "on call; read committed": _on_call(COMMITTED),
+    "on call; serializable": _on_call(SERIALIZABLE),
+    "cut 20 s": _silent(20),
+    "cut 60 s": _silent(60),
+    "cut 300 s": _silent(300),
+    "cut for good": _silent(FOR_GOOD),
+    "cut for good; keepalives 70 s": _silent(FOR_GOOD, _keepalives(40, 10), {"pause": NEVER}),
+    "cut 20 s; idle 10 s": _silent(20, {IDLE: "10s"}),
+    "cut 60 s; idle 10 s": _silent(60, {IDLE: "10s"}),
+    "cut 20 s; keepalives 25 s": _silent(20, _keepalives(10, 5)),
+    "cut 60 s; keepalives 25 s": _silent(60, _keepalives(10, 5)),
+    "cut 60 s; user time-out 10 s": _silent(60, GIVES_UP),
+    "cut 60 s; lock_timeout 5 s": _silent(60, {"lock_timeout": "5s"}),
+    "killed": _silent(0, {}, KILLED, deadline="3.2s"),
+    "killed in a statement": _silent(0, {}, KILLED, 9, deadline="3.2s"),
+    "cut 20 s, killed": _silent(20, {}, KILLED, deadline="4.2s"),
+    "no power for 20 s": _silent(20, {}, {"pause": NEVER}),
+    "no power; keepalives 25 s": _silent(20, _keepalives(10, 5), {"pause": NEVER}),
+    "cut in a statement": _silent(FOR_GOOD, {}, {}, 1),
+    "cut in a statement; keepalives 11 s": _silent(FOR_GOOD, _keepalives(5, 2), {}, 1),
+    "cut in a statement; user time-out 10 s": _silent(FOR_GOOD, GIVES_UP, {}, 1),
+    "cut 20 s; the client gives up": _silent(20, {}, GIVES_UP),
+    "cut 20 s; the client gives up, idle 30 s": _silent(20, {IDLE: "30s"}, GIVES_UP),
+    "cut for good; the client's keepalives": _silent(FOR_GOOD, {}, _keepalives(10, 5, "")),
+    "cut in COMMIT": _slow_commit(FOR_GOOD),
+    "cut in COMMIT; the client's keepalives": _slow_commit(FOR_GOOD, **_keepalives(10, 5, "")),
+    "cut 20 s in COMMIT": _slow_commit(20),
+    "near": _at_commit(50, 50),
+    "near, after a pause": _at_commit(50, 50, 100_000),
+    "cut halfway": _at_commit(10_000, 10_000),
+    "cut halfway, after a pause": _at_commit(10_000, 10_000, 100_000),
+    "cut at the server": _at_commit(20_000, 50),
+    "asynchronous": _forks("on", ""),
+    "synchronous": _forks("on", "*"),
+    "remote_apply": _forks("remote_apply", "*"),
+    "ANY 1 of 2": _forks("on", "ANY 1 (1, 2)", 2),
+    "ANY 2 of 2": _forks("on", "ANY 2 (1, 2)", 2),
+    "failover, asynchronous": _failover(),
+    "failover, asynchronous; idle 2 s": _failover(idle_in_transaction_session_timeout="2s"),
+    "failover, asynchronous; killed": _failover(killed=True),
+    "failover, synchronous": _failover(synchronous=True),
+    "failover, synchronous; clients cancel": _failover(cancels="2s", synchronous=True),
+    "failover, remote_write": _failover(synchronous=True, synchronous_commit="remote_write"),
+}

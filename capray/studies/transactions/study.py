@@ -1,0 +1,112 @@
+"""Are transactions here as those of a real PostgreSQL: at each isolation level, where a client falls
+silent, where the link is cut at COMMIT, at a standby, after a failover?
+
+52 settings in which PostgreSQL 15.18 was measured. `within`: the real runs' median lies in the range
+of the simulated trials, rounded as it is; where it does not, `why` has the reason.
+
+    python experiments/transactions.py --part silence COMMIT --engine local
+    python experiments/transactions.py --seeds 16 --json
+"""
+
+from __future__ import annotations
+
+from argparse import ArgumentParser, Namespace
+from collections.abc import Sequence
+
+from capray.studies.answers import Answer, answer_of, grouped, number, table
+from capray.studies.page import Page, Part
+from capray.studies.study import Study, every_answer, one_of
+from capray.studies.transactions.measured import MEASURES, MEDIANS, NEVER, WHY
+from capray.studies.transactions.rows import PARTS, row_of
+from capray.studies.transactions.setups import SETUPS, Setup
+from capray.sweep.grid import Grid, Sweep, Variant
+from capray.sweep.results import Row
+from capray.sweep.stats import summarize
+
+QUICK = ("silence",)  # the parts of the scale ci
+
+
+def options(parser: ArgumentParser) -> None:
+    """Which parts are run."""
+    said = f"{', '.join(PARTS)} (default: all; at scale ci: {', '.join(QUICK)})"
+    parser.add_argument("--part", nargs="+", help=said)
+
+
+def sweep_of(given: Namespace) -> Sweep:
+    """Each setting for as long as it takes; its faults are its own."""
+    parts = one_of("part", given.part or (QUICK if given.scale == "ci" else None), list(PARTS))
+    asked = {label: one for label, one in SETUPS.items() if one.part in parts}
+    return Sweep(
+        name="transactions",
+        variants=tuple(_variant(label, one) for label, one in asked.items()),
+        grids=tuple(
+            Grid(nodes=(one.nodes,), durations=(f"{one.seconds}s",), labels=(label,))
+            for label, one in asked.items()
+        ),
+        at_us=0,
+        after_us=0,
+    )
+
+
+def _variant(label: str, setup: Setup) -> Variant:
+    first, *others = setup.base["clients"]
+    base = {**setup.base, "clients": [{**first, "name": setup.part}, *others]}
+    return Variant(label=label, policy="postgres", settings=setup.settings, shape="none", base=base)
+
+
+def answers(sweep: Sweep, rows: Sequence[Row]) -> list[Answer]:
+    """Each median of the real server beside its trials."""
+    groups = grouped(rows, lambda row: row["label"])
+    return [
+        _answer(label, measure, real, [row[measure] for row in groups[label]])
+        for label, medians in MEDIANS.items()
+        for measure, real in medians.items()
+        if label in groups
+    ]
+
+
+def _answer(label: str, measure: str, real: str, trials: list[float | None]) -> Answer:
+    digits = len(real.partition(".")[2])
+    known = [round(one, digits) for one in trials if one is not None]
+    least, most = min(known, default=None), max(known, default=None)
+    if real == NEVER:
+        within = None in trials
+    else:
+        within = bool(known) and min(known) <= float(real) <= max(known)
+    why = None if within else WHY.get(f"{measure} of {label}", WHY.get(measure))
+    about = {"setting": label, "least": least, "most": most, "trials": len(trials), "why": why}
+    published = real if real == NEVER else float(real)
+    return answer_of(measure, summarize(known), label, published, within, **about)
+
+
+def page(sweep: Sweep, rows: Sequence[Row], answers: list[Answer]) -> Page:
+    """How many agree, and those that do not."""
+    differ = [
+        (
+            one["setting"],
+            MEASURES[one.measure],
+            number(one.published),
+            " to ".join(dict.fromkeys(number(one[end]) for end in ("least", "most"))),
+            one["why"] or "",
+        )
+        for one in answers
+        if not one.within
+    ]
+    heads = ("setting", "measure", "real server", "simulated", "why")
+    return Page(
+        answer=f"Of {len(answers)} medians of a real PostgreSQL, "
+        f"<b>{len(answers) - len(differ)}</b> lie among the simulated trials.",
+        parts=[*[Part("What differs", table(heads, differ))] * bool(differ), every_answer(answers)],
+    )
+
+
+STUDY = Study(
+    question="Are transactions here as those of a real PostgreSQL?",
+    sweep=sweep_of,
+    options=options,
+    row_of=row_of,
+    answers=answers,
+    page=page,
+    seeds={"ci": 2, "default": 16, "full": 64},
+    columns=("setting", "measure", "published", "simulated", "least", "most", "within", "why"),
+)

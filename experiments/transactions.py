@@ -1,0 +1,6 @@
+"""capray/studies/transactions/study.py says what this asks, and takes its options."""
+
+from capray.commands.experiment import start
+
+if __name__ == "__main__":
+    start("transactions")
