@@ -1,10 +1,10 @@
-"""One round over all node actors: each gets its orders, each gives its report.
+"""A node actor's turn: it gets its orders, and answers.
 
 Decides: how bytes travel between the network actor and its node actors.
 May not know: what they say.
-- On one machine they travel over Unix sockets. An actor that waits for a round sleeps; one in a
+- On one machine they travel over Unix sockets. An actor that waits for its turn sleeps; one in a
   compiled graph of Ray 2.60 burns a third of a core meanwhile.
-- Between machines a round is a plain call of each actor: it needs no port but Ray's own, and a
+- Between machines a turn is a plain call of the actor: it needs no port but Ray's own, and a
   machine's death ends it at once.
 """
 
@@ -12,25 +12,28 @@ from __future__ import annotations
 
 import shutil
 import socket
+import struct
 import tempfile
 from collections.abc import Iterator
 from contextlib import contextmanager
-from multiprocessing.connection import Connection
 from pathlib import Path
 from typing import Any, Final
 
 import ray
 from ray.exceptions import GetTimeoutError, RayError, RayTaskError
 
-# a round of a heavily loaded machine may take minutes; a dead actor is noticed at once all the same
+# a turn on a heavily loaded machine may take minutes; a dead actor is noticed at once all the same
 PATIENCE_S: Final = 3600.0
 ALIVE_WITHIN_S: Final = 60.0
 LOOK_EVERY_S: Final = 1.0  # for actors that died before they were joined
 LONGEST_PATH: Final = 100  # of a Unix socket, bytes (Linux: 107)
+# Node actors of one machine that are busy: enough for a fleet's two processors. The others gather work
+AT_ONCE: Final = 3
+LENGTH: Final = struct.Struct("!Q")  # of what follows it on a line
 
 
 class HostsDied(Exception):
-    """At least one node actor is dead: whatever its round was, it is lost."""
+    """At least one node actor is dead: whatever its orders were, they are lost."""
 
 
 @contextmanager
@@ -45,11 +48,11 @@ def _noticing_deaths() -> Iterator[None]:
 
 
 def carrier_over(hosts: list[Any]) -> Carrier:
-    """What carries rounds over these node actors.  Raises HostsDied."""
+    """What carries orders to these node actors.  Raises HostsDied."""
     with _noticing_deaths():
         machines = set(ray.get([host.machine.remote() for host in hosts], timeout=PATIENCE_S))
     together = machines == {str(ray.get_runtime_context().get_node_id())}
-    return Sockets(hosts) if together and hasattr(socket, "AF_UNIX") else Calls(hosts)
+    return UnixSockets(hosts) if together and hasattr(socket, "AF_UNIX") else Calls(hosts)
 
 
 class Calls:
@@ -57,29 +60,65 @@ class Calls:
 
     def __init__(self, hosts: list[Any]) -> None:
         self.hosts = hosts
+        self.at_once = len(hosts)  # actors that may be busy
+        self.calls: dict[int, Any] = {}
 
-    def submit(self, orders: list[bytes]) -> Any:
-        """Send each actor its order (empty: it has nothing to do).  Raises HostsDied."""
-        return [host.serve.remote(order) for host, order in zip(self.hosts, orders) if order]
+    def ask(self, host: int, orders: bytes) -> None:
+        """Send an actor that is not busy its orders.  Raises HostsDied."""
+        self.calls[host] = self.hosts[host].serve.remote(orders)
 
-    def collect(self, round_: Any) -> list[bytes]:
-        """The reports of the actors that had something to do.  Raises HostsDied."""
+    def answer(self, host: int) -> bytes:
+        """Wait for a busy actor's answer.  Raises HostsDied."""
         with _noticing_deaths():
-            return list(ray.get(round_, timeout=PATIENCE_S))
+            return bytes(ray.get(self.calls.pop(host), timeout=PATIENCE_S))
 
     def close(self) -> None:
         """Afterwards the actors answer plain calls again."""
 
 
-class Sockets(Calls):
+class Line:
+    """One end of a Unix socket, which carries whole messages."""
+
+    def __init__(self, end: socket.socket) -> None:
+        self.end = end
+        self.reader = open(end.fileno(), "rb", 1 << 16, closefd=False)  # noqa: SIM115 (see `close`)
+
+    def send(self, message: bytes) -> None:
+        """Raises OSError where the other end is closed."""
+        self.end.sendall(LENGTH.pack(len(message)) + message)
+
+    def receive(self) -> bytes:
+        """The next message. Raises EOFError where the other end is closed."""
+        head = self.reader.read(LENGTH.size)
+        length = LENGTH.unpack(head)[0] if len(head) == LENGTH.size else 1
+        message = self.reader.read(length)
+        if len(message) < length:
+            raise EOFError
+        return message
+
+    def close(self) -> None:
+        """The other end reads that there is no more."""
+        self.reader.close()
+        self.end.close()
+
+
+def line_to(path: str) -> Line:
+    """A line to who listens at `path`."""
+    with socket.socket(socket.AF_UNIX) as end:
+        end.connect(path)
+        return Line(end.dup())
+
+
+class UnixSockets(Calls):
     """A Unix socket to each of some node actors, all on this machine. While they stand, the actors
     answer nothing else."""
 
     def __init__(self, hosts: list[Any]) -> None:
         """Join them.  Raises HostsDied."""
         super().__init__(hosts)
+        self.at_once = AT_ONCE
         self.serving: list[Any] = []
-        self.lines: list[Connection] = []
+        self.lines: list[Line] = []
         folder = _private_folder()
         try:
             with socket.socket(socket.AF_UNIX) as door:
@@ -92,7 +131,7 @@ class Sockets(Calls):
         finally:
             shutil.rmtree(folder, ignore_errors=True)
 
-    def _join(self, door: socket.socket) -> Connection:
+    def _join(self, door: socket.socket) -> Line:
         """The line to the actor that was asked to come."""
         while True:
             try:
@@ -101,7 +140,7 @@ class Sockets(Calls):
                 self._raise_if_dead()
                 continue
             end.settimeout(None)
-            return Connection(end.detach())
+            return Line(end)
 
     def _raise_if_dead(self, wait_s: float = 0.0) -> None:
         """No actor stops attending by itself: what ended one is an error of ours, or its death."""
@@ -109,27 +148,24 @@ class Sockets(Calls):
         with _noticing_deaths():
             ray.get(over)
 
-    @contextmanager
-    def _joined(self) -> Iterator[None]:
-        """A line that is closed within is an actor's death."""
+    def _death(self) -> HostsDied:
+        """What to raise where a line is closed."""
+        self._raise_if_dead(ALIVE_WITHIN_S)
+        return HostsDied()
+
+    def ask(self, host: int, orders: bytes) -> None:
+        """Send an actor that is not busy its orders.  Raises HostsDied."""
         try:
-            yield
+            self.lines[host].send(orders)
+        except OSError as error:
+            raise self._death() from error
+
+    def answer(self, host: int) -> bytes:
+        """Wait for a busy actor's answer.  Raises HostsDied."""
+        try:
+            return self.lines[host].receive()
         except (OSError, EOFError) as error:
-            self._raise_if_dead(ALIVE_WITHIN_S)
-            raise HostsDied from error
-
-    def submit(self, orders: list[bytes]) -> Any:
-        """Send each actor its order (empty: it has nothing to do).  Raises HostsDied."""
-        asked = [(line, order) for line, order in zip(self.lines, orders) if order]
-        with self._joined():
-            for line, order in asked:
-                line.send_bytes(order)
-        return [line for line, _ in asked]
-
-    def collect(self, round_: Any) -> list[bytes]:
-        """The reports of the actors that had something to do.  Raises HostsDied."""
-        with self._joined():
-            return [line.recv_bytes() for line in round_]
+            raise self._death() from error
 
     def close(self) -> None:
         """Take the sockets down: the actors answer plain calls again."""
@@ -137,7 +173,7 @@ class Sockets(Calls):
             line.close()
 
 
-Carrier = Calls | Sockets
+Carrier = Calls | UnixSockets
 
 
 def _private_folder() -> Path:

@@ -1,26 +1,21 @@
 """A node of the simulated cluster as a Ray actor.
 
-Decides: what a node actor does in a round: hand in what ended, take on what is new, run a window of
-each trial in flight.
-May not know: how rounds travel (carriers.py), links, other nodes.
+Decides: that a policy which never ends is stopped. What a turn holds is in simulation/flight.py.
+May not know: how orders travel (carriers.py), links, other nodes.
 """
 
 from __future__ import annotations
 
 import os
-import pickle
-from concurrent.futures import ThreadPoolExecutor
-from contextlib import suppress
-from multiprocessing.connection import Client
+from contextlib import closing, suppress
 
 import ray
 
+from capray.engines.carriers import line_to
 from capray.engines.jobs import tune
 from capray.engines.watchdog import Watchdog
-from capray.scenario.scenario import Scenario
+from capray.simulation.flight import answer
 from capray.simulation.windows import NodeHost
-
-Opening = tuple[int, int, Scenario, int]  # (slot, node, scenario, seed)
 
 
 class NodeActor(NodeHost):
@@ -32,7 +27,12 @@ class NodeActor(NodeHost):
         tune()
         super().__init__()
         self.title = title
-        self.watchdog = Watchdog()
+        # Turns go to a plain host of the same nodes: every call of an actor class's method passes
+        # Ray's tracing, some microseconds long.
+        self.host = NodeHost()
+        self.host.hosted = self.hosted
+        self.turns = 0
+        self.watchdog = Watchdog(progress=lambda: self.turns)
 
     def __repr__(self) -> str:
         return self.title or "node"
@@ -46,30 +46,18 @@ class NodeActor(NodeHost):
         return os.getpid()
 
     def attend(self, path: str) -> None:
-        """Serve the rounds that come over the Unix socket at `path`, until it is closed."""
-        # Reports leave by a thread of their own. So orders are taken in all the while, and the network
-        # actor never waits to send to one that itself waits to send.
-        with (
-            suppress(ConnectionError, EOFError),
-            Client(path, "AF_UNIX") as line,
-            ThreadPoolExecutor(1) as sender,
-        ):
+        """Serve the orders that come over the Unix socket at `path`, until it is closed."""
+        with suppress(ConnectionError, EOFError), closing(line_to(path)) as line, self.watchdog:
             while True:
-                sender.submit(line.send_bytes, served(self, line.recv_bytes()))
+                line.send(served(self, line.receive()))
 
     def serve(self, order: bytes) -> bytes:
-        """One round, as a plain call (see `served`)."""
-        return served(self, order)
+        """One turn, as a plain call."""
+        with self.watchdog:
+            return served(self, order)
 
 
 def served(actor: NodeActor, order: bytes) -> bytes:
-    """One round: what ended is handed in, what is new is taken on, then the windows are run. Not a
-    method, and it calls NodeHost's own: every call of an actor class's method passes Ray's tracing."""
-    opens, orders, closes = pickle.loads(order)
-    parts = [(slot, NodeHost.finish(actor, slot, node)) for slot, node in closes]
-    if opens:
-        NodeHost.open(actor, opens)
-    actor.watchdog.begin()
-    report = NodeHost.round(actor, orders)
-    actor.watchdog.end()
-    return pickle.dumps((report, parts))
+    """An actor's answer to its orders of one turn."""
+    actor.turns += 1
+    return answer(actor.host, order)

@@ -65,6 +65,12 @@ class Watchdog:
         with self.lock:
             self.thread = None
 
+    def __enter__(self) -> None:
+        self.begin()
+
+    def __exit__(self, *_: object) -> None:
+        self.end()
+
     def close(self) -> None:
         """No more watching."""
         self.closed.set()

@@ -96,7 +96,7 @@ def run(network: Any, some: list[Any]) -> None:
     assert found == {key: simulate(scenario, seed).digest() for key, scenario, seed in some}
 
 
-@pytest.mark.parametrize("carrier", [carriers.Sockets, carriers.Calls])
+@pytest.mark.parametrize("carrier", [carriers.UnixSockets, carriers.Calls])
 @pytest.mark.parametrize("nodes_per_actor", [1, 2])
 def test_trials_ride_together_and_larger_clusters_get_more_actors(
     carrier: Any, nodes_per_actor: int, monkeypatch: pytest.MonkeyPatch
@@ -108,7 +108,7 @@ def test_trials_ride_together_and_larger_clusters_get_more_actors(
     assert network.state() == {"hosts": -(-5 // nodes_per_actor), "replaced": 0}
 
 
-@pytest.mark.parametrize("carrier", [carriers.Sockets, carriers.Calls])
+@pytest.mark.parametrize("carrier", [carriers.UnixSockets, carriers.Calls])
 def test_a_node_actor_that_dies_is_replaced_and_its_trials_begin_again(
     carrier: Any, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -129,10 +129,11 @@ def test_a_node_actor_that_dies_is_replaced_and_its_trials_begin_again(
 def test_large_orders_and_reports_pass_each_other(
     threads: Threads, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """More than a socket holds is under way in both directions, and nobody waits for ever."""
+    """More than a socket holds is under way with each actor, and nobody waits for ever."""
     monkeypatch.setattr(node_actors, "served", lambda _, order: order)
-    lines = carriers.Sockets([threads.remote(node_actors.NodeActor).remote() for _ in range(2)])
+    lines = carriers.UnixSockets([threads.remote(node_actors.NodeActor).remote() for _ in range(2)])
     orders = [b"a" * 4_000_000, b"b" * 4_000_000]
-    first, second = lines.submit(orders), lines.submit(orders)
-    assert lines.collect(first) == lines.collect(second) == orders
+    for host, order in enumerate(orders):
+        lines.ask(host, order)
+    assert [lines.answer(0), lines.answer(1)] == orders
     lines.close()
