@@ -8,13 +8,15 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from capray.policies.cassandra.gossip import SAMPLES, ArrivalWindow, Echo, GossipSyn
+from capray.policies.cassandra.gossip import SAMPLES, ArrivalWindow, Echo, Gossiper, GossipSyn
 from capray.policies.cassandra.messages import MutationAck
 from capray.policies.cassandra.replica import Cassandra
 from capray.policies.cassandra.settings import CassandraSettings
 from capray.replica import CONNECT, SEND, SET_TIMER
 from capray.replica.streams import Stream
 from capray.replica.testing import FakeLink
+from capray.scenario.scenario import from_dict
+from capray.simulation.trial import simulate
 
 S = 1_000_000
 
@@ -236,3 +238,21 @@ def test_the_network_is_told_how_long_its_connections_wait() -> None:
     """conf/cassandra.yaml: "The amount of time unacknowledged data is allowed on a connection
     before we throw out the connection"."""
     assert Cassandra.user_timeout_us(CassandraSettings(internode_tcp_user_timeout_us=7)) == 7
+
+
+def test_peers_are_looked_at_only_when_one_could_be_convicted(monkeypatch) -> None:
+    """And none is convicted later for it, though short intervals make a window less patient."""
+    looks, late = [], []
+    suspects, judge = ArrivalWindow.suspects, Gossiper._judge
+
+    def judge_and_look(self: Gossiper) -> None:
+        judge(self)
+        living = [self.windows[peer] for peer in self.peers if self.alive[peer]]
+        late.extend(one for one in living if suspects(one, self.host.elapsed, self.threshold))
+
+    monkeypatch.setattr(ArrivalWindow, "suspects", lambda *at: looks.append(1) or suspects(*at))
+    monkeypatch.setattr(Gossiper, "_judge", judge_and_look)
+    cut = {"shape": "majority", "at": "8s", "for": "35s"}
+    given = {"nodes": 9, "duration": "50s", "quiet": 0, "faults": [cut], "workload": {"rate": 1}}
+    simulate(from_dict({"policy": "cassandra", **given}), 2)
+    assert not late and 0 < len(looks) < 9 * 8 * 50 // 3
