@@ -58,6 +58,7 @@ EXPIRED = "timeout expired"  # libpq's words, where a host was silent
 READ_ONLY = "cannot execute in a read-only transaction"
 TERMINATED = "terminating connection: the server was rewound"
 SILENT = "request timed out"
+OF_CLIENTS = "client "  # how the names of a pool's connections begin
 KEEP_ALIVE_US = 120_000_000
 SIGN_OF_LIFE_US = 5_000_000
 T = TypeVar("T")
@@ -270,7 +271,7 @@ class Pool:
         self.open[server] = opened | bit
         number = bit.bit_length() - 1
         if number == len(self.names):
-            self.names.append(f"client {number} of {self.owner.node}")
+            self.names.append(f"{OF_CLIENTS}{number} of {self.owner.node}")
             self.bits[self.names[number]] = bit
         return self.names[number]
 

@@ -38,6 +38,8 @@ def descends(a: Clock, b: Clock) -> bool:
     """Whether `b` is `a` or an ancestor of it: "If the counters on the first object's clock are
     less-than-or-equal to all of the nodes in the second clock, then the first is an ancestor of the
     second and can be forgotten", with `b` the first."""
+    if a is b:
+        return True
     place, count = 0, len(a)
     for node, number, _ in b:
         while place < count and a[place][0] < node:
@@ -80,8 +82,12 @@ def order(version: Version) -> tuple[int, ...]:
     """A total order of versions that agrees with descent (by the clocks as they are: of what
     truncation removed none descends): the sum of the counters, the timestamp, the last entry
     advanced."""
-    last = max(version[0], key=lambda entry: (entry[2], entry[1], entry[0]), default=(0, 0, 0))
-    return (sum(entry[1] for entry in version[0]), version[2], last[0], last[1])
+    total, last = 0, (0, 0, 0)
+    for node, number, stamp in version[0]:
+        if not total or (stamp, number, node) > last:
+            last = stamp, number, node
+        total += number
+    return (total, version[2], last[2], last[1])
 
 
 def add(
@@ -93,10 +99,15 @@ def add(
     for version in siblings:
         if descends(version[0], clock):
             return siblings, ()
-    replaced = tuple(version for version in siblings if descends(clock, version[0]))
-    kept = (
-        [version for version in siblings if version not in replaced] if replaced else list(siblings)
-    )
+    kept: list[Version] = []
+    replaced: tuple[Version, ...] = ()
+    for version in siblings:
+        if descends(clock, version[0]):
+            replaced += (version,)
+        else:
+            kept.append(version)
+    if not kept:
+        return (new,), replaced
     kept.append(new)
     kept.sort(key=itemgetter(0))
     return tuple(kept), replaced
@@ -107,13 +118,19 @@ def reconcile(versions: Iterable[Version]) -> tuple[Version, ...]:
     clocks."""
     siblings: tuple[Version, ...] = ()
     for version in versions:
-        siblings = add(siblings, version)[0]
+        if not siblings:
+            siblings = (version,)
+        elif version not in siblings:
+            siblings = add(siblings, version)[0]
     return siblings
 
 
 def has(siblings: tuple[Version, ...], version: Version) -> bool:
     """Whether one of `siblings` is this version or descends from it."""
-    return any(descends(held[0], version[0]) for held in siblings)
+    for held in siblings:
+        if descends(held[0], version[0]):
+            return True
+    return False
 
 
 def last_write(siblings: tuple[Version, ...]) -> Version:

@@ -64,6 +64,6 @@ class Server(Replica):
         order = vector_clock.order(version)
         if kept is not siblings:
             held[key] = kept
-            self.applied(key, version[1], order, tuple(one[1] for one in replaced))
+            self.applied(key, version[1], order, tuple([one[1] for one in replaced]))
         elif version not in siblings:
             self.applied(key, version[1], order, (), True)

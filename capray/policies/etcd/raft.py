@@ -139,9 +139,9 @@ class Raft(Elections):
         """Send what `peer` lacks, or a snapshot where the log no longer has it. Returns whether
         anything was sent."""
         progress = self.progress[peer]
-        if progress.paused():
-            return False
         before = progress.next - 1
+        if (before == self.log.last and not even_if_empty) or progress.paused():
+            return False
         log_term = self.log.term(before)
         if log_term == COMPACTED:
             return self.send_snapshot(peer, progress)
@@ -315,11 +315,13 @@ class Raft(Elections):
         else:
             self.lead = src
             self.restart_timer()
-        self.led_at = self.host.elapsed
+        if not self.ticking:
+            self.led_at = self.host.elapsed
 
     def on_heartbeat(self, src: int, message: Heartbeat) -> None:
         self.hear_leader(src)
-        self.commit_to(message.commit)
+        if message.commit > self.commit:
+            self.commit_to(message.commit)
         self.say(src, HeartbeatResponse(self.term, message.reader, message.round))
 
     def on_append(self, src: int, message: Append) -> None:
@@ -337,11 +339,11 @@ class Raft(Elections):
             self.say(src, AppendResponse(self.term, message.index, True, hint, its_term))
             return
         end = message.index + len(message.entries)
-        taken = self.log.merge(message.index, message.entries)
-        if taken:
+        if message.entries and (taken := self.log.merge(message.index, message.entries)):
             self.stable = min(self.stable, end - taken)
             self.unsaved.append(message)
-        self.commit_to(min(message.commit, end))
+        if message.commit > self.commit:
+            self.commit_to(min(message.commit, end))
         self.say(src, AppendResponse(self.term, end))
 
     def on_snapshot(self, src: int, message: InstallSnapshot) -> None:

@@ -82,7 +82,7 @@ class Elections:
         # ticks since the election timer was restarted (a leader: since its last quorum check)
         self.elapsed = 0
         self.timeout = 0  # after so many ticks this member stands
-        self.led_at = 0  # when the leader was last heard
+        self.led_at = 0  # without ticks: when the leader was last heard
         self.unsaved: list[Any] = []  # what the next Ready is to journal
         self.outbox: list[tuple[int, Message]] = []  # what it is to send: to whom, what
         self.handlers: dict[type[Message], Callable[[int, Any], None]] = {

@@ -68,7 +68,8 @@ class Progress(msgspec.Struct, eq=False):
 
     def update(self, index: int) -> bool:
         """The follower's log agrees up to `index`; False where that is old news."""
-        self.next = max(self.next, index + 1)
+        if index >= self.next:
+            self.next = index + 1
         if index <= self.match:
             return False
         self.match = index

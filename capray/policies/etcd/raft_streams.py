@@ -80,9 +80,10 @@ class Streams:
             return True
         if self.writes[peer]:
             self.server.send_named(peer, self.names[peer], message)
-        elif self.pipes[peer]:
+            return True
+        if self.pipes[peer]:
             self.server.send(peer, message)
-        return self.writes[peer] or self.pipes[peer]
+        return self.pipes[peer]
 
     def show_life(self) -> None:
         """A writer's tick."""

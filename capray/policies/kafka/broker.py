@@ -152,11 +152,13 @@ class Broker:
     # ---- followers -------------------------------------------------------------------------------
     def on_fetch(self, src: int, asked: Fetch) -> None:
         """A follower's fetch is answered when there is anything for it, or after a while."""
-        parts = tuple(self._read(position) for position in asked.positions)
+        parts, has_news = tuple(map(self._read, asked.positions)), False
         for position, part in zip(asked.positions, parts):
             if not (part.error or part.parts):
                 self.partitions[position.name].fetched_by(src, position, asked.broker_epoch)
-        if any(part.error or part.parts or part.batches for part in parts):
+            if part.error or part.parts or part.batches:
+                has_news = True
+        if has_news:
             self.owner.answer(src, asked, FetchAnswer, "", parts)
         else:
             self.parked[src] = asked
@@ -179,7 +181,7 @@ class Broker:
 
     def _answer_fetch(self, src: int) -> None:
         asked = self.parked.pop(src)
-        parts = tuple(self._read(position) for position in asked.positions)
+        parts = tuple(map(self._read, asked.positions))
         self.owner.answer(src, asked, FetchAnswer, "", parts)
 
     def _answer_parked(self, name: str) -> None:

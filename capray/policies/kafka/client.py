@@ -101,9 +101,9 @@ class Client:
 
     def refresh(self) -> None:
         """Ask for metadata if that is due (Metadata.timeToNextUpdate, maybeUpdate)."""
-        now, settings = self.elapsed, self.settings
         if self.asks_metadata or not self.names:
             return
+        now, settings = self.owner.elapsed, self.settings
         if not self.wants_metadata and now < self.refreshed + settings.metadata_max_age_us:
             return
         pause = backoff(self.owner, (settings.retry_backoff_us, REFRESH_MOST_US), self.fruitless)

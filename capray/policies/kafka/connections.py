@@ -14,8 +14,12 @@ May not know: what is asked.
 
 from __future__ import annotations
 
-from collections.abc import Callable
-from typing import Any, NamedTuple
+from collections.abc import Callable, Iterator
+from functools import cache
+from itertools import islice
+from typing import Any
+
+import msgspec
 
 from capray.policies.kafka.messages import Answer, AskVersions, Question
 from capray.replica import LONG_AGO_US, Replica
@@ -41,12 +45,13 @@ def late(owner: Replica) -> int:
     return owner.stream.below(MS) + owner.stream.below(JIFFY_US)
 
 
+@cache
 def name_of(channel: str, node: int) -> str:
     """The connections that a process on `node` has dialled for this channel."""
     return f"{channel} of {node}"
 
 
-class Asked(NamedTuple):
+class Asked(msgspec.Struct, frozen=True):
     """A question under way."""
 
     at: int
@@ -98,6 +103,7 @@ class Connections:
         self.links: dict[int, Link] = {}
         self.number = 0
         self.awake = 0  # when the thread last went to sleep
+        self.calm_until = LONG_AGO_US  # nothing is overdue before
         self.watched = False  # whether it is to wake for what is overdue
         self.due = 0  # when it is to wake else; 0: it is not
         self.closed = False
@@ -105,10 +111,11 @@ class Connections:
     # ---- sleeping --------------------------------------------------------------------------------
     def wake_in(self, us: int) -> None:
         """Act after so long, or earlier; each `poll` forgets it."""
-        due = self.owner.elapsed + max(us, 1)
+        us = us if us > 0 else 1
+        due = self.owner.elapsed + us
         if not self.due or due < self.due:
             self.due = due
-            self.owner.later(max(us, 1), self._ring)
+            self.owner.later(us, self._ring)
 
     def _ring(self) -> None:
         self.due = 0
@@ -122,9 +129,19 @@ class Connections:
         if self.due:
             self.due = 0
             self.owner.never(self._ring)
-        for node, link in list(self.links.items()):
-            if self._overdue(link):
-                self.close(node)
+        if self.awake >= self.calm_until:
+            for node, link in list(self.links.items()):
+                if self._overdue(link):
+                    self.close(node)
+            self.calm_until = min([self.awake + self.timeout_us, *self._ends()]) - MS
+
+    def _ends(self) -> Iterator[int]:
+        """When each dial and each link's oldest question are overdue, within a millisecond."""
+        for link in self.links.values():
+            if link.state == DIALLED:
+                yield link.tried + link.patience
+            for asked in islice(link.asked.values(), 1):
+                yield asked.at + self.timeout_us
 
     def _overdue(self, link: Link) -> bool:
         if link.state == DIALLED:
@@ -194,11 +211,11 @@ class Connections:
                 self.wake_in(left)
             else:
                 self._dial(node, link)
-        return self.can_ask(node)
+        return link.state == OPEN and len(link.asked) < self.in_flight
 
     def _dial(self, node: int, link: Link) -> None:
         self.awake = link.tried = self.owner.elapsed
-        link.state = DIALLED
+        link.state, self.calm_until = DIALLED, LONG_AGO_US
         link.patience = backoff(self.owner, DIAL_US, link.dials)
         if node == self.owner.node:
             self._greet(node, link)
@@ -217,10 +234,11 @@ class Connections:
 
     def ask(self, node: int, then: Then, kind: type[Question], *about: Any) -> None:
         """Ask what `kind` and its fields say, and tell `then` the answer."""
-        self.link(node).asked[self.number + 1] = Asked(self.owner.elapsed, then)
-        self.tell(node, kind, *about)
         self.awake = self.owner.elapsed
-        self._watch()
+        (self.links.get(node) or self.link(node)).asked[self.number + 1] = Asked(self.awake, then)
+        self.tell(node, kind, *about)
+        if not self.watched:
+            self._watch()
 
     def tell(self, node: int, kind: type[Question], *about: Any) -> None:
         """Ask what nobody answers."""

@@ -9,12 +9,14 @@ from __future__ import annotations
 
 from bisect import bisect_right
 from collections import deque
+from operator import attrgetter
 from typing import Any
 
 import msgspec
 
 from capray.policies.kafka.metadata import Epochs
 
+OFFSET = attrgetter("offset")
 NO_PRODUCER = -1
 KEPT = 5  # ProducerStateEntry.NUM_BATCHES_TO_RETAIN
 OUT_OF_ORDER = "OUT_OF_ORDER_SEQUENCE_NUMBER"
@@ -54,7 +56,9 @@ class Log:
 
     def _remember(self, batch: Batch) -> None:
         if batch.producer != NO_PRODUCER:
-            self.producers.setdefault(batch.producer, deque(maxlen=KEPT)).append(batch)
+            if batch.producer not in self.producers:
+                self.producers[batch.producer] = deque(maxlen=KEPT)
+            self.producers[batch.producer].append(batch)
 
     def truncate(self, end: int) -> list[Batch]:
         """Drop all from this offset on.  Returns what was dropped, the newest first."""
@@ -71,9 +75,12 @@ class Log:
 
     def read(self, offset: int, end: int) -> tuple[Batch, ...]:
         """The batches from `offset` on that begin before `end`."""
-        first = bisect_right(self.batches, offset, key=lambda batch: batch.end)
-        last = bisect_right(self.batches, end - 1, key=lambda batch: batch.offset)
-        return tuple(self.batches[first:last])
+        if offset >= self.end:
+            return ()
+        first = bisect_right(self.batches, offset, key=OFFSET)
+        if first and self.batches[first - 1].end > offset:
+            first -= 1
+        return tuple(self.batches[first : bisect_right(self.batches, end - 1, key=OFFSET)])
 
     def check(self, batch: Batch) -> tuple[str, int]:
         """Whether an idempotent producer's batch may be appended: what is wrong with it ("":

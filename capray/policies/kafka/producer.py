@@ -104,9 +104,13 @@ class Producer(Client):
     def act(self) -> None:
         """Sender.runOnce"""
         self.net.poll()
+        now, most = self.net.awake, self.settings.delivery_timeout_us
         for name, line in list(self.busy.items()):
-            self._expire(line)
-            self._drain(name, line)
+            if line.batches and now - line.batches[0].created >= most:
+                self._expire(line)
+            if line.batches:
+                self.net.wake_in(line.batches[0].created + most - now)
+                self._drain(name, line)
             if not line.batches:
                 del self.busy[name]
         self.refresh()
@@ -120,8 +124,6 @@ class Producer(Client):
         line.unresolved += [batch for batch in old if batch.on_its_way]
         if not line.unresolved and any(batch.sequence != NEVER_SENT for batch in old):
             line.begin_anew()
-        if line.batches:
-            self.net.wake_in(line.batches[0].created + most - now)
 
     def _drain(self, name: str, line: Line) -> None:
         """Send what may go now, in its order (RecordAccumulator.drainBatchesForOneNode)."""
@@ -131,7 +133,7 @@ class Producer(Client):
             leader = self.leader(name)
             if leader is None:
                 return
-            left = self._due(batch, leader) - self.elapsed
+            left = self._due(batch, leader) - self.net.awake
             if left > 0:
                 self.net.wake_in(left)
                 return

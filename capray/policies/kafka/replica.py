@@ -233,9 +233,10 @@ class Kafka(Replica):
         """Tell the thread that goes by this channel; one that fetched may have ended."""
         net = self.threads.get(channel)
         if net is None and self.broker is not None:
-            net = next(
-                (f.net for f in self.broker.fetchers.values() if f.net.channel == channel), None
-            )
+            for fetcher in self.broker.fetchers.values():
+                if fetcher.net.channel == channel:
+                    net = fetcher.net
+                    break
         if net is not None:
             what(net, *about)
 
