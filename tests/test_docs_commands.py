@@ -43,6 +43,7 @@ WORK = (
     "reproduce.reproduce_directory",
     "play._serve",
     "gallery.build",
+    "gallery.write_touchable",
     "course.carry_out",
     "choose.find_out",
 )
