@@ -18,6 +18,7 @@ from capray.play.incidents import story_file
 from capray.scenario.faults import FIELD_DURATIONS, draw_duration
 from capray.scenario.scenario import Scenario, from_dict
 from capray.scenario.story import Story, is_story, story_from_dict, varied
+from capray.scenario.transactions import with_settings
 from capray.scenario.written import read_toml
 
 
@@ -66,7 +67,7 @@ def named_trial(
     raw |= given(**fields)
     if rate is not None:
         raw["workload"] = {**_table(raw, "workload"), "rate": rate}
-    raw["settings"] = {**_table(raw, "settings"), **parse_settings(settings)}
+    raw = with_settings(raw, parse_settings(settings))
     if cut.shape is not None:
         raw["faults"] = _faults(cut.shape, cut, seed)
     if cut.fears:

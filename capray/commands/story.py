@@ -11,8 +11,10 @@ from typing import Any
 
 import msgspec
 
+from capray.commands.money_lines import with_transactions
 from capray.engines.jobs import run_local
 from capray.errors import Failed
+from capray.measures.books import as_asked
 from capray.measures.expectations import READS, Seen, answered, judge, judge_answer, show_held
 from capray.measures.held import held_at
 from capray.measures.observed import LOCKS
@@ -67,6 +69,7 @@ def tell(story: Story, record: Record, measurement: Mapping[str, Any]) -> Told:
         )
         for step, operation in operations
     ]
+    lines = with_transactions(lines, [op for _, op in operations], record, seen.names)
     lines += [_instant(step, seen) for step in story.steps if step.do == "expect"]
     lines += [line for fault in record.faults for line in _fault(fault, machines)]
     lines += _leaders(record, seen.names)
@@ -97,8 +100,7 @@ def operations_of(story: Story, record: Record) -> list[tuple[Step, Operation]]:
     """Each request of a story's steps, with what became of it."""
     asked: dict[tuple[Any, ...], list[Operation]] = {}
     for op in record.history:
-        value = tuple(op.value) if isinstance(op.value, list) else op.value
-        asked.setdefault((op.invoke, op.f, op.key, value, op.session), []).append(op)
+        asked.setdefault((op.invoke, *as_asked(op), op.session), []).append(op)
     people = story.people()
     out = []
     for step in story.steps:
@@ -188,7 +190,7 @@ def _of_others(story: Story, record: Record, told: set[int]) -> list[Operation]:
         for op in record.history
         if id(op) not in told
         and not op.final
-        and not (op.f == "lost" or (op.f in LOCKS and op.session in named))
+        and not (op.f == "lost" or (op.f in (*LOCKS, "txn") and op.session in named))
     ]
 
 

@@ -24,6 +24,7 @@ from capray.measures.measure import DEFINED, DEFINITIONS
 from capray.measures.phases import column
 from capray.record.record import Record
 from capray.report.broke import Asked
+from capray.report.told_money import remarks
 from capray.report.told_trial import in_words, trial_of
 from capray.scenario.scenario import Scenario
 
@@ -40,6 +41,7 @@ LATENCIES = {
 PHASES = ("", "before", "during", "after")
 MOST_TOLD = 1_000_000  # requests: of more a trial is not told in words
 VERDICTS_FIRST = (
+    "Transactions",
     "Inconsistency",
     "Clients that go elsewhere",
     "Availability",
@@ -70,6 +72,7 @@ def describe(
     notes = [] if scenario is None else fault_notes(scenario, record)
     ascii = not encodes(console.encoding, mark("stale"))
     measurement = answer["measurement"]
+    notes += remarks(measurement)
     page = NO_PAGE if out is None else f"Open it: {out / 'report.html'}"
     for line in page_of(trial, name, record, measurement, notes, columns(), ascii, page):
         console.print(line)

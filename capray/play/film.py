@@ -19,13 +19,16 @@ from msgspec.structs import astuple
 from capray.measures.expectations import READS
 from capray.measures.phases import said_no
 from capray.play.judge import Judged, judge
+from capray.play.money import ROWS, Bank, peeked, with_money
 from capray.play.people import Person, names_of, people_of, without_news
 from capray.play.plain import ALONE, REFUSALS, before, past, refusal, success, whole
 from capray.play.verdict import Verdict, verdict_of
 from capray.play.writes import cut_at
 from capray.record.record import FaultWindow, Operation, Record, TraceEvent
 from capray.replica import NEVER_US, Doing
+from capray.report.told_money import Fate
 from capray.scenario.scenario import Scenario
+from capray.scenario.steps import TRANSACTIONS
 from capray.scenario.story import Story
 from capray.simulation.events import DELIVERY, Entry
 from capray.simulation.trial import Trial
@@ -82,6 +85,8 @@ class Asked(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     then: str = ""  # the same, for who tells of it later
     who: str = ""
     no: bool = False
+    fate: Fate | None = None  # of a transaction's try; of its first also that of all together
+    all_tries: Fate | None = None
 
 
 class Film(msgspec.Struct, frozen=True, kw_only=True):
@@ -96,6 +101,7 @@ class Film(msgspec.Struct, frozen=True, kw_only=True):
     judged: Judged
     verdict: Verdict
     people: list[Person]
+    bank: Bank | None = None
 
 
 class Camera:
@@ -107,6 +113,7 @@ class Camera:
         self.scenario = lasting(story)
         self.trial = Trial(self.scenario, story.seed)
         self.keys = keys_of(story, self.scenario)
+        self.peeked = [*self.keys, *peeked(story)]
         self.names = story.node_names()
         self.looks: list[list[Look]] = [[] for _ in range(self.scenario.nodes)]
         self.doings: list[list[Doing]] = [[] for _ in self.looks]  # of each look
@@ -118,7 +125,7 @@ class Camera:
         self.seen: list[tuple[Any, ...]] = [()] * self.scenario.nodes  # what made the newest looks
         self.turns = 0  # how often it has changed who reaches whom
         self.now = -1
-        if like is not None and like.keys == self.keys:
+        if like is not None and like.peeked == self.peeked:
             self._take_over(like, min(like.now, alike_until(story, like.story)))
 
     def _take_over(self, like: Camera, until: int) -> None:
@@ -153,7 +160,7 @@ class Camera:
         node, looks, ends = self.trial.nodes[number], self.looks[number], self.ends[number]
         up, paused = node.up, bool(node.paused)
         role = self.trial.network.roles.get(number, "") if up else ""
-        held = [node.peek(key) for key in self.keys]
+        held = [node.peek(key) for key in self.peeked]
         doing = node.replica.doing() if up else None
         for operation in node.client.history[len(ends) :]:
             ends.append((at, self._reason(number, operation, -1) if looks else ""))
@@ -161,7 +168,7 @@ class Camera:
         if seen == self.seen[number]:
             return
         self.seen[number] = seen
-        holds = {key: value for key, value in zip(self.keys, held) if value is not None}
+        holds = {key: value for key, value in zip(self.peeked, held) if value is not None}
         doing = doing or SILENT
         says = whole(doing, number, self.names, self._reached(number))
         look = Look(at, up, paused, role, holds, says, doing.alive)
@@ -241,7 +248,7 @@ class Camera:
             for node, its in zip(self.trial.nodes, self.ends)
             for operation, end in zip(node.client.history, its)
         }
-        return Film(
+        film = Film(
             until=self.now,
             names=self.names,
             looks=self.looks,
@@ -262,6 +269,7 @@ class Camera:
             verdict=verdict_of(whole, findings, self.names, gone),
             people=people,
         )
+        return with_money(film, self.story, self.scenario, record)
 
     def _gone_at(self, record: Record, write: Operation) -> int:
         """Since when a write is lost: the cut in which it was asked has healed, and the last copy
@@ -340,7 +348,8 @@ def lasting(story: Story) -> Scenario:
 def keys_of(story: Story, scenario: Scenario) -> list[str]:
     """The keys that a story's clients ask for."""
     load = scenario.workload
-    named = [step.key for step in story.steps if step.key and step.do not in ("lock", "unlock")]
+    asks = [step for step in story.steps if step.key and step.do not in ("lock", "unlock")]
+    named = [ROWS if step.do in TRANSACTIONS else step.key for step in asks]
     return [*dict.fromkeys([*named, *(f"k{i}" for i in range(load.keys if load.rate else 0))])]
 
 

@@ -13,6 +13,7 @@ from html import escape
 from capray.look import DARK, LIGHT, LOOK, Cast
 from capray.play.film import Film
 from capray.play.instant import KEEPS_NOTHING, Instant, has_locks
+from capray.play.money_picture import draw_accounts
 
 STEP, GAP, R = 50, 13, 20  # pixels: from machine to machine, room for a cut, a machine's radius
 HIGH, MIDDLE = 68, 27  # of the row of machines
@@ -116,7 +117,9 @@ def draw_machines(
     """The inside of an SVG whose texts are centred, its width and its height."""
     picture = Picture(Instant(film, at), cast, colour)
     parted = any(fault.groups for fault in film.faults)
-    if parted or not has_locks(film):
+    if film.bank:
+        draw_accounts(picture, film.bank)
+    elif parted or not has_locks(film):
         picture.machines(key)
     if has_locks(film):
         picture.owners()

@@ -16,6 +16,7 @@ from capray.measures.expectations import READS
 from capray.play.film import Asked, Film
 from capray.play.instant import LEADS, Instant, has_locks
 from capray.play.judge import CALM_US, looked_at
+from capray.play.money import ROWS, shown_at
 from capray.play.plain import listed
 from capray.play.stage import Scene, Shown
 from capray.play.verdict import NO, OPEN
@@ -123,6 +124,9 @@ def _is_refused(fault: FaultWindow, scene: Scene) -> bool:
 
 def _told(film: Film, op: Asked, at: int, after: int) -> Cell:
     """What somebody was told who asked for one thing."""
+    if op.all_tries:
+        told, kind, more = op.all_tries
+        return Cell(told, more, kind if kind in (OK, WRONG) else NONE, shown_at(film, op, after))
     if op.f == "acquire":
         return _lock(film, op, at)
     at = looked_at(op.f, op.value, op.at, op.ended if op.type == "ok" else None, after)
@@ -190,6 +194,7 @@ def _load(film: Film, since: int, until: int, at: int) -> Cell:
 
 def _mended(film: Film, key: str, at: int) -> Cell:
     """What the copies say once the network works again."""
+    key = ROWS if film.bank else key
     held = {" + ".join(values) or "nothing" for values in Instant(film, at).held(key).values()}
     if not held:
         return Cell(at=at)

@@ -20,7 +20,18 @@ from capray import look
 from capray.play.stage import Shown
 
 # each after those that it imports
-MODULES = ("clock", "ring", "people", "outcome", "figures", "hands", "banner", "server", "main")
+MODULES = (
+    "clock",
+    "ring",
+    "people",
+    "outcome",
+    "figures",
+    "money",
+    "hands",
+    "banner",
+    "server",
+    "main",
+)
 # nothing is asked of anyone but the page's own server, and a saved page asks nobody
 ALLOWED = "default-src 'none'; style-src 'unsafe-inline'; script-src 'unsafe-inline'; img-src data:"
 LARGEST_PLAIN = 500_000  # bytes of films that stand in a page as they are

@@ -11,7 +11,7 @@ import re
 from capray.errors import show_us
 from capray.play.plain import listed
 from capray.scenario.shapes import REST, SHAPES
-from capray.scenario.steps import ANY, Step, show_value
+from capray.scenario.steps import ANY, TRANSACTIONS, Step, show_value
 from capray.scenario.story import NOTHING
 
 DOES = {
@@ -54,6 +54,9 @@ ASKS = {
     "increment": "{who} adds {value} to {key}",
     "send": "{who} sends {key} {value}",
     "poll": "{who} polls {key}",
+    "pay": "{who} pays {value} from {rows[0]} to {rows[1]}",
+    "leave": "{who} leaves, if {rows[1]} stays",
+    "check": "{who} checks {key}",
 }
 
 
@@ -72,7 +75,8 @@ def sentence(step: Step) -> str:
         return told[0].upper() + told[1:]
     value = show_value(step.value)
     form = CREATES if step.old == NOTHING else ASKS[step.do]
-    told = form.format(who=step.who or "Somebody", key=step.key, value=value)
+    rows = step.key.split(",") if step.do in TRANSACTIONS else [step.key]
+    told = form.format(who=step.who or "Somebody", key=listed(rows), rows=rows, value=value)
     told += "" if step.on == ANY else f" at {place}"
     told += f" with {step.level}" if step.level else ""
     if step.old not in (None, NOTHING):

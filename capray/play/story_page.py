@@ -32,6 +32,7 @@ POLICY = (
     "frame-src 'self'"
 )
 KEY = "A circle is a machine, with what it holds. ★ leads. The dashed line is the cut."
+BANK = "Each line of boxes is what a server shows. A padlock says who has the row locked."
 LOCKS = "Who takes the lock for their own is filled."
 TOLD = """
 <p class="faint">{title}</p><h1>{line}</h1>{tables}
@@ -82,7 +83,7 @@ def tables(told: Telling) -> str:
 def _key(side: Side) -> str:
     film = films_of(side.shown)[0]
     locks_alone = has_locks(film) and not any(fault.groups for fault in film.faults)
-    return f'<p class="faint">{LOCKS if locks_alone else KEY}</p>'
+    return f'<p class="faint">{BANK if film.bank else LOCKS if locks_alone else KEY}</p>'
 
 
 def table(side: Side) -> str:

@@ -13,6 +13,7 @@ from typing import NamedTuple
 import msgspec
 
 from capray.look import took
+from capray.measures.harms import harms
 from capray.measures.locks import at_once, holds
 from capray.measures.observed import LOCKS
 from capray.measures.phases import is_ok
@@ -76,6 +77,7 @@ def verdict_of(
     position there, since when a lost write is so."""
     record = without_news(whole)
     faults, doubts = [*_shared_locks(whole), *_faults(record, found, gone)], list(_doubts(record))
+    faults[:0] = [Fault(harm.at_us, "no", harm.said) for harm in harms(record)]
     undecided = [doubt for doubt in doubts if doubt.until is None]
     unserved = _unserved(record)
     if faults:

@@ -18,6 +18,7 @@ from typing import NamedTuple
 from capray.look import percent, took
 from capray.measures.availability import boots, once_booted
 from capray.measures.columns import HistoryColumns, with_columns
+from capray.measures.harms import harms
 from capray.measures.observed import Observed
 from capray.measures.phases import FAILED_KINDS, Calendar, due, is_ok, kind_of
 from capray.measures.updates import lost_updates
@@ -77,6 +78,7 @@ class Trial(NamedTuple):
     rows: Rows
     truth: bool | None
     others: tuple[FaultWindow, ...] = ()  # further faults, as many as a figure shows
+    harm: str = ""  # the worst that transactions did
 
     @property
     def partial(self) -> bool:
@@ -110,7 +112,8 @@ def trial_of(record: Record, asked: Asked = UNASKED) -> Trial:
     truth = False if wrong else tells_one_truth(seen)
     others = tuple(one for one in record.faults[:MOST_SHOWN] if one is not fault)
     broke = what_broke(record, asked)
-    return Trial(requests, groups, fault, end, wrong, broke, rows, truth, others)
+    harm = next((one.said for one in harms(record)), "") if truth is False else ""
+    return Trial(requests, groups, fault, end, wrong, broke, rows, truth, others, harm)
 
 
 def _requests(record: Record, seen: Observed, wrong: Mapping[int, Wrong]) -> list[Request]:
@@ -301,7 +304,7 @@ def _lost(row: Row) -> list[str]:
 def _nothing(trial: Trial, main: Row) -> str:
     """That no answer was wrong, as far as that is known."""
     if trial.truth is False:
-        return "some answers contradicted one another"
+        return trial.harm or "some answers contradicted one another"
     wrong = "out of date" if main.reads or not main.answered else "lost"
     return f"nothing was {'seen to be ' if trial.truth is None else ''}{wrong}"
 

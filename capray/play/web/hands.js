@@ -2,6 +2,7 @@
 
 import {PHONE, draw, writtenValues} from "./ring.js";
 import {make} from "./figures.js";
+import {dealings} from "./money.js";
 import {keysTo} from "./people.js";
 
 const SHORT = 30; // a shorter stroke is a click
@@ -124,14 +125,15 @@ export class Hands {
       does(() => this._write(key.value, value.value, name) + withLevel())();
     }}, key, " = ", value, make("button", {class: "main"}, "Write"));
     const button = (text, words, title) => make("button", {type: "button", title, onclick: does(() => words)}, text);
-    if (PHONE.matches) return this._sheet(node, {name, rest, does, value, key, button, withLevel}, [write,
+    const {film} = this.page.shown.stores[0], deals = film.bank ? dealings(film, name).map((one) => button(...one)) : undefined;
+    if (PHONE.matches) return this._sheet(node, {name, rest, does, value, key, button, withLevel, deals}, [deals ? "" : write,
       ...this._more(name, key, value, does),
       up ? button("Crash", `crash ${name}`) : button("Restart", `restart ${name}`),
       up && !paused ? button("Pause", `pause ${name}`) : paused ? button("Resume", `resume ${name}`) : "",
       rest.length > 1 ? this._linksOf(node, rest) : ""], near);
     this.menu.replaceChildren(
-      make("b", {}, `At ${name}`), write,
-      make("button", {type: "button", onclick: does(() => this._read(key.value, name) + withLevel())}, "Read"),
+      make("b", {}, `At ${name}`), ...deals ?? [write,
+        make("button", {type: "button", onclick: does(() => this._read(key.value, name) + withLevel())}, "Read")],
       levels.length ? make("label", {}, "with ", level) : "",
       ...this._more(name, key, value, does),
       rest.length ? button("Cut off", `cut ${this._sides([[node], rest])}`, "Cut its links to all others") : "",
@@ -171,11 +173,11 @@ export class Hands {
   }
 
   /** On a telephone: three choices from below, and the others behind "More". */
-  _sheet(node, {name, rest, does, value, key, button}, others, near) {
+  _sheet(node, {name, rest, does, value, key, button, deals}, others, near) {
     const isOff = rest.length > 0 && rest.every((other) => this.page.cutBetween(node, other) !== null);
-    this.menu.replaceChildren(make("b", {}, name), make("div", {class: "three"},
+    this.menu.replaceChildren(make("b", {}, name), make("div", {class: "three"}, ...deals ?? [
       make("button", {type: "button", onclick: does(() => this._write(key.value, value.value, name))}, "Write ", make("small", {}, value.value)),
-      make("button", {type: "button", onclick: does(() => this._read(key.value, name))}, "Read"),
+      make("button", {type: "button", onclick: does(() => this._read(key.value, name))}, "Read")],
       rest.length ? isOff ? button("Mend", "heal") : button("Cut off", `cut ${this._sides([[node], rest])}`) : ""),
     make("details", {}, make("summary", {}, "More"), ...others));
     this.menu.removeAttribute("style");

@@ -6,6 +6,7 @@ import {People, holdTogether, whyWaits} from "./people.js";
 import {Figures, doings, make, proof} from "./figures.js";
 import {banner} from "./banner.js";
 import {Hands, fresh, isForPage} from "./hands.js";
+import {Accounts} from "./money.js";
 import {LACKS, bothTold, mended, outcome, reason} from "./outcome.js";
 import {Server} from "./server.js";
 
@@ -34,10 +35,10 @@ class Page {
 
   _column(shown, store) {
     const ring = new Ring(shown, store), figures = new Figures((film) => this.why(film));
-    const doing = make("ul", {class: "doing"}), moral = make("div", {class: "moral"});
+    const doing = make("ul", {class: "doing"}), moral = make("div", {class: "moral"}), accounts = new Accounts(ring);
     $("stores").append(make("section", {class: "store", "aria-label": store.title},
-      heading(store), ring.svg, moral, doing, figures.element));
-    return {ring, people: new People(ring), figures, doing, moral, said: "", ended: ""};
+      heading(store), store.film.bank ? make("div", {class: "bank"}, ring.svg, accounts.element) : ring.svg, moral, doing, figures.element));
+    return {ring, people: new People(ring), figures, accounts, doing, moral, said: "", ended: ""};
   }
 
   /** Show other films of the same stores. @param {import("./types.js").Shown} shown */
@@ -281,6 +282,7 @@ class Page {
       const {film} = this.shown.stores[i];
       column.ring.show(this.at, before, this._opensWithValue() ? this._end(0) : this.at);
       column.people.show(this.at);
+      column.accounts.show(film, this.at);
       column.figures.show(this.at, this.ended);
       this._doing(column, film);
       this._moral(column, this.shown.stores[i]);
@@ -421,7 +423,7 @@ class Page {
     const op = this.told ? this._asked(film, this.shown.scenes[this.step]) : undefined;
     const waits = op?.who && answer(op, this.at)[1] !== "ok";
     const all = waits && (op.f === "acquire" || this.at < (op.ended ?? Infinity)) ? [whyWaits(film, op, this.at)]
-      : op ? [[decider(film, op), reason(op, this.at)]] : doings(film, this.at);
+      : op ? [[decider(film, op), reason(op, this.at)]].filter(([, why]) => why) : doings(film, this.at);
     const lines = this.told && !op ? all.filter(([, doing]) => LACKS.test(doing)) : all;
     const said = JSON.stringify(lines);
     if (said === column.said) return;

@@ -1,6 +1,7 @@
 // People with names: each stands beside the server that they asked last, and walks when the next
 // request goes to another one. A key marks who takes a lock for their own.
 
+import {blocker} from "./money.js";
 import {HEIGHT, PHONE, WIDTH, clientBox, draw, fillBox, newest} from "./ring.js";
 
 const LINE = 21; // the height of each line above a person's box
@@ -44,6 +45,7 @@ export function whyWaits(film, op, at) {
   if (isCut || person.ails.some(([since, until, what]) => isNow(since, until) && what === "is unplugged")) {
     return [film.names[node], `cannot be reached by ${op.who}`];
   }
+  if (op.fate) return blocker(film, op, at) ? [film.names[node], `keeps the row for ${blocker(film, op, at)}`] : [op.who, "is in the middle of a transaction"];
   const other = film.people.find(({name, holds}) => name !== op.who
     && holds.some(([since, until, lock]) => lock === op.key && since <= at && at < (until ?? Infinity)));
   const looks = film.looks[node], says = looks[Math.max(0, newest(looks, at))][5];

@@ -58,6 +58,7 @@ export function castOf(written) {
  * @param {import("./types.js").Asked} op @param {number} at @returns {[string, string, string?]} */
 export function answer(op, at) {
   if (op.ended === undefined || op.ended === null || at < op.ended) return ["waits …", "waits"];
+  if (op.fate) return [`${{ok: "✓", stale: "⚠", refused: "✗", silent: "?"}[op.fate[1]]} ${op.f === "check" ? op.fate[0].replace(/\S+ (-?\d+)/g, "$1") : op.fate[0]}`, op.fate[1]];
   if (op.stale) return [`⚠ ${plain(op.result)}`, "stale", "out of date"];
   if (op.type === "ok") return reads(op) || op.f === "increment" ? [`✓ ${plain(op.result)}`, "ok"] : ["✓ ok", "ok"];
   if (op.no) return [op.f !== "cas" ? "no" : op.value[0] === null ? "no: taken" : `no: not ${plain(op.value[0])}`, "no"];
@@ -78,7 +79,7 @@ export function asked({f, key, value}) {
   if (f === "write-for") return `write ${plain(value[0])} for ${value[1] / 1e6}s`;
   if (f === "increment") return `add ${value}`;
   if (f === "append") return `send ${plain(value)}`;
-  return locks ? `${locks} ${key}` : ["write", "remove"].includes(f) ? `${f} ${plain(value)}` : f;
+  return locks ? `${locks} ${key}` : ["write", "remove", "pay"].includes(f) ? `${f} ${plain(value)}` : f;
 }
 
 /** The same, with who asked whom. @param {import("./types.js").Film} film @param {import("./types.js").Asked} op */

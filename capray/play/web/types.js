@@ -7,7 +7,9 @@
  *   dropped: string | null]} Sent */
 /** @typedef {{node: number | null, f: string, key: string, value?: any, at: number, ended?: number,
  *   type?: string, result?: any, error?: string, side?: string, stale?: boolean, lost?: boolean, gone?: number, why?: string,
- *   then?: string, who?: string, no?: boolean}} Asked */
+ *   then?: string, who?: string, no?: boolean, fate?: [told: string, kind: string, more: string]}} Asked */
+/** @typedef {{rows: string[], on_call: boolean, primaries: [since: number, node: number][],
+ *   sheets: [at: number, values: number[], holders: string[], total: string, wrong: boolean][][]}} Bank */
 /** @typedef {{name: string, stands: [since: number, server: number | null][],
  *   holds: [since: number, until: number | null, lock: string][],
  *   ails: [since: number, until: number | null, what: string][], beside: number | null}} Person */
@@ -19,7 +21,7 @@
 /** @typedef {{question: string, truth: string, answer: string, reach: string, moral: string,
  *   figure: [at: number, said: string, truth: string][], rivals: number[][]}} Verdict */
 /** @typedef {{until: number, names: string[], looks: Look[][], messages: Sent[], asked: Asked[],
- *   faults: Fault[], judged: Judged, verdict: Verdict, people: Person[]}} Film */
+ *   faults: Fault[], judged: Judged, verdict: Verdict, people: Person[], bank: Bank | null}} Film */
 /** @typedef {{title: string, about: string, decides: string, film: Film}} Store */
 /** @typedef {{at: number, line: string, words: string, do: string, on: string, key: string,
  *   remark: string, says: string, f: string, who: string}} Scene */
