@@ -9,6 +9,7 @@ overdrawn: accounts that were below zero, although every payer had looked first
 transfers_lost: transactions that were confirmed, and that the server lacks which leads in the end
 paid_twice: payments that were made again by a retry
 nobody_on_call: pairs of doctors of whom both have left
+harmful: the tries that did any of these, or overwrote a payment unseen
 aborted: the share of tries that were refused, to be tried again: SQLSTATE 40001, 40P01, 55P03
 deadlocks: tries that were refused for one
 unknown_outcomes: tries whose COMMIT had no answer
@@ -39,6 +40,7 @@ DEFINITIONS = defined(
     Definition("transfers_lost", "V", how="count", line="confirmed, and gone"),
     Definition("paid_twice", "V", how="count", line="payments made twice"),
     Definition("nobody_on_call", "V", how="count", line="nobody on call"),
+    Definition("harmful", "V", how="count"),
     Definition("aborted", "H", line="refused: try again"),
     Definition("deadlocks", "H", how="count", line="deadlocks"),
     Definition("unknown_outcomes", "H", how="count", line="COMMITs without an answer"),
@@ -97,6 +99,17 @@ def of_the_tries(tries: Sequence[Operation]) -> Row:
 
 def of_the_books(record: Record, tries: Sequence[Operation]) -> Row:
     """What is wrong in the store; null for what nobody has tried to do."""
-    sizes = {harm.what: harm.size for harm in harms.in_the_books(record, tries)}
-    done = {"", *(one.value["do"] for one in tries)}
-    return {name: sizes.get(harm, 0) if by in done else None for name, (harm, by) in HARMS.items()}
+    found = harms.in_the_books(record, tries)
+    sizes, done = {one.what: one.size for one in found}, {"", *(one.value["do"] for one in tries)}
+    return {
+        **{name: sizes.get(harm, 0) if by in done else None for name, (harm, by) in HARMS.items()},
+        "harmful": len({one.value["id"] for harm in found for one in harm.tries}),
+    }
+
+
+# what a trial with transactions has beside the columns of every trial
+COLUMNS = (
+    *(one.measure + "_us" * (one.how == "us") for one in DEFINITIONS),
+    "waited_for_locks_max_us",
+    *(f"anomalies_{name.replace(' ', '_')}" for name in NAMED),
+)

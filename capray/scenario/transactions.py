@@ -32,7 +32,7 @@ def with_settings(raw: Mapping[str, Any], given: Mapping[str, Any]) -> dict[str,
     """A scenario's plain data with what `--set` says: the policy's settings, and as
     `transactions.NAME` the application's. Where nobody would run those, there are some clients
     beside each node. Raises InputError."""
-    found = dict(raw)
+    found = {"settings": {}, **raw}
     for name, value in given.items():
         table = "transactions" if name.startswith(PREFIX) else "settings"
         if not isinstance(found.get(table, {}), dict):

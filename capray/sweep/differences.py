@@ -49,6 +49,8 @@ LOWER_IS_BETTER = (
     *("lost_writes", "never_visible", "conflicts", "divergence", "convergence"),
     *("latency", "unanswered", "boot", "failover", "gap", "recovery", "read_p", "write_p"),
     *("messages_per_op", "bytes_per_op"),
+    *("money_", "overdrawn", "transfers_lost", "paid_twice", "nobody_on_call", "harmful"),
+    *("aborted", "deadlocks", "unknown_outcomes", "waited_for_locks", "anomalies"),
 )
 NULL_IS_BEST = ("staleness_max", "versions_behind_max")  # null: no read was stale
 NEAR = 0.05

@@ -22,6 +22,7 @@ from typing import Any
 import msgspec
 
 from capray.errors import UNITS_US, duration_us, wrong
+from capray.measures import money
 from capray.measures.measure import current_name, measure
 from capray.record.record import FaultWindow, Record
 
@@ -48,7 +49,7 @@ def known_measures() -> tuple[str, ...]:
         counters={"messages": 0, "bytes": 0},
         end=2,
     )
-    return tuple(sorted(measure(empty)))
+    return tuple(sorted([*measure(empty), *money.COLUMNS]))
 
 
 class Until(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):

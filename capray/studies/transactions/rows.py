@@ -99,7 +99,7 @@ def fork(record: Record, tries: list[Operation]) -> Row:
         sorted({tuple(step[2] for step in one.result) for one in checks if one.node == n}, key=sum)
         for n in (0, 1)
     ]
-    pairs = set()
+    pairs = set[tuple[tuple[int, int], ...]]()
     for here in states[0]:
         near = (bisect_left(states[1], sum(here) + by, key=sum) for by in (-NEAR, NEAR))
         for there in states[1][slice(*near)]:
