@@ -32,7 +32,6 @@ from capray.checkers.verdict import Verdict
 from capray.errors import InputError, show_us, wrong
 from capray.measures import expectations
 from capray.measures.holdings import KeyHoldings, Tombstone
-from capray.measures.locks import at_once, holds
 from capray.measures.logs import lost_records
 from capray.measures.measure import measure
 from capray.measures.observed import Observed
@@ -44,6 +43,7 @@ from capray.replica.replica import Replica
 from capray.scenario.links import disk_preset, link_preset
 from capray.scenario.members import CHANGES
 from capray.scenario.scenario import Scenario
+from capray.searching import of_applications
 from capray.simulation.trial import Trial
 from capray.studies.ladder.trial import LEVELS, commutes, eventual, levels, orders, regular
 
@@ -143,13 +143,13 @@ def _stale(read: Operation, age_us: int) -> str:
 
 
 def _in_place(problem: str, history: Sequence[Operation]) -> str:
-    """A checker's sentence, whose operations are `by process 3 [from, to]` in microseconds, with the
-    node that was asked, and when."""
+    """A checker's sentence, whose operations are `by process 3 [from, to]` or `at 1000` in
+    microseconds, with the node that was asked, and when."""
     nodes = {str(op.process): op.node for op in history}
     return re.sub(
-        r"by process (\d+) \[(\d+), [^]]*\]",
+        r"by process (\d+) (?:\[|at )(\d+)(?:, [^]]*\])?",
         lambda said: f"at node {nodes.get(said[1])} at {show_us(int(said[2]))}",
-        problem,
+        problem.replace(" None ", " nothing "),
     )
 
 
@@ -189,6 +189,8 @@ def _no_lost_writes(ended: Ended) -> str:
 def _keeps_acknowledged(ended: Ended) -> str:
     """No write is gone that was acknowledged."""
     record = ended.record
+    if ended.trial.scenario.transactions:
+        return of_applications.lost_transactions(record)
     calendar = Calendar(record.faults, record.nodes)
     return _lost(Observed(record.history, calendar, record=record), "acknowledged")
 
@@ -307,25 +309,6 @@ def _one_leader_a_term(replicas: Sequence[Any]) -> str:
     return ""
 
 
-# ---- locks ---------------------------------------------------------------------------------------
-def _one_holder(ended: Ended) -> str:
-    """No two clients take one lock for their own at a time."""
-    for key, held in holds(ended.record.history, ended.record.end).items():
-        for _, later, both_us in at_once(held):
-            when = f"from {show_us(later.since)} on, for {show_us(both_us)}"
-            return f"two hold the lock {key} at once: {when}"
-    return ""
-
-
-def _fenced(ended: Ended) -> str:
-    """Where two do, the later one has the higher token."""
-    for key, held in holds(ended.record.history, ended.record.end).items():
-        for earlier, later, _ in at_once(held):
-            if later.token <= earlier.token:
-                return f"two hold the lock {key}, and the later has no higher token: {later.token}"
-    return ""
-
-
 # ---- answers -------------------------------------------------------------------------------------
 def _answers(ended: Ended) -> str:
     """Once nothing is wrong any more every node answers, and before anything was, from its first
@@ -407,8 +390,12 @@ CLAIMS: dict[str, Claim] = {
     "converges": _converges,
     "one-order": _one_order,
     "tells-the-record": _tells_the_record,
-    "one-holder": _one_holder,
-    "fenced": _fenced,
+    "one-holder": lambda ended: of_applications.one_holder(ended.record),
+    "fenced": lambda ended: of_applications.fenced(ended.record),
+    "keeps-the-money": lambda ended: of_applications.keeps_the_money(ended.record),
+    "isolated": lambda ended: of_applications.isolated(
+        ended.record, getattr(ended.trial.scenario.policy_settings, "isolation", "serializable")
+    ),
     "answers": _answers,
     "clocks-end-nothing": _clocks_end_nothing,
     "answers-with-a-majority": _answers_with_a_majority,
@@ -417,7 +404,7 @@ CLAIMS: dict[str, Claim] = {
 IN_THE_END = frozenset(
     (
         *("eventual", "no-lost-writes", "fresh-in-the-end", "converges", "tells-the-record"),
-        *("keeps-acknowledged", "answers", "answers-with-a-majority"),
+        *("keeps-acknowledged", "keeps-the-money", "answers", "answers-with-a-majority"),
     )
 )
 

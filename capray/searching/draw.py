@@ -25,7 +25,7 @@ from capray.replica.replica import Replica, majority
 from capray.replica.streams import Stream
 from capray.scenario.scenario import Scenario, from_dict
 from capray.scenario.settings import settings_of
-from capray.searching.loads import locks, one_of, written_once
+from capray.searching.loads import locks, one_of, transactions, written_once
 from capray.searching.timing import CUT_US, LONGEST_US, shortened, takeover_us
 
 Raw = dict[str, Any]
@@ -51,6 +51,7 @@ SIZES = (
 )  # of a cluster: small ones show most, and cost least
 MORE = range(6, 13)  # where none of these will do
 MOST_FAULTS = 6
+OF_THE_LOAD = ("workload", "requests", "clients", "transactions")  # who gives one keeps it
 LOCKED_S = 24  # of a trial with locks, at least: a session must have time to run out
 EVENT = ("on", "nth", "on_node")  # the fields of what sets a fault off
 # where links or disks are slow, those who ask wait longer: the clients, and a policy's own driver
@@ -88,6 +89,7 @@ class Plan(msgspec.Struct, frozen=True, kw_only=True):
     patience: Raw  # settings where links or disks are slow
     logs: bool = False  # whether keys are logs
     locks: int = 0  # one of so many schedules has locks; 0: none
+    transacts: int = 0  # the same of transactions
     takeover_ms: int = 0  # until another leads where the leader is silent; 0: nobody does
     short: Plan | None = None  # the same with short time-outs, where the store's own are long
 
@@ -106,22 +108,20 @@ def read(raw: Raw) -> Scenario:
 
 
 def plan_for(
-    policy: type[Replica], base: Raw, kinds: Sequence[str], for_good: bool = False, locks: int = 0
+    policy: type[Replica], base: Raw, kinds: Sequence[str], for_good: bool = False, **loads: int
 ) -> Plan:
-    """What is drawn for a policy with these settings; one of so many schedules has `locks`.  Raises
-    InputError where no cluster takes them."""
-    plan = _plan_for(policy, base, kinds, for_good, locks)
+    """What is drawn for a policy with these settings; `loads`: `locks` and `transacts` of a Plan.
+    Raises InputError where no cluster takes them."""
+    plan = replace(_plan_for(policy, base, kinds, for_good), **loads)
     given = base.get("settings", {})
     if short := shortened(policy.name, given):
         with suppress(InputError):  # they do not go with what is given
             raw = {**base, "settings": {**short, **given}}
-            return replace(plan, short=_plan_for(policy, raw, kinds, for_good, locks))
+            return replace(plan, short=replace(_plan_for(policy, raw, kinds, for_good), **loads))
     return plan
 
 
-def _plan_for(
-    policy: type[Replica], base: Raw, kinds: Sequence[str], for_good: bool, locks: int
-) -> Plan:
+def _plan_for(policy: type[Replica], base: Raw, kinds: Sequence[str], for_good: bool) -> Plan:
     settings = settings_of(policy, base.get("settings", {}))
     sizes = [base["nodes"]] if "nodes" in base else SIZES
     complaints = {nodes: settings.problems(nodes) for nodes in sizes}
@@ -148,7 +148,6 @@ def _plan_for(
         patience={name: us for name, us in DRIVERS.items() if hasattr(settings, name)},
         for_good=for_good and "crash" in kinds and "members" not in kinds,
         logs=policy.keeps_logs(settings),
-        locks=locks,
         takeover_ms=_takeover_ms(base, fitting) if policy.has_leader else 0,
     )
 
@@ -167,7 +166,7 @@ def draw(dice: Stream, plan: Plan, length_s: int) -> Schedule:
     if plan.short is not None and dice.below(8):
         plan = plan.short
     nodes = one_of(dice, plan.nodes)
-    own_load = "workload" in plan.base or "requests" in plan.base
+    own_load = not plan.base.keys().isdisjoint(OF_THE_LOAD)
     locked = plan.locks and not own_load and not dice.below(plan.locks)
     blows = _blows(dice, plan, nodes) if not dice.below(_blows_once_in(plan)) else []
     last_us = max((one["at_us"] + one["for_us"] for one in blows), default=0)
@@ -194,6 +193,8 @@ def draw(dice: Stream, plan: Plan, length_s: int) -> Schedule:
     if locked:
         usual = {name: value for name, value in raw.items() if name not in ("link", "disk")}
         raw = {**usual, **plan.base, **locks(dice, raw)}
+    elif plan.transacts and not own_load and not dice.below(plan.transacts):
+        raw |= transactions(dice, raw)
     elif not own_load and "clients" not in raw and dice.below(6) < (4 if blows else 1):
         raw |= written_once(dice, raw, faults, plan.logs, plan.has_leader)
     return Schedule({**raw, "faults": faults}, dice.below(1_000))

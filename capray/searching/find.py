@@ -34,6 +34,7 @@ from capray.studies.ladder.trial import LEVELS
 from capray.sweep.replay import toml
 
 ENOUGH = 8  # messages in the figure
+WINDOWS_US = (20 * MS, 100 * MS, 500 * MS, 5_000 * MS)  # of time that it may show
 KEYS_TRIED = 3  # alone, beside those that a complaint names
 
 
@@ -292,10 +293,12 @@ def _draw(find: Find, said: str, file: Path) -> bool:
     ended = run(msgspec.structs.replace(scenario, trace_us=(0, scenario.end_us)), find.seed)
     record, at_us = ended.record, _decisive(find.claim, ended)
     names = [*LETTERS[: scenario.nodes], *Story(setup=find.scenario).people()]
-    for wide_us in (20 * MS, 100 * MS, 500 * MS, 5_000 * MS):
-        window = max(0, at_us - wide_us // 2), at_us + wide_us // 2
-        many = sum(window[0] <= one.sent < window[1] for one in record.trace)
-        if many >= ENOUGH or (many and wide_us == 5_000 * MS):
-            write_figure(spacetime(record, window, said[0].upper() + said[1:], names), file)
-            return True
-    return False
+    sent = [one.sent for one in record.trace]
+    if not sent:
+        return False
+    near_us = min(sent, key=lambda us: abs(us - at_us))
+    windows = [(max(0, near_us - us // 2), near_us + us // 2) for us in WINDOWS_US]
+    # the narrowest that has enough of them, or as many as any
+    window = max(windows, key=lambda it: min(ENOUGH, sum(it[0] <= us < it[1] for us in sent)))
+    write_figure(spacetime(record, window, said[0].upper() + said[1:], names), file)
+    return True

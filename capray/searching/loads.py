@@ -1,4 +1,4 @@
-"""Requests that are drawn one by one, beside the faults that they are to meet.
+"""Loads beside the usual one: writes that are drawn one by one, locks, and transactions.
 
 Decides: who asks what, and when.
 May not know: what must hold.
@@ -23,6 +23,7 @@ WRITES = (3, 5, 8, 14)  # of a schedule
 SILENT = {"rate": 0.001, "arrivals": "even"}
 LOCKERS = ("ann", "bob")
 LOCK = "seat"
+STYLES = ("read_then_write", "in_place", "for_update")
 
 
 def one_of(dice: Stream, values: Sequence[T]) -> T:
@@ -68,6 +69,15 @@ def _moment(dice: Stream, raw: Raw, faults: Sequence[Raw]) -> int:
         ),
     )
     return int(min(max(0, near), end))
+
+
+def transactions(dice: Stream, raw: Raw) -> Raw:
+    """A scenario's clients and load: transfers among a few accounts, written in one of the usual
+    ways."""
+    how = {"style": one_of(dice, STYLES), "retry": one_of(dice, ("never", "refused", "with_key"))}
+    plain = {name: it for name, it in raw["workload"].items() if name in ("rate", "deadline_us")}
+    load = {**plain, "keys": one_of(dice, (2, 4))}
+    return {"clients": [{"count": 3}], "transactions": how, "workload": load}
 
 
 def locks(dice: Stream, raw: Raw) -> Raw:

@@ -13,6 +13,7 @@ from typing import Any, NamedTuple
 
 from capray.policies.cassandra.settings import SERIAL_LEVELS
 from capray.policies.ring import block_for
+from capray.policies.transactions.settings import TransactionSettings
 from capray.replica.messages import Settings
 from capray.replica.replica import Replica, majority
 from capray.scenario.links import disk_preset, link_preset
@@ -87,6 +88,7 @@ WITH_A_MAJORITY = ("etcd", "omnipaxos", "abd", "zookeeper")
 # gone, unless an answer is late or a machine stands still.
 WITH_LOCKS = ("etcd", "zookeeper")
 IN_TIME = {"partition", "crash-process", "crash-host"}
+BY_TIME = ("linearizable", "regular")  # levels whose complaint is one read, and what it missed
 ALWAYS = ("answers", "clocks-end-nothing", "tells-the-record")
 
 
@@ -218,6 +220,7 @@ class Promises:
         settings = settings_of(policy, dict(given))
         rungs = [rung for rung in RUNGS if rung.policy == policy.name]
         self.policy = policy.name
+        self.transacts = isinstance(settings, TransactionSettings)
         self.nearest = Line("", {"": STRICTEST})
         if rungs:
             names = {name for rung in rungs for name in rung.settings}
@@ -245,6 +248,8 @@ class Promises:
         level = (weakest,) if weakest in CLAIMS else ()
         if self.policy == "cassandra" and scenario.workload.update_share:
             level = ()  # lightweight transactions and plain writes are not ordered with each other
+        if scenario.transactions:
+            return _of_transactions(scenario, weakest, not any(claim.loses for claim in made))
         lossless: tuple[str, ...] = ()
         if not any(claim.loses for claim in made):
             kept = ("no-lost-writes", "fresh-in-the-end")
@@ -252,7 +257,7 @@ class Promises:
         agree = ("converges",) if weakest != "none" or line.agrees else ()
         order = ("one-order",) if self.policy in ORDERED else ()
         terms = ("one-leader-a-term",) if self.policy == "etcd" else ()
-        held = (*agree, *lossless, *level) if weakest == "eventual" else (*level, *lossless, *agree)
+        held = (*level, *lossless, *agree) if weakest in BY_TIME else (*agree, *lossless, *level)
         majority_ = ("answers-with-a-majority",) if self.for_good else ()
         claims = (*terms, *order, *held, *self._locks(scenario), *ALWAYS, *majority_)
         unclaimed = (*line.unclaimed, *UNCLAIMED.get(line.name or self.policy, ()))
@@ -283,6 +288,16 @@ class Promises:
     def for_good(self) -> bool:
         """Whether it promises to go on where a minority never comes back."""
         return self.policy in WITH_A_MAJORITY
+
+
+def _of_transactions(scenario: Scenario, level: str, lossless: bool) -> tuple[str, ...]:
+    """PostgreSQL 15 manual, 13.2. Under read committed what is read and then written may be written
+    over; a failover keeps whole transactions, if not all."""
+    weak = getattr(scenario.policy_settings, "isolation", "") == "read-committed"
+    careless = scenario.transactions.get("style", "read_then_write") == "read_then_write"
+    money = () if weak and careless else ("keeps-the-money",)
+    one_copy = ("isolated",) if level == "linearizable" else ()
+    return (*money, *one_copy, *(("keeps-acknowledged",) if lossless else ()))
 
 
 def _rank(level: str) -> int:

@@ -15,7 +15,6 @@ from capray.engines.engine import Engine, Where
 from capray.errors import Failure, InputError, duration_us, wrong
 from capray.policies import load
 from capray.replica.replica import Replica
-from capray.scenario.scenario import Scenario
 from capray.searching.claims import name_of
 from capray.searching.draw import FAULTS, Raw, Schedule, plan_for, read
 from capray.searching.examine import RUNS, Judge, Outcome
@@ -26,8 +25,11 @@ from capray.searching.story import written
 from capray.sweep.replay import toml
 
 MEASURED_BY = 2 * BATCH  # a measure that so many trials have not is none
-OF_LOCKS = ("one-holder", "fenced", "lock_")  # how such claims begin
-LOCKS_ONCE_IN = 8  # schedules, where locks are among what a store promises
+ABOUT = {  # a load -> how the claims begin that need it
+    "locks": ("one-holder", "fenced", "lock_"),
+    "transactions": ("keeps-the-money", "isolated", "money_", "transfers_", "paid_", "anomalies"),
+}
+ONCE_IN = 6  # schedules has such a load, where it is among what a store promises
 Claimed = str | Callable[[Any], object]  # a claim's name, or a function of the user's own
 Tell = Callable[[int, Search], None]  # told after each trial how many there were, and what is known
 
@@ -136,20 +138,26 @@ def _begun(
     promises = Promises(load(name), base["settings"])
     named, also = claims
     for_good = promises.for_good if not named else "answers-with-a-majority" in named
-    locks = _locks_once_in(read(base), promises, named, also)
-    plan = plan_for(load(name), base, faults or promises.kinds, for_good, locks)
+    given = read(base)
+    has_locks, transacts = "acquire" in given.answers, promises.transacts
+    loads = {
+        "locks": _once_in("locks", has_locks, promises.has_locks, claims),
+        "transacts": _once_in("transactions", transacts, transacts, claims),
+    }
+    plan = plan_for(load(name), base, faults or promises.kinds, for_good, **loads)
     return Judge(promises, named, against, also), Search(plan, seed)
 
 
-def _locks_once_in(base: Scenario, promises: Promises, named: list[str], also: list[str]) -> int:
-    """One of how many schedules has locks: all where no other claim is named. Raises InputError for
-    a claim about locks of a store that has none."""
-    about = [one for one in (*named, *also) if one.startswith(OF_LOCKS)]
-    if about and "acquire" not in base.answers:
-        raise wrong("claim", about[0], f"one that is not about locks: {base.policy} has none")
+def _once_in(load: str, able: bool, promised: bool, claims: tuple[list[str], list[str]]) -> int:
+    """One of how many schedules has a load of ABOUT: all where no other claim is named; 0: none.
+    Raises InputError for a claim about it, where the store is not `able` to have it."""
+    named, also = claims
+    about = [one for one in (*named, *also) if one.startswith(ABOUT[load])]
+    if about and not able:
+        raise wrong("claim", about[0], f"one that is not about {load}: this policy has none")
     if about:
-        return 1 if about == [*named, *also] and named else 2
-    return LOCKS_ONCE_IN if promises.has_locks and not named else 0
+        return 1 if named and about == [*named, *also] else 2
+    return ONCE_IN if promised and not named else 0
 
 
 class Broken(AssertionError):

@@ -81,7 +81,14 @@ def story_of(schedule: Schedule, said: str, expect: Sequence[str], claim: str = 
 def _without_the_usual(own: Raw, events: Sequence[Raw]) -> Raw:
     """Without what a story with requests of its own has by itself."""
     last = max((one["at_us"] + one.get("for_us", 0) for one in events), default=0)
-    usual = {"quiet_us": 0, "duration_us": last + AFTER_US}
+    usual: Raw = {"quiet_us": 0, "duration_us": last + AFTER_US}
+    people = own.get("clients", ())
+    if people and all(one.keys() == {"name", "rate"} for one in people):  # the steps name them
+        asking = dict.fromkeys(one["node"] for one in events if "f" in one)
+        if [node for node in asking if node >= own["nodes"]] == [
+            own["nodes"] + at for at in range(len(people))
+        ]:
+            usual["clients"] = people
     load = {name: it for name, it in own["workload"].items() if name not in ("rate", "keys")}
     kept = {name: value for name, value in own.items() if usual.get(name, []) != value}
     return {**kept, "workload": load}

@@ -38,6 +38,25 @@ def _strikes(scenario: Scenario) -> list[tuple[object, ...]]:
     )
 
 
+def test_schedules_reach_what_a_usual_load_and_long_time_outs_hide() -> None:
+    base = {"policy": "redis", "settings": {"failover_timeout": "7s"}}
+    plan = plan_for(load("redis"), base, ("cut", "crash"), locks=4)
+    assert plan.short is not None and plan.short.takeover_ms < 5_000 and plan.takeover_ms > 30_000
+    drawn = [draw(Stream(number, "test"), plan, 6).raw for number in range(80)]
+    assert {raw["nodes"] for raw in drawn} == {1, 2, 3, 4, 5}
+    settings = {
+        (it["settings"].get("down_after"), it["settings"]["failover_timeout"]) for it in drawn
+    }
+    assert settings == {("1s", "7s"), (None, "7s")}
+    asked = [raw["requests"] for raw in drawn if "requests" in raw]
+    once = [[one["key"] for one in some] for some in asked if some[0]["f"] == "write"]
+    assert once and all(len({*keys}) == len(keys) for keys in once)
+    assert any(some[0]["f"] == "acquire" for some in asked)
+    assert any(fault.get("on") == "role:leader" for raw in drawn for fault in raw["faults"][1:2])
+    patient = [raw for raw in drawn if "down_after" not in raw["settings"]]
+    assert any(fault["for_us"] > 35_000_000 for raw in patient for fault in raw["faults"])
+
+
 def test_only_the_faults_that_were_asked_for_are_drawn() -> None:
     plan = plan_for(load("abd"), {"policy": "abd", "nodes": 4}, ("pause",))
     drawn = [draw(Stream(number, "test"), plan, 6).raw for number in range(20)]

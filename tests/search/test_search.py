@@ -4,17 +4,23 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from pathlib import Path
+from types import SimpleNamespace
 from typing import Any
 
 import pytest
 
 import capray
+from capray.errors import InputError
 from capray.measures.measure import measure
+from capray.policies import load
 from capray.policies.abd.replica import Abd
 from capray.record.record import Record
+from capray.replica.streams import Stream
 from capray.replica.testing import withstands
-from capray.scenario.story import read_story
+from capray.scenario.story import read_story, story_from_dict
+from capray.searching.draw import draw, plan_for, read
 from capray.searching.find import earlier
+from capray.searching.story import given_by, story_of
 from capray.simulation.trial import simulate
 
 Typed = Callable[..., tuple[int, str]]
@@ -46,7 +52,51 @@ def test_a_find_is_a_story_of_a_few_lines_that_shows_it_again(tmp_path: Path) ->
     assert len(story.steps) <= 6 and story.claim == "linearizable"
     record = simulate(story.scenario(), story.seed)
     assert measure(record)["linearizable"] == "invalid"
-    assert "Messages between the machines" in Path(find.figure).read_text()
+    page = Path(find.figure).read_text()
+    assert story.story[1:40] in page and " n0 " not in page.split('"data"')[-1]
+
+
+class CountsTwice(Abd):
+    """Two writes may get one tag."""
+
+    def on_start(self) -> None:
+        super().on_start()
+        self.signature = (0, 0)
+
+
+def test_a_find_fails_its_run_whatever_its_claim(typed: Typed, tmp_path: Path) -> None:
+    [find] = capray.search(CountsTwice, ["one-order"], schedules=20, out=tmp_path, nodes=3)
+    status, err = typed(tmp_path, "run", find.story)
+    assert status == 1 and read_story(find.story).story in err
+    assert typed(tmp_path, "run", find.story, "--policy", "abd")[0] == 0
+
+
+def test_a_find_is_written_first_and_made_small_while_there_is_time(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """The clock runs out as soon as there is a file."""
+    clock = SimpleNamespace(monotonic=lambda: 99.0 * any(tmp_path.iterdir()))
+    monkeypatch.setattr("capray.searching.session.time", clock)
+    [find] = capray.search(AnswersAlone, ["linearizable"], "60s", out=tmp_path)
+    assert not find.small and "requests" not in find.scenario
+    assert list(earlier(tmp_path)) == [(Path(find.story), "still breaks")]
+
+
+def test_a_given_story_keeps_its_requests() -> None:
+    steps = ["1s ann locks door at B", "2s write y = 7 at leader", "3s ann writes y = 8 if 7"]
+    story = story_from_dict({"policy": "etcd", "nodes": 3, "steps": steps})
+    plan = plan_for(load("etcd"), given_by(story), ["cut"])
+    drawn = draw(Stream(1, "test"), plan, 48)
+    assert drawn.raw["faults"] and read(drawn.raw).requests == story.scenario().requests
+    again = story_of(drawn, "", ()).scenario()
+    assert (again.requests, again.load_us) == (story.scenario().requests, 4_000_000)
+
+
+def test_a_claim_whose_measure_no_trial_has_is_refused() -> None:
+    with pytest.raises(InputError, match="claim: 'lost_wrytes' is not accepted; it takes a meas"):
+        capray.search("abd", ["lost_wrytes = 0"], schedules=1, duration="1s")
+    with pytest.raises(InputError, match="'leader_changes < 2' is not accepted"):
+        capray.search("abd", ["leader_changes < 2"], schedules=1, duration="1s")
 
 
 def test_earlier_finds_still_break_or_are_mended(tmp_path: Path) -> None:
@@ -101,6 +151,7 @@ def test_claims_may_be_functions_of_ones_own_and_what_stories_expect() -> None:
     [
         (["--claim", "linear"], "claim: 'linear' is not accepted; it takes linearizable, "),
         (["--claim", "search_typo:x"], "claim: 'search_typo:x' is not accepted"),
+        (["--claim", "lock_two_holders = 0s"], "claim: 'lock_two_holders = 0s' is not accepted"),
         (["--fault", "fire"], "fault: 'fire' is not accepted; it takes one of cut, crash"),
         (["--for", "long"], "for: 'long' is not accepted"),
         (["--nodes", "0"], "nodes: 0 is not accepted"),

@@ -1,0 +1,51 @@
+"""What a store is held to follows from its settings, and from the faults of a schedule."""
+
+from __future__ import annotations
+
+import pytest
+
+from capray.policies import load
+from capray.searching.draw import read
+from capray.searching.promises import Promises
+
+FAULTS = {
+    "cut": {"shape": "isolate", "at": "1s", "for": "1s"},
+    "crash": {"kind": "crash-process", "nodes": [1], "at": "1s", "for": "1s"},
+    "power": {"kind": "crash-host", "nodes": [1], "at": "1s", "for": "1s"},
+}
+# policy and settings | a fault | claims that are made, and with ! those that are not
+CASES = """
+kafka | crash | linearizable no-lost-writes
+kafka acks=1 | crash | !linearizable !keeps-acknowledged
+kafka unclean_leader_election_enable=true | cut | !linearizable !keeps-acknowledged
+kafka enable_idempotence=false | cut | !linearizable keeps-acknowledged
+postgres | crash | linearizable no-lost-writes
+postgres synchronous_commit=off | crash | !linearizable !no-lost-writes
+postgres synchronous_commit=off | cut | linearizable
+patroni | cut | !keeps-acknowledged !converges
+patroni synchronous_mode=true use_pg_rewind=true | power | keeps-acknowledged converges
+patroni synchronous_mode=true synchronous_commit=local | cut | !keeps-acknowledged
+cassandra write_consistency=LOCAL_QUORUM read_consistency=TWO | cut | linearizable
+cassandra write_consistency=ALL | cut | regular !linearizable
+cassandra write_consistency=TWO | cut | eventual !regular
+cassandra write_consistency=TWO read_consistency=TWO replication_factor=5 | cut | eventual
+cassandra write_consistency=QUORUM read_consistency=QUORUM | power | !linearizable
+cassandra write_consistency=ALL read_consistency=QUORUM | power | linearizable
+cassandra write_consistency=TWO read_consistency=TWO commitlog_sync=batch | power | linearizable
+cassandra hinted_handoff=false | cut | no-lost-writes !eventual !converges
+dynamo anti_entropy_interval=0 | cut | no-lost-writes !converges
+mongodb | crash | keeps-acknowledged !linearizable
+mongodb version=4 | crash | !keeps-acknowledged
+mongodb read_concern=linearizable | cut | linearizable
+"""
+
+
+@pytest.mark.parametrize("case", CASES.strip().splitlines())
+def test_claims_go_by_the_settings(case: str) -> None:
+    (policy, *pairs), (fault,), claims = map(str.split, case.split("|"))
+    settings = dict(pair.split("=") for pair in pairs)
+    scenario = read({"policy": policy, "settings": settings, "faults": [FAULTS[fault]]})
+    made = Promises(load(policy), settings).of(scenario)
+    assert [
+        one if one in made else f"!{one}" for one in (it.lstrip("!") for it in claims)
+    ] == claims
