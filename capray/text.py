@@ -172,7 +172,8 @@ _WITH_UNIT = re.compile(
     r"([-+]?[0-9]+(?:\.[0-9]*)?(?:[eE][-+]?[0-9]+)?)\s*([num\u00b5\u03bc]?s(?:ec(?:ond)?s?)?)?"
 )
 _MINUTES = re.compile(r"(?:([0-9]+)h)?([0-9]+)m([0-9]+(?:\.[0-9]+)?)s")  # as Go prints them
-# After a blank or a sign, so that `times` tells nothing; `min` would rather be the least than minutes.
+# After a blank or a sign, so that `times` tells nothing; `min` would rather be the least than
+# minutes.
 _UNIT_OF_NAME = re.compile(
     r"(?:^|[\s_(\[/,.:-])(?:(?P<ns>n|nano)|(?P<us>u|micro)|(?P<ms>m|milli))?s(?:ec(?:ond)?s?)?[)\].]*$"
 )
@@ -267,8 +268,8 @@ def whole(value: Any) -> Any:
 
 
 def split_unit(cell: Any) -> tuple[float | None, str]:
-    """The number of a cell and the unit that it has: `182.5 ms`, `14ms`, `1m2.5s`, `0.2`; None where it is no
-    number."""
+    """The number of a cell and the unit that it has: `182.5 ms`, `14ms`, `1m2.5s`, `0.2`; None
+    where it is no number."""
     if isinstance(cell, (int, float)) and not isinstance(cell, bool):
         return float(cell), ""
     if isinstance(cell, str) and (long := _MINUTES.fullmatch(cell.strip())):

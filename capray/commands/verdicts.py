@@ -42,7 +42,8 @@ def print_answer(
     is_drawn: bool = False,
 ) -> None:
     """Print what was found of a history. `told`: why it is invalid; `proof`: the formal evidence,
-    where it was asked for; `is_one`: no other file is checked; `is_drawn`: a figure was asked for."""
+    where it was asked for; `is_one`: no other file is checked; `is_drawn`: a figure was asked
+    for."""
     console = Console(file=out or sys.stdout, highlight=False, soft_wrap=True, markup=False)
     ascii = not _can_write(console.encoding, GUILTY)
     for line in _lines(checked, told, proof, ascii):
@@ -67,7 +68,7 @@ def _lines(checked: Any, told: Told | None, proof: str, ascii: bool) -> list[Tex
         lines.append(Text("Each must come before the next, and the last before the first."))
     if told is not None and sum((checked.anomalies or {}).values()) > 1:
         found = ", ".join(f"{name} {count:,}" for name, count in checked.anomalies.items())
-        lines.append(Text(f"Found in all: {found}."))
+        lines.append(Text(f"Found, at least: {found}."))
     lines += [Text(f"It would be valid if {excuse}") for excuse in checked.valid_if]
     if proof:
         lines += map(Text, proof.splitlines())

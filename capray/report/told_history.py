@@ -101,8 +101,9 @@ def tell(
     is_start_known: bool = False,
 ) -> Told:
     """An invalid history in words. `model`: its name, "" where another level than linearizability
-    was asked for; `start`: what a key holds at first; `names`: of processes; `timed`: whether the times
-    are times, and not the order in which requests were noted; `is_start_known`: somebody said it, and it is no guess."""
+    was asked for; `start`: what a key holds at first; `names`: of processes; `timed`: whether the
+    times are times, and not the order in which requests were noted; `is_start_known`: somebody said
+    it, and it is no guess."""
     at = _guilty(ops, evidence)
     end = ops[at].complete or 0
     same = [i for i, op in enumerate(ops) if op.key == ops[at].key and i != at]

@@ -43,7 +43,8 @@ _NAMELESS = {"dequeue": "the queue", "enqueue": "the queue"}  # where there is o
 
 class Request(NamedTuple):
     """One line: when, who asks what, what they were told. `wrong`: they were told something that
-    does not fit. `end` is None where no answer came. `parts`: of a transaction, who asked and each step."""
+    does not fit. `end` is None where no answer came. `parts`: of a transaction, who asked and each
+    step."""
 
     when: str
     asked: str
@@ -56,8 +57,8 @@ class Request(NamedTuple):
 
 class Told(NamedTuple):
     """`one_copy`: what it would have said; "" where nobody knows. `guilty`: which of the requests
-    is marked. `since`: from when on what was known that the guilty answer lacks. `circle`: of how many
-    transactions each must come before the next."""
+    is marked. `since`: from when on what was known that the guilty answer lacks. `circle`: of how
+    many transactions each must come before the next."""
 
     problem: str
     one_copy: str

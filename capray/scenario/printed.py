@@ -25,7 +25,8 @@ _PING = re.compile(r"(?i)[=<] ?([0-9]+(?:[.,][0-9]+)?) ?(?:ms|\u043c\u0441)\b")
 _FPING = re.compile(rf"(?m)^.* : \[[0-9]+\], [0-9]+ bytes, ({_NUMBER}) ms")
 _K6 = re.compile(rf'(?m)^(?=.*"metric": ?"http_req_duration")(?=.*"Point").*"value": ?({_NUMBER})')
 _PERCENTILE = re.compile(
-    rf"(?m)^ *({_NUMBER})%+ +(?:in |<= )?({_NUMBER}) ?([num\u00b5]?s|secs|milliseconds)?(?: +\(.*)?$"
+    rf"(?m)^ *({_NUMBER})%+ +(?:in |<= )?({_NUMBER}) ?"
+    r"([num\u00b5]?s|secs|milliseconds)?(?: +\(.*)?$"
 )
 _AB = "served within a certain time (ms)"
 # What sums up, and how to get what was measured.

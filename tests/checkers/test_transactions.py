@@ -125,13 +125,16 @@ def test_guesses_of_an_order_are_taken_back(monkeypatch: pytest.MonkeyPatch) -> 
     taken, take_back = [], Search._take_back
     monkeypatch.setattr(Search, "_take_back", lambda *given: taken.append(take_back(*given)))
     checked = 0
-    for seed in range(20_000 if FULL else 400):
+    for seed in range(20_000 if FULL else 150):
         taken.clear()
         found = isolation(ops := riddle(seed), guess=False)
         for level in (SERIAL, SNAPSHOT) if taken else ():
             assert (found.verdict(level).status == "valid") == holds(ops, level), (seed, level)
             checked += 1
     assert checked
+    for seed in (972, 1149, 1394):  # a guess that is turned rests on earlier ones
+        ops = riddle(seed, 6, 4)
+        assert holds(ops, SERIAL) and isolation(ops, guess=False).strongest == STRICT
 
 
 @pytest.mark.parametrize("kind", ["lists", "registers", "versions"])

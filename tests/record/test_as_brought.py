@@ -112,7 +112,10 @@ def test_a_column_that_names_the_object_is_not_passed_over(tmp_path: Path, name:
 def test_a_column_that_names_no_object_stops_nothing(tmp_path: Path) -> None:
     """A number for each request; one under which others' values are read."""
     assert told(tmp_path, ROOMS.format("ticket").replace("read,101", "read,309"))[0] == 1
-    assert told(tmp_path, ROOMS.format("floor").replace("read,101", "read,207"))[0] == 1
+    assert (
+        told(tmp_path, ROOMS.format("floor").replace("kim,5,6,read,101", "ida,5,6,read,207"))[0]
+        == 1
+    )
 
 
 def test_a_lock_s_name_is_a_key_too(tmp_path: Path) -> None:

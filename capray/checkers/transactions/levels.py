@@ -41,7 +41,6 @@ from capray.checkers.verdict import Evidence, Link, Status, Verdict, evidence_of
 from capray.record.record import Operation
 
 CIRCLES = "circles"
-_MOST_KNOTS = 1000  # of one level, whose circles are named
 _MOST_TRIED = 20_000  # transactions, in all ways of reading a history whose values repeat
 _STEPS_A_TRANSACTION = 50  # of the search, beside its budget
 _EITHER_WAY = "Nobody saw in which order some writes came. Each order has a circle; this is one."
@@ -74,7 +73,8 @@ def isolation(
 ) -> Isolation:
     """Every level's verdict. `initial`: what each register holds at first, or a map of that by key.
     Without one, and with `guess`, a value that nobody wrote and that was read before any write was
-    over, unless some read found null. `budget`: steps of the search for the order of writes. Raises InputError.
+    over, unless some read found null. `budget`: steps of the search for the order of writes. Raises
+    InputError.
 
     >>> def txn(process, *steps):
     ...     times = {"invoke": 0, "complete": 9, "key": None, "result": None}
@@ -246,9 +246,8 @@ def _sessions(ops: Sequence[Operation], members: Sequence[int]) -> Iterator[Edge
 def _circles(
     ops: Sequence[Operation], knots: Sequence[list[int]], edges: Sequence[Edge], level: Level
 ) -> list[list[Edge]]:
-    """The shortest circle of each knot; of very many knots, the smallest."""
+    """The shortest circle of each knot."""
     within: dict[int, list[Edge]] = defaultdict(list)
-    knots = sorted(knots, key=len)[:_MOST_KNOTS]
     numbers = defaultdict(set)  # a beginning and a commit may lie in two knots
     for number, knot in enumerate(knots):
         for at in knot:

@@ -105,8 +105,8 @@ class RegisterKey:
             read.writer = read.writers[0] if len(read.writers) == 1 else None
 
     def take_likeliest(self) -> None:
-        """Where a read may have seen several writes, take the last that was over when it began; else
-        the first."""
+        """Where a read may have seen several writes, take the last that was over when it began;
+        else the first."""
         ended = {
             mark: sorted((end_of(self.ops[at]), at) for at in all_ if self._leaves(at, mark))
             for mark, all_ in self.written.items()

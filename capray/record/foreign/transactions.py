@@ -45,9 +45,7 @@ def completed(table: Table) -> Table:
     if "process" not in columns:
         columns["process"] = [0] * count if is_paired else list(range(count))
     if not has_times and not is_paired:
-        note(
-            "transactions without a beginning are taken to have run at once: real time is not judged"
-        )
+        note("transactions without a beginning are taken to have run at once, so no time counts")
         columns["invoke"] = columns["complete"] = [0] * count
         columns.pop("time", None)
     return Table(table.lines, columns)

@@ -55,8 +55,8 @@ def _card(figure: Drawing, request: Request, letters: int) -> None:
     top, high, colours = figure.y, 38 + _LINE * len(lines), figure.colours
     fill, rim = ("warn", "stale") if request.wrong else ("paper", "faint")
     figure.parts.append(
-        f'<rect x="{_LEFT}" y="{top:g}" width="{figure.width - _LEFT - 1:g}" height="{high}" rx="10"'
-        f' fill="{colours[fill]}" stroke="{colours[rim]}" stroke-width="1.5"/>'
+        f'<rect x="{_LEFT}" y="{top:g}" width="{figure.width - _LEFT - 1:g}" height="{high}"'
+        f' rx="10" fill="{colours[fill]}" stroke="{colours[rim]}" stroke-width="1.5"/>'
     )
     label, _, client = name.partition(" ")
     figure.y += 24
