@@ -7,9 +7,9 @@ The first page waits for no engine: one trial of each policy, the one that the p
 run here, with the very row that the sweep will have of it; where they take long, the first few are
 shown meanwhile. Another page is drawn as soon as every point has a trial. The next pages are drawn
 less and less often, so that drawing takes at most SHARE of a processor.
-The sweep's process tells where the sweep stands, a line of JSON at a time, and at last that all trials
-are there. Then the whole page is drawn here, where all is at hand, and written once the sweep is over.
-When the lines end without that, the sweep was stopped or killed, and the page says so.
+The sweep's process tells where the sweep stands, a line of JSON at a time, and at last that all
+trials are there. Then the whole page is drawn here, where all is at hand, and written once the
+sweep is over. When the lines end without that, it was stopped or killed, and the page says so.
 """
 
 from __future__ import annotations
