@@ -10,6 +10,22 @@ VALUES: dict[str, dict[str, object]] = {
         "WAIT_WISH": "Never wait, and never vote in vain: no setting.",
         "WAIT_WHY": "Who hears nothing cannot tell a dead leader from a slow one.",
     },
+    "capray.commands.search": {
+        "DRAWN": (
+            *("story", "source", "names", "seed", "steps", "expect", "variants", "faults"),
+            *("requests", "duration", "duration_us", "quiet", "quiet_us"),
+        )
+    },
+    "capray.searching.find": {
+        "OF_LAST_READS": ("eventual", "fresh-in-the-end", "answers", "runs"),
+        "SENTENCES": {
+            "no-lost-writes": "no acknowledged write is lost",
+            "converges": "divergence_final = 0",
+            "answers": "every node answers in the end",
+            "answers-with-a-majority": "every node answers in the end",
+            "fresh-in-the-end": "stale_reads_final = 0",
+        },
+    },
     "capray.commands.story": {"FEW": 60},
     "capray.commands.terminal_line": {"LONGEST": 100},
     "capray.commands.trial_table": {"MORE": "{page}  All: --all", "NO_BREAK": "\xa0"},
