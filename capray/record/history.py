@@ -11,6 +11,7 @@ from __future__ import annotations
 
 import gc
 import gzip
+import warnings
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from itertools import pairwise
@@ -32,7 +33,7 @@ from capray.record.foreign.events import (
 )
 from capray.record.foreign.fields import EXTRAS
 from capray.record.foreign.intervals import end_unknown, operations_of, since_1970_us
-from capray.record.foreign.names import note_idle, renamed
+from capray.record.foreign.names import renamed
 from capray.record.foreign.outcomes import outcome
 from capray.record.foreign.rows import read_table
 from capray.record.foreign.table import Table
@@ -210,7 +211,12 @@ def _read(path: str | Path, columns: Mapping[str, str]) -> HistoryFile:
     ops = None if columns else _as_ours(text)
     if ops is None:
         refuse_too_long(text, path, BYTES_A_FOREIGN_LINE)
-        return _read_foreign(text, str(path), columns)
+        with warnings.catch_warnings(record=True) as notes:  # above a refusal they help nobody
+            warnings.simplefilter("always")
+            history = _read_foreign(text, str(path), columns)
+        for one in notes:
+            warnings.warn(one.message, stacklevel=2)
+        return history
     since_1970_us(ops)
     for op in ops:
         if op.type == "info":
@@ -253,7 +259,7 @@ def _as_ours(text: str) -> list[Operation] | None:
 
 
 def _read_foreign(text: str, file: str, columns: Mapping[str, str]) -> HistoryFile:
-    table, called, idle = renamed(read_table(text, file), columns, file)
+    table, called = renamed(read_table(text, file), columns, file)
     table = completed(table)
     if _are_events(table):
         _refuse_single_times(table, called.get("time", "time"), file)
@@ -264,7 +270,6 @@ def _read_foreign(text: str, file: str, columns: Mapping[str, str]) -> HistoryFi
             _note_no_results(ops)
         _answers_in_place(ops)
         validate(ops, lambda i: f"{file}:{places[i]}")
-    note_idle(idle, any(op.key is not None for op in ops))
     clocks = (table.columns.get(name, ()) for name in ("time", "invoke", "complete"))
     timed = any(time not in (None, -1, UNSET) for times in clocks for time in times)
     is_open = not text.endswith(("\n", "}", "]", ")"))

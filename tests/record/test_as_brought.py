@@ -203,6 +203,10 @@ def test_what_is_no_history_is_named(tmp_path: Path, text: str | bytes, says: st
     assert status == 2 and says in said and said.count("\n") == 1, said
 
 
+def test_no_note_stands_above_a_refusal(tmp_path: Path) -> None:
+    assert told(tmp_path, "who,op,colour\nida,read,red\n")[1].count("\n") == 1
+
+
 def test_the_folder_of_a_run_is_its_history(tmp_path: Path) -> None:
     (tmp_path / "history.csv").write_text(CSV.format(45))
     assert len(read_history(tmp_path)) == 3

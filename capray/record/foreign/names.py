@@ -51,11 +51,9 @@ def parse_columns(text: str | None) -> dict[str, str]:
     return columns
 
 
-def renamed(
-    table: Table, columns: Mapping[str, str], file: str
-) -> tuple[Table, dict[str, str], list[str]]:
-    """The table by our names; what the file calls them, where that is another name; and the columns
-    that are not looked at. `columns`: those that were told. Raises InputError."""
+def renamed(table: Table, columns: Mapping[str, str], file: str) -> tuple[Table, dict[str, str]]:
+    """The table by our names, and what the file calls them, where that is another name. `columns`:
+    those that were told. What is not looked at is said. Raises InputError."""
     there = table.columns
     if "valid?" in there:
         raise InputError(
@@ -68,7 +66,7 @@ def renamed(
         and "f" in there
         and not {"invoke", "time"} <= {*there}
     ):
-        return table, {}, []
+        return table, {}
     words = {theirs: word for word, theirs in columns.items() if word in OUR_WORDS}
     fields = {field: name for field, name in columns.items() if field not in OUR_WORDS}
     told = _told(fields, list(there), file)
@@ -77,7 +75,9 @@ def renamed(
     others = [name for name in there if name not in {**ours, **told}]
     table, pair = _with_pairs(table, ours, others)
     others = [name for name in others if name not in pair]
-    idle = refuse_telling(table, ours, others, file, told)
+    if idle := refuse_telling(table, ours, others, file, told):
+        way = "" if "key" in ours.values() else " (--columns key=NAME says which one is the key)"
+        note(f"fields that are not looked at: {', '.join(idle)}{way}")
     called = {field: name for name, field in ours.items() if name != field}
     left_out = {name for name in others if name in called} | {*told} - {*ours}
     table = table.renamed({name: field for field, name in called.items()}, left_out)
@@ -88,14 +88,7 @@ def renamed(
         changed["f"] = [words.get(str(f).lstrip(":"), f) for f in table.cells("f")]
     if "invoke" in fields and fields["invoke"] == fields.get("complete"):  # it took no time
         changed["invoke"], called["invoke"] = table.cells("complete"), fields["invoke"]
-    return Table(table.lines, {**table.columns, **changed}), called, idle
-
-
-def note_idle(idle: Sequence[str], has_key: bool) -> None:
-    """Say which columns are not looked at."""
-    if idle:
-        way = "" if has_key else " (--columns key=NAME says which one names the object)"
-        note(f"fields that are not looked at: {', '.join(idle)}{way}")
+    return Table(table.lines, {**table.columns, **changed}), called
 
 
 def _with_pairs(
