@@ -169,6 +169,15 @@ def test_a_killed_primary_keeps_its_timeline_since_version_4(version: str, timel
     assert second[0] - first[0] == timeline
 
 
+def test_a_standby_that_is_ahead_of_its_new_leader_is_rewound() -> None:
+    """ha.py, follow: trigger_check_diverged_lsn where primary_conninfo changes."""
+    steps = "3s cut A-B for 2s\n4s write x = 1 at A\n4500ms crash-host A\n5s cut C|rest for 45s"
+    more = {"nodes": 4, "duration": "85s"}
+    settings = {"standbys": [1, 2], "etcd": [3], "use_pg_rewind": True}
+    record = told("patroni", steps, settings=settings, **more)
+    assert [one.kind for one in record.versions if one.node == 2] == ["apply", "discard"]
+
+
 def test_a_ttl_below_patronis_least_is_refused_in_the_unit_that_was_typed() -> None:
     quick = {"loop_wait": "2s", "retry_timeout": "4s", "ttl": "19s"}
     with pytest.raises(InputError, match="ttl: '19s' is not accepted; it takes at least 20s"):

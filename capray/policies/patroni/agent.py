@@ -242,10 +242,12 @@ class Agent:
 
     # ---- following -------------------------------------------------------------------------------
     def follow(self) -> Thread[None]:
-        """follow: the leader, or nobody; a primary without the key is stopped first."""
+        """follow: the leader, or nobody; a primary without the key is stopped first. A standby that
+        gets another leader may be ahead of it: the next turn looks."""
         if self.instance.leads:
             yield from self.demote(fast=False)
         elif not (yield from self.rewind()):
+            self.may_differ |= self.instance.upstream != self.leader
             self.instance.follow(self.leader)
 
     def rewind(self) -> Thread[bool]:
@@ -289,7 +291,7 @@ class Agent:
         yield from self.timed(self.instance.start(upstream))
 
     def timed(self, start: Thread[None]) -> Thread[None]:
-        """A start or a recovery, whose time the turns watch; the next one begins when it is over."""
+        """A start or a recovery, whose time the turns watch; the next begins when it is over."""
         self.starts_since = self.owner.now
         yield from start
         self.starts_since = None
@@ -313,10 +315,9 @@ class Agent:
         )
 
     def another_could_lead(self) -> Thread[bool]:
-        """is_failover_possible: a member that may be promoted answers, and is not too far behind."""
-        answers = yield from self.members.ask(
-            filter(self.synchronous.may_race, self.members.others)
-        )
+        """is_failover_possible: a member that may be promoted answers, and is not far behind."""
+        asked = [node for node in self.members.others if self.synchronous.may_race(node)]
+        answers = yield from self.members.ask(asked)
         return any(other.serves and not self.lags(other.lsn) for other in answers.values())
 
     def give_way(self) -> Thread[None]:

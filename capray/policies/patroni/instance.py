@@ -81,10 +81,14 @@ class Instance(Server):
     def look_whether_stopped(self) -> None:
         """A server that is being stopped is down when its last checkpoint is on its own disk and on
         every standby's. Called after whatever may have changed that."""
-        if self.process == STOPPING:
-            there = [self.flushed, *(each.flush for each in self.senders.connected.values())]
-            if min(there) >= self.log.lsn:
-                self._stopped()
+        if self.process != STOPPING:
+            return
+        end = self.log.lsn
+        for each in self.senders.connected.values():
+            if each.flush < end:
+                return
+        if self.flushed >= end:
+            self._stopped()
 
     def _stopped(self) -> None:
         for node in list(self.senders.connected):
