@@ -221,7 +221,7 @@ class Pool:
         self._begin(request, server, 0)
 
     def _begin(self, request: Request, server: int, once_us: int) -> None:
-        """`once_us`: how long one person waits who asks by a connection of her own; 0: nobody does."""
+        """`once_us`: how long one person waits, with a connection of her own; 0: it is the pool's."""
         owner, number = self.owner, request.id
         now = owner.elapsed
         found = self._take_idle(server) if self.idle and not once_us else None

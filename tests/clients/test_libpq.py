@@ -106,7 +106,7 @@ def test_java_stays_with_a_silent_primary_unless_it_has_a_socket_timeout(setting
 
 @pytest.mark.parametrize(("recheck", "waits"), [("0s", 13), ("10s", 3)])
 def test_java_leaves_out_a_host_that_would_not_do(recheck, waits):
-    """GlobalHostStatusTracker: its connection to B ends, and dead A is not dialled again so soon."""
+    """GlobalHostStatusTracker: its connection to B ends, and dead A is not dialled so soon."""
     story = {
         "policy": "postgres",
         "nodes": 3,

@@ -26,7 +26,8 @@ A node's own application has a client library beside its server, and speaks to t
 
 A client on another machine begins its connection with `connect`, and is told its session, or 0
 where that has expired. One that asks with [session, time-out] is told the time-out that it is
-granted, too (processConnectRequest); 0 asks for the settings'. A server that does not serve closes the connection at once.
+granted, too (processConnectRequest); 0 asks for the settings'. A server that does not serve
+closes the connection at once.
 """
 
 from __future__ import annotations

@@ -58,8 +58,8 @@ class Notification(Message, frozen=True):
 # ---- transactions --------------------------------------------------------------------------------
 class Proposal(Message, frozen=True):
     """PROPOSAL: a transaction. Also the record in the log. `node` and `id` say whose request it is;
-    `op` what it does: SET `key` to `value`, CREATE_SESSION (its id becomes the zxid, its time-out is
-    `value`), CLOSE_SESSION of `session`; ACQUIRE and RELEASE: that stands in line for the lock
+    `op` what it does: SET `key` to `value`, CREATE_SESSION (its id becomes the zxid, its time-out
+    is `value`), CLOSE_SESSION of `session`; ACQUIRE and RELEASE: that stands in line for the lock
     `key`, or leaves it; ERROR: nothing, and `value` is what the client is told."""
 
     kind = WRITE
