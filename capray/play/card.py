@@ -11,6 +11,7 @@ from collections.abc import Sequence
 from html import escape
 from textwrap import wrap
 
+from capray.errors import duration_us
 from capray.look import FONT, LIGHT, Cast, policy_name, took
 from capray.play.machines import draw_machines, written_out
 from capray.play.moments import NONE, OK, WRONG, Moment, films_of, is_busy, moments_of
@@ -31,19 +32,23 @@ def worst(moments: Sequence[Moment], database: int = 0) -> int:
     return next((kinds.index(kind) for kind in (WRONG, NONE) if kind in kinds), len(kinds) - 1)
 
 
-def three(moments: Sequence[Moment], still: int | None = None) -> list[Moment]:
-    """The moment that went wrong, what came of it, and how it ended."""
-    first = worst(moments) if still is None else still
+def three(moments: Sequence[Moment], shows: Sequence[str] = ()) -> list[Moment]:
+    """The moment that went wrong, what came of it, and how it ended; where that is less, what led to
+    it. `shows`: the times of other moments."""
+    if shows:
+        times = [duration_us(at, "shows") for at in shows]
+        return [min(moments, key=lambda one: abs(one.at - at)) for at in times]
+    first = worst(moments)
     kind, end = moments[first].cells[0].kind, len(moments) - 1
     like = [i for i, one in enumerate(moments) if i > first and one.cells[0].kind == kind]
     gone = [i for i in like if moments[i].cells[0].told.endswith(" gone")]
     last = (gone or like or [end])[-1]
-    between = [i for i in range(first + 1, last) if moments[i].between or moments[i].cells[0].told]
-    if first < last and between:
-        chosen = {first, between[0], last}
-    else:
-        chosen = {max(0, first - 1), first, last}
-    return [moments[i] for i in sorted(chosen)]
+    between = range(first + 1, last)
+    turns = [i for i in between if moments[i].between]
+    broke = [i for i in (*between, *range(first)[::-1]) if moments[i].broke]
+    told = [i for i in between if moments[i].cells[0].told]
+    wanted = [first, last, *turns[:1], *told[:1] * (kind == WRONG), *broke[:1], *range(first)[::-1]]
+    return [moments[i] for i in sorted(list(dict.fromkeys(wanted))[:3])]
 
 
 def card(told: Telling) -> str:
@@ -53,7 +58,7 @@ def card(told: Telling) -> str:
     film, cast, moments = films_of(side.shown)[0], Cast(), moments_of(side.shown)
     for moment in moments:  # colours are those of the story's page
         draw_machines(film, moment.key, moment.cells[0].at, cast)
-    chosen = three(moments, told.still)
+    chosen = three(moments, told.shows)
     wrong = any(moment.cells[0].kind == WRONG for moment in chosen)
     top = drawing.heading(told.title, told.line, "said" if wrong else "ink")
     wide = (WIDTH - 2 * EDGE - GAP * (len(chosen) - 1)) / len(chosen)

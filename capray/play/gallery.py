@@ -115,7 +115,7 @@ def incident_card(told: Telling) -> Card:
     """An incident on the first page: a small film of its first database."""
     shown = told.sides[0].shown
     film, cast, moments = films_of(shown)[0], Cast(), moments_of(shown)
-    still = worst(moments) if told.still is None else told.still
+    still = worst(moments)
     first = max(0, min(still - 3, len(moments) - FRAMES))
     frames = [
         FRAME.format(

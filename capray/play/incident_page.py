@@ -62,7 +62,7 @@ def incident_page(told: Telling, url: str = "", picture: str = "", touch: bool =
     body = INCIDENT.format(
         **about,
         story=escape(f"{told.story}."),
-        poster="".join(_still(side, moment, cast) for moment in three(moments, told.still)),
+        poster="".join(_still(side, moment, cast) for moment in three(moments, told.shows)),
         frames=frames,
         player=player_file(told.name),
         helps=_helps(told.helps) if told.helps else "",

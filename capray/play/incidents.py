@@ -29,7 +29,7 @@ class Incident(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     title: str
     line: str
     columns: tuple[str, ...]
-    still: int | None = None
+    shows: tuple[str, ...] = ()
 
 
 class Chapter(msgspec.Struct, frozen=True, forbid_unknown_fields=True):

@@ -9,6 +9,8 @@ from bisect import bisect_right
 
 from capray.play.film import Film, Look
 from capray.play.people import STANDS_STILL
+from capray.play.writes import is_whole
+from capray.record.record import FaultWindow
 
 LEADS = ("leader", "primary")
 KEEPS_NOTHING = "client"  # the role of a machine without a copy
@@ -26,14 +28,22 @@ class Instant:
         return looks[max(0, bisect_right(looks, self.at, key=lambda look: look.at) - 1)]
 
     @property
+    def cuts(self) -> list[FaultWindow]:
+        """The cuts that are there, the newest last."""
+        faults = self.film.faults
+        return [one for one in faults if one.groups and self._is_during(one.at, one.until)]
+
+    @property
     def groups(self) -> list[tuple[int, ...]]:
-        """The machines as the newest cut parts them; all in one where there is none."""
-        cuts = [
-            fault.groups
-            for fault in self.film.faults
-            if fault.groups and self._is_during(fault.at, fault.until)
-        ]
-        return [tuple(group) for group in cuts[-1]] if cuts else [tuple(range(self.count))]
+        """The machines as the newest cut parts them; all in one where none does."""
+        whole = [cut.groups for cut in self.cuts if is_whole(cut)]
+        return [tuple(group) for group in whole[-1]] if whole else [tuple(range(self.count))]
+
+    @property
+    def links(self) -> list[tuple[int, int]]:
+        """The links between machines that are cut, where the sides still touch."""
+        blocked = (link for cut in self.cuts if not is_whole(cut) for link in cut.blocked)
+        return sorted({(min(link), max(link)) for link in blocked if max(link) < self.count})
 
     @property
     def count(self) -> int:

@@ -57,14 +57,19 @@ class Picture:
         """All machines, parted as the cut parts them. Without a key, as where many ask, what they
         hold is not shown."""
         held = self.now.held(key) if key else {}
+        line = f'stroke="{self.colour("cut")}" stroke-width="2.5" stroke-dasharray="5 4"'
+        middle = {}
         for i, group in enumerate(self.now.groups):
             if i:
-                line = f'stroke="{self.colour("cut")}" stroke-width="2.5" stroke-dasharray="5 4"'
                 self.parts.append(f'<path d="M{self.x + 6:g} 1V66" {line}/>')
                 self.x += GAP
             for node in group:
                 self.machine(node, held.get(node, []), bool(key))
+                middle[node] = self.x + STEP / 2
                 self.x += STEP
+        for a, b in self.now.links:
+            over = f"M{middle[a]:g} 7V1.5H{middle[b]:g}V7"
+            self.parts.insert(0, f'<path d="{over}" fill="none" {line}/>')
         self.high = HIGH
 
     def machine(self, node: int, values: list[str], shows: bool) -> None:
@@ -130,4 +135,4 @@ def machines_svg(film: Film, key: str, at: int, cast: Cast) -> str:
     """The picture for a page."""
     inside, wide, high = draw_machines(film, key, at, cast)
     size = f'viewBox="0 0 {wide:g} {high:g}" width="{wide:g}" height="{high:g}"'
-    return f'<svg class="machines" {size} text-anchor="middle" aria-hidden="true">{inside}</svg>'
+    return f'<svg class="machines{" low" * (high < HIGH)}" {size} text-anchor="middle" aria-hidden="true">{inside}</svg>'

@@ -100,7 +100,8 @@ def _words(scene: Scene) -> tuple[str, str]:
 # ---- what people were told -----------------------------------------------------------------------
 def _cell(film: Film, scene: Scene, key: str, after: int) -> Cell:
     """What came of a step in one database; `after`: when the next one begins."""
-    at = min(after - 1, scene.at + (MENDED_US if scene.do == "heal" else CALM_US))
+    mends = scene.do == "heal" or (scene.do == "restart" and after == film.until)
+    at = min(after - 1, scene.at + (MENDED_US if mends else CALM_US))
     asked = (op for op in film.asked if (op.at, op.f) == (scene.at, scene.f))
     op = next(asked, None) if scene.f else None
     if op is not None:
@@ -108,9 +109,10 @@ def _cell(film: Film, scene: Scene, key: str, after: int) -> Cell:
     elif notes := [one.note for one in film.faults if _is_refused(one, scene)]:
         cell = Cell("refused", notes[0], NONE, at)
     elif is_busy(film):
-        cell = _load(film, scene.at, after, at)
+        ends = [one.until for one in film.faults if one.at == scene.at and one.until]
+        cell = _load(film, scene.at, min([after, *ends]), at)
     else:
-        cell = _mended(film, key, at) if scene.do == "heal" else Cell(at=at)
+        cell = _mended(film, key, at) if mends else Cell(at=at)
     leaders = Instant(film, at).leaders
     if len(leaders) > 1 and cell.kind != NONE:
         return cell._replace(small=f"{listed(leaders)} both lead")
@@ -238,12 +240,24 @@ def _turns(film: Film, steps: Sequence[int]) -> Iterator[Turn]:
         for _, until, _ in person.ails:
             if until and Instant(film, until - 1).is_still(person.name):
                 yield Turn(until, f"{name} wakes up.")
-    for name, looks in zip(film.names, film.looks):
-        for before, look in pairwise(looks):
-            new = look.role in LEADS and before.role != look.role
-            now = Instant(film, look.at)
-            if new and len(now.groups) > 1 and len(now.leaders) > 1 and far(look.at) > APART_US:
-                yield Turn(look.at, f"{name} takes over.")
+    taken = sorted(
+        (look.at, name)
+        for name, looks in zip(film.names, film.looks)
+        for before, look in pairwise(looks)
+        if look.role in LEADS and before.role != look.role
+    )
+    broke = min((fault.at for fault in film.faults), default=film.until)
+    leader = "".join(Instant(film, broke - 1).leaders)
+    for at, name in taken:
+        if at > broke and name != leader and far(at) > APART_US and _is_in_sight(film, at):
+            yield Turn(at, f"{name} takes over.")
+        leader = name if at > broke else leader
+
+
+def _is_in_sight(film: Film, at: int) -> bool:
+    """Whether the machines are drawn, and somebody still asks after an instant."""
+    drawn = not has_locks(film) or any(fault.groups for fault in film.faults)
+    return drawn and any(op.at > at for op in film.asked)
 
 
 def _state(film: Film, at: int) -> Cell:

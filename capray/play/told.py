@@ -29,8 +29,8 @@ class Side(NamedTuple):
 
 class Telling(NamedTuple):
     """All that a page tells of one story. `name`: by which `capray play` finds it; `title` may be
-    empty; `line`: what happened, in a sentence; `still`: the moment that a picture rests on, if the
-    table of incidents names one; `story`: the file's own sentence; `helps`: of an incident."""
+    empty; `line`: what happened, in a sentence; `shows`: when its picture's moments are, if the
+    table of incidents says so; `story`: the file's own sentence; `helps`: of an incident."""
 
     name: str
     title: str
@@ -38,7 +38,7 @@ class Telling(NamedTuple):
     source: str
     policy: str
     sides: tuple[Side, ...]
-    still: int | None = None
+    shows: tuple[str, ...] = ()
     story: str = ""
     helps: Table | None = None
 
@@ -70,7 +70,7 @@ def telling_of_raw(raw: dict[str, Any], file: Path, variant: str = "") -> Tellin
         source=str(raw.get("source", "")),
         policy=str(raw.get("policy", "")),
         sides=tuple(Side(own, one) for own, one in zip(columns, shown)),
-        still=incident.still if incident else None,
+        shows=incident.shows if incident else (),
         story=str(raw.get("story", "")),
         helps=table_of(file, raw) if incident else None,
     )

@@ -7,7 +7,6 @@ May not know: how any of them is drawn.
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
-from itertools import permutations
 from typing import NamedTuple
 
 import msgspec
@@ -20,7 +19,7 @@ from capray.measures.phases import is_ok
 from capray.play.judge import Findings
 from capray.play.people import without_news
 from capray.play.plain import listed
-from capray.play.writes import FEW, both_told_yes, cut_at
+from capray.play.writes import FEW, both_told_yes, cut_at, is_whole
 from capray.record.record import FaultWindow, Operation, Record
 
 YES, NO, OPEN = "yes", "no", "open"
@@ -200,7 +199,7 @@ def _unserved(record: Record) -> str:
 def _unasked(record: Record, names: Sequence[str]) -> str:
     """Why all were served and told one truth though the network was cut; empty where it was not."""
     cuts = [fault for fault in record.faults if len(fault.groups) > 1]
-    whole = [cut for cut in cuts if _is_whole(cut)]
+    whole = [cut for cut in cuts if is_whole(cut)]
     for cut in whole:
         asked = {op.node for op in record.history if _is_during(op, cut)}
         silent = sorted(node for side in cut.groups if not asked & {*side} for node in side)
@@ -216,12 +215,6 @@ def _unasked(record: Record, names: Sequence[str]) -> str:
 
 def _is_during(op: Operation, cut: FaultWindow) -> bool:
     return cut.at <= op.invoke and (cut.until is None or op.invoke < cut.until)
-
-
-def _is_whole(cut: FaultWindow) -> bool:
-    """Whether nothing passes from one side to another."""
-    links = {(a, b) for one, other in permutations(cut.groups, 2) for a in one for b in other}
-    return links <= set(cut.blocked)
 
 
 def _moral(truth: str, answer: str, reach: str, served: bool, locks: bool) -> str:

@@ -10,6 +10,7 @@ May not know: what is said of it.
 from __future__ import annotations
 
 from collections.abc import Collection, Iterator
+from itertools import permutations
 
 from capray.checkers.values import canonical
 from capray.measures.held import held_at
@@ -99,6 +100,12 @@ def cut_at(record: Record, at_us: int) -> FaultWindow | None:
         if fault.groups and fault.at <= at_us and (fault.until is None or at_us < fault.until)
     )
     return next(cuts, None)
+
+
+def is_whole(cut: FaultWindow) -> bool:
+    """Whether nothing passes from one side of a cut to another."""
+    links = {(a, b) for one, other in permutations(cut.groups, 2) for a in one for b in other}
+    return links <= set(cut.blocked)
 
 
 def both_told_yes(record: Record) -> Iterator[tuple[int, int]]:

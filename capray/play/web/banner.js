@@ -27,13 +27,13 @@ function whileCut({film, decides}, {at, cut, fresh}) {
   const [old] = leadersAt(film, cut.at), small = cut.groups.reduce((least, side) => (side.length < least.length ? side : least), cut.groups[0] ?? []);
   const name = (node) => film.names[node], told = asked.filter((op) => writes(op) && op.type === "ok");
   const away = asked.findLast((op) => !isAnswered(op)), isLast = away && away === asked.at(-1);
-  if (leaders.length > 1 && decides === "primary" && !isLast) {
+  if (leaders.length > 1 && decides === "primary" && !(isLast && small.includes(away.node))) {
     const then = told.some((op) => small.includes(op.node)) ? "Now" : `Write ${fresh} at ${name(old ?? leaders[0])}. Then`;
     return {bold: `Two leaders: ${leaders.map(name).join(" and ")}.`, says: `Neither knows of the other. ${then} heal the network: whose write is gone?`, kind: "warn"};
   }
   const pair = film.verdict.rivals.findLast(([, second]) => told.includes(film.asked[second]));
   if (pair) return {bold: `Yes to both ${pair.map((i) => plain(wrote(film.asked[i]))).join(" and ")}.`, says: "Now heal the network: whose write is gone?", kind: "warn"};
-  if (isLast) return {bold: `Turned away at ${name(away.node ?? small[0])}.`, says: "That is the price of one truth. Try the other side, or heal the network."};
+  if (isLast) return {bold: `Turned away at ${name(away.node ?? small[0])}.`, says: `${decides ? "" : "That is the price of one truth. "}Try the other side, let time run, or heal the network.`};
   if (decides === "primary" && small.includes(old)) {
     return {bold: `${name(old)} is cut off, and still leads.`, says: "Let time run: do the others choose a new leader? 10× hurries."};
   }
@@ -54,7 +54,7 @@ function task(stores, {at, phone}) {
 export function banner(stores, now) {
   const within = (store) => (stores.length > 1 ? `${store.title}: ` : "");
   for (const store of stores) {
-    const says = won(store, now), beside = stores.length === 1 && brand(store) === "Redis" ? BESIDE : "";
+    const says = won(store, now), beside = stores.length === 1 && !now.phone && brand(store) === "Redis" ? BESIDE : "";
     if (says) return {bold: "You did it.", says: within(store) + says + beside, kind: "done"};
   }
   if (now.cut) {
