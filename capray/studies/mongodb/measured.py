@@ -5,7 +5,8 @@ May not know: how they are simulated.
 
 In every run one client writes, waits for the answer, and writes again. The fault meets the primary.
 Our own runs had a network namespace for each host, on one busy machine of two cores; a cut dropped
-every packet. The rows of others are single persons' labs, with one to three runs each.
+every packet, and before each run all secondaries were told to copy from the primary.
+The rows of others are single persons' labs, with one to three runs each.
 """
 
 from __future__ import annotations
@@ -26,22 +27,22 @@ class Source(NamedTuple):
 
 NODE = {"connect_timeout": "30s"}  # the default of the driver for Node.js
 SOURCES = {
-    "ours": Source("capray's own runs: MongoDB 8.3.7, PyMongo 4.20, medians of 6", 0.2, 9.6, {}),
+    "ours": Source("Our own runs: MongoDB 8.3.7, PyMongo 4.20, medians of 6", 0.2, 9.6, {}),
     "real-rock": Source(
-        "others': real-rock/real-rock.github.io, posts on MongoDB 8.0.32 in three containers",
+        "Others' runs, by real-rock: real-rock.github.io, posts on MongoDB 8.0.32 in three containers",
         0.5,
         10,
         {},
     ),
     "mongodb-poc": Source(
-        "others': ephico2real2/mongodb-poc, its notes on election tuning, three clusters of "
+        "Others' runs, by ephico2real2: mongodb-poc, election tuning; three clusters of "
         "Kubernetes in one machine, Node driver 6.19",
         2,
         2,
         NODE,
     ),
     "course": Source(
-        "others': a Vietnamese course on MongoDB 8.0, lessons 7.2 and 7.6, Node driver 7.9",
+        "Others' runs, of a course: a Vietnamese course on MongoDB 8.0, lessons 7.2 and 7.6, Node driver 7.9",
         0.5,
         50,
         NODE,
@@ -67,16 +68,20 @@ FAULTS: dict[str, tuple[str, dict[str, Any]]] = {
 }
 # source | fault, its seconds | settings; a client's begin with a dot | what was measured
 _REAL = """
-ours | killed 20 | - | elected=10.5 writable=10.5 longest=10.8
-ours | cut 30 | .w=1 | elected=10.4 writable=10.8 steps_down=9.9 longest=0.9 lost=96
-ours | cut 30 | - | elected=10.2 writable=10.9 steps_down=9.9 longest=17.9 lost=0
-ours | frozen 45 | - | elected=10.4 writable=11.3 longest=28.6
-ours | gone 45 | - | elected=10.2 writable=11.1 steps_down=9.8 longest=25.1
-ours | cut 20 | catch_up_timeout=0s | elected=10.3 writable=10.3 steps_down=9.9 longest=18.2
-ours | cut 20 | election_timeout=5s | elected=5.6 writable=11.2 steps_down=4.9 longest=11.3
-ours | killed 12 | election_timeout=5s | elected=4.9 writable=5 longest=5.6
-ours | two 35 | .w=1 | elected=10.4 writable=20.4 steps_down=9.9 longest=1.8 lost=95
-ours | two 35 | - | elected=10.4 writable=11.6 steps_down=14.9 longest=18.3 lost=0
+ours | killed 20 | - | elected=10 writable=10.1 longest=10.6
+ours | cut 30 | .w=1 | elected=10.4 writable=11.6 steps_down=9.9 longest=1.8 lost=94.5
+ours | cut 30 | - | elected=10 writable=10.7 steps_down=9.9 longest=18.6 lost=0
+ours | frozen 45 | - | elected=10.5 writable=11.2 longest=25.2
+ours | gone 45 | - | elected=10.1 writable=11.6 steps_down=9.8 longest=27.7
+ours | cut 20 | catch_up_timeout=0s | elected=10.3 writable=10.4 steps_down=9.8 longest=18.3
+ours | killed 12 | election_timeout=5s | elected=5.2 writable=5.3 longest=5.8
+ours | cut 20 | election_timeout=5s | elected=5.1 writable=10.3 steps_down=4.8 longest=15.9
+ours | two 35 | .w=1 | elected=10.4 writable=20.3 steps_down=18.8 longest=1 lost=179
+ours | two 35 | - | elected=10 writable=20 steps_down=14.9 longest=22.3 lost=0
+ours | cut 9 | - | election=1
+ours | cut 6 | - | election=0
+ours | cut 4.5 | election_timeout=5s | election=1
+ours | cut 3 | election_timeout=5s | election=0
 real-rock | killed 20 | - | elected=10.86 writable=10.87 longest=10.8
 real-rock | cut 17 | priorities=3,1 | steps_down=9.85 leads_again=11.4
 real-rock | asked 0 | - | writable=0.003
@@ -106,6 +111,13 @@ course | gone 60 | - | longest=32
 course | gone 60 | .socket_timeout=3s | longest=33
 """
 _WHY = """
+ours cut: they miss by half a second at most; the cause was not looked for
+ours two: they miss by half a second at most; the cause was not looked for
+mongodb-poc gone: their election came 3 to 5 s later than in our own runs, which their notes do not
+  explain; the cut was a Kubernetes policy that may have begun so much later. All that follows the
+  election is late with it
+mongodb-poc frozen: there a majority confirmed at once. Here, as in our own runs, the other secondary
+  waits 17 s for its silent source; it does not where it was copying from the new primary already
 """
 WHY = dict(entries(_WHY))
 

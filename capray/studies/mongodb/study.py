@@ -12,6 +12,7 @@ from __future__ import annotations
 
 from argparse import ArgumentParser, Namespace
 from collections.abc import Sequence
+from html import escape
 from itertools import pairwise
 from statistics import fmean
 from typing import Any, NamedTuple
@@ -51,7 +52,9 @@ class Choice(NamedTuple):
 
 CHOICES = (
     Choice(1, "local", "primary", "AP until the old primary notices"),
-    Choice("majority", "local", "primary", "the default: CP for writes only"),
+    Choice(
+        "majority", "local", "primary", "the default: CP for writes; reads may see what is undone"
+    ),
     Choice("majority", "majority", "nearest", "CP for writes, AP for reads"),
     Choice("majority", "linearizable", "primary", "CP"),
 )
@@ -74,7 +77,10 @@ def options(parser: ArgumentParser) -> None:
 
 def _asking(choice: Choice) -> Variant:
     settings = dict(zip(("w", "read_concern", "read_preference"), choice))
-    return Variant(label=choice.name, policy="mongodb", settings=settings, shape="leader-minority")
+    load = {"workload": {"rate": 5, "keys": 5}}  # as in the main job
+    return Variant(
+        label=choice.name, policy="mongodb", settings=settings, shape="leader-minority", base=load
+    )
 
 
 def _repeating(real: Real) -> Variant:
@@ -187,17 +193,25 @@ def span(values: Sequence[float], shown: Any = "{:.3g}".format) -> str:
     return " to ".join(dict.fromkeys((shown(min(values)), shown(max(values)))))
 
 
+def simulated(answer: Answer) -> str:
+    """The range of the trials."""
+    ends = [round(answer[end], 1) for end in ("least", "most") if answer[end] is not None]
+    return span(ends) if ends else "not seen"
+
+
 def answer_table(rows: Sequence[Row]) -> tuple[Sequence[str], list[Sequence[str]]]:
     """Heads and lines: what each setting gave up."""
-    heads = ("set to", "so it is", "confirmed writes lost", "reads out of date")
-    heads += ("2 machines: writes answered", "2 machines: reads answered")  # type: ignore[assignment]
+    heads = ["set to", "so it is", "one truth", "confirmed writes lost", "reads out of date"]
+    heads += ["side of 2: writes answered", "side of 2: reads answered"]
     groups = grouped(rows, lambda row: str(row["label"]))
     lines: list[Sequence[str]] = []
     for choice in CHOICES:
         if own := groups.get(choice.name):
             shares = (percent(fmean(row[name] or 0 for row in own)) for name in SHARES)
             lost = span([row["lost_writes"] for row in own], "{:,}".format)
-            lines.append((choice.name, choice.verdict, lost, *shares))
+            truthful = sum(row["linearizable"] == "valid" for row in own)
+            truth = f"{truthful} of {len(own)} runs"
+            lines.append((choice.name, choice.verdict, truth, lost, *shares))
     return heads, lines
 
 
@@ -206,11 +220,9 @@ def beside_table(found: Sequence[Answer], source: str) -> tuple[Sequence[str], l
     lines: list[Sequence[str]] = []
     for one in found:
         if one.about.get("source") == source:
-            ends = [round(one[end], 1) for end in ("least", "most") if one[end] is not None]
-            simulated = span(ends) if ends else "not seen"
             why = "" if one.within else one["why"] or "not explained"
             fault = one.place.partition(": ")[2]
-            lines.append((fault, MEASURES[one.measure], f"{one.published:g}", simulated, why))
+            lines.append((fault, MEASURES[one.measure], f"{one.published:g}", simulated(one), why))
     return ("what happens", "seconds until, or how many", "real", "simulated", "why not"), lines
 
 
@@ -220,20 +232,19 @@ def page(sweep: Sweep, rows: Sequence[Row], found: list[Answer]) -> Page:
     said = []
     if gaps:
         said.append(
-            "<b>It depends on two settings</b>: whom a write waits for, and whom a read. With 2 of 5 "
+            "<b>It depends on two settings</b>: the write concern and the read concern. With 2 of 5 "
             "machines cut off for a minute, the primary among them, the other 3 took no write for "
             f"{span(gaps, took)} however it was set: that is luck."
         )
     if within := [one.within for one in found if one.within is not None]:
         said.append(f"Of {len(within)} values of real servers {sum(within)} lie among the trials.")
-    tables = {source: beside_table(found, name) for name, source in _said_of_sources().items()}
-    parts = [Part(f"Beside {who}", table(*one)) for who, one in tables.items() if one[1]]
+    parts = []
+    for name, source in SOURCES.items():
+        (heads, lines), (whose, _, how) = beside_table(found, name), source.says.partition(": ")
+        if lines:
+            parts.append(Part(whose, f"<p>{escape(how)}.</p>{table(heads, lines)}"))
     drawn = table(*answer_table(rows)) if gaps else ""
     return Page(answer=" ".join(said), drawn=drawn, parts=[*parts, every_answer(found)])
-
-
-def _said_of_sources() -> dict[str, str]:
-    return {name: source.says for name, source in SOURCES.items()}
 
 
 STUDY = Study(

@@ -1,0 +1,46 @@
+"""Is MongoDB CP or AP: the study's answer, and its rows beside real servers."""
+
+import os
+from argparse import Namespace
+
+import pytest
+
+from capray.errors import InputError
+from capray.simulation.trial import simulate
+from capray.studies.mongodb.measured import REAL, SOURCES
+from capray.studies.mongodb.study import CHOICES, answers, page, row_of, sweep_of
+from capray.sweep.grid import points, scenario_of
+
+FULL = bool(os.environ.get("CAPRAY_FULL"))
+
+
+def rows_of(only, seeds, labels=None):
+    sweep = sweep_of(Namespace(only=only, scale="ci"))
+    wanted = [point for point in points(sweep) if not labels or point.variant.label in labels]
+    trials = [(p, scenario_of(sweep, p, seed), seed) for p in wanted for seed in range(seeds)]
+    return sweep, [
+        {"label": point.variant.label, **row_of(scenario, simulate(scenario, seed))}
+        for point, scenario, seed in trials
+    ]
+
+
+def test_the_page_answers_with_what_the_trials_lost():
+    alone, *_, strict = (choice.name for choice in CHOICES)
+    sweep, rows = rows_of(["question"], 1, (alone, strict))
+    told = [(row["lost_writes"] > 0, row["linearizable"]) for row in rows]
+    assert told == [(True, "invalid"), (False, "valid")]
+    shown = page(sweep, rows, answers(sweep, rows))
+    assert f"<td>0 of 1 runs</td><td>{rows[0]['lost_writes']}</td>" in shown.drawn
+
+
+def test_real_values_lie_among_the_trials_or_say_why_not():
+    sweep, rows = rows_of(list(SOURCES), 16) if FULL else rows_of(["real-rock"], 3)
+    found = answers(sweep, rows)
+    assert all(one.within or one["why"] for one in found)
+    assert sum(one.within for one in found) >= 0.85 * len(found) > 0
+
+
+def test_every_row_has_a_name_of_its_own_and_an_unknown_part_is_refused():
+    assert len({real.name for real in REAL}) == len(REAL)
+    with pytest.raises(InputError, match="only: 'theirs' is not accepted"):
+        sweep_of(Namespace(only=["theirs"], scale="ci"))
