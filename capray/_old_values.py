@@ -4,6 +4,9 @@ Decides: nothing. A program that imports one gets the value that it last had.
 """
 
 VALUES: dict[str, dict[str, object]] = {
+    "capray.record.foreign.events": {
+        "TRANSACTIONS": "these are transactions (Jepsen's append and wr), and no built-in model judges them: Jepsen's Elle does",
+    },
     "capray.choose.answer": {
         "CUT_WISH": "Everybody answered, and one truth: no setting.",
         "CUT_WHY": "Who is cut off cannot ask the others. It answers alone and may be wrong, or it does not answer. That is the CAP theorem.",
