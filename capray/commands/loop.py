@@ -1,4 +1,4 @@
-"""The lesson as a short loop, an SVG that any browser plays: for the README and the gallery.
+"""The lesson as a short loop, an SVG that any browser plays, for the manual.
 
 Decides: which steps are shown, for how long, and what stands still at the end.
 May not know: how a story was run. All that is shown is in what `capray play` shows of it: who
@@ -269,7 +269,7 @@ class Loop:
         inside = many * (self.panel + 44) - 44 if self.wide else self.panel
         width, high = (
             inside + 2 * EDGE,
-            self.top + self.high * (1 if self.wide else many) + 2 * EDGE,
+            self.top + self.high * (1 if self.wide else many) + EDGE + (4 if self.wide else -2),
         )
         card, rule = self.colours["card"], self.colours["rule"]
         return (
