@@ -128,18 +128,27 @@ def _consistency(name: str) -> Callable[[Ended], str]:
         stale = stale_reads(history) if by_time else None
         if stale:
             return f"not {name}: {_stale(history[stale[0].position], stale[0].age_us)}"
-        return f"not {name}" + (
-            "" if evidence is None else f": {_in_place(evidence.problem, history)}"
+        if evidence is None:
+            return f"not {name}"
+        last = max(
+            (history[at] for at in evidence.offending), key=lambda op: op.invoke, default=None
         )
+        problem = _in_place(evidence.problem, history)
+        if by_time and last is not None and last.f == "read" and " at node " not in problem:
+            problem = f"{_read(last)}, which no single copy could have answered then"
+        return f"not {name}: {problem}"
 
     return complaint
 
 
+def _read(read: Operation) -> str:
+    found = "nothing" if read.result is None else read.result
+    return f"node {read.node} reads {read.key} = {found} at {show_us(read.invoke)}"
+
+
 def _stale(read: Operation, age_us: int) -> str:
     """A read of what was overwritten, in words."""
-    found = "nothing" if read.result is None else read.result
-    after = f"{show_us(age_us)} after something newer was acknowledged"
-    return f"node {read.node} reads {read.key} = {found} at {show_us(read.invoke)}, {after}"
+    return f"{_read(read)}, {show_us(age_us)} after something newer was acknowledged"
 
 
 def _in_place(problem: str, history: Sequence[Operation]) -> str:

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Iterator
+from itertools import product
 from pathlib import Path
 
 import msgspec
@@ -26,7 +27,8 @@ from capray.searching.claims import (
     is_of_the_end,
     judge,
 )
-from capray.searching.draw import EVENT, MS, SECOND, Raw, Schedule, read
+from capray.searching.draw import EVENT, MS, SECOND, Raw, Schedule
+from capray.searching.draw import read as read  # noqa: PLC0414 (others take it from here)
 from capray.searching.examine import REST_US, RUNS, Judge, complaint_of, run
 from capray.searching.shrink import shrink
 from capray.searching.story import as_requests, fewer, story_of, with_letters, written
@@ -35,6 +37,7 @@ from capray.sweep.replay import toml
 
 ENOUGH = 8  # messages in the figure
 WINDOWS_US = (20 * MS, 100 * MS, 500 * MS, 5_000 * MS)  # of time that it may show
+FEW, SEEDS_TRIED = (6, 12), 60  # requests of a race, and seeds for each
 KEYS_TRIED = 3  # alone, beside those that a complaint names
 
 
@@ -189,8 +192,27 @@ def _few_requests(schedule: Schedule, tried: Smaller, said: str) -> Schedule:
     for key in (*(named or keys[:KEYS_TRIED]), None):
         asked = as_requests(schedule, history, key)
         if asked is not None and tried.breaks(asked):
-            return _with_last_read(shrink(asked, tried.breaks, (fewer,)), tried)
+            small = shrink(asked, tried.breaks, (fewer,))
+            others = _other_luck(small, tried.claim)
+            if again := next(filter(tried.breaks, others), None):
+                small = shrink(again, tried.breaks, (fewer,))
+            return _with_last_read(small, tried)
     return schedule
+
+
+def _other_luck(schedule: Schedule, claim: str) -> Iterator[Schedule]:
+    """The last requests before it was decided, under other seeds. In a race no request can be left
+    out by itself, for each changes what all later messages take."""
+    requests = schedule.raw["requests"]
+    if len(requests) <= FEW[-1]:
+        return
+    at_us = _still_from({**schedule.raw, "faults": []})
+    if claim in LEVELS:
+        at_us = _decisive(claim, run(read(schedule.raw), schedule.seed))
+    before = [one for one in requests if one["at_us"] <= at_us]
+    last = [one for one in requests if one["at_us"] >= at_us + SETTLED_US]
+    for count, seed in product(FEW, range(SEEDS_TRIED)):
+        yield Schedule({**schedule.raw, "requests": [*before[-count:], *last]}, seed)
 
 
 def _with_last_read(schedule: Schedule, tried: Smaller) -> Schedule:

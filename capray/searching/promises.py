@@ -202,7 +202,9 @@ def _one_timeline_twice(ended: Ended) -> bool:
     """Whether two promotions got one timeline's number: a standby that has not heard of the first
     numbers its own alike. PostgreSQL then has nothing to tell the branches apart by."""
     servers = [getattr(node.replica, "replica", node.replica) for node in ended.trial.nodes]
-    timelines = [one.instance.log.timeline for one in servers if hasattr(one, "instance")]
+    timelines: list[int] = [
+        one.instance.log.timeline for one in servers if hasattr(one, "instance")
+    ]
     return sum(role == "leader" for *_, role in ended.record.roles or ()) > max(timelines)
 
 
