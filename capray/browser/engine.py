@@ -74,9 +74,8 @@ def engine_files(tell: Callable[[str], object] = lambda text: None) -> dict[str,
                 older.unlink(missing_ok=True)
             replace_file(file, built[name])
     except OSError as error:
-        raise NoEngine(
-            f"{error.filename}: {error.strerror}; XDG_CACHE_HOME names a place"
-        ) from None
+        helps = "; XDG_CACHE_HOME names another place" * (str(cache()) in str(error.filename))
+        raise NoEngine(f"{error.filename}: {error.strerror}{helps}") from None
     return built
 
 

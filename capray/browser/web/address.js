@@ -33,7 +33,7 @@ export function keep(words, texts) {
   keeping = keeping.then(async () => {
     const all = new URLSearchParams(words);
     for (const [name, text] of Object.entries(texts)) if (text !== null) all.set(name, await packed(text));
-    history.replaceState(null, "", `#${all}`);
+    if (String(all) !== String(address())) history.replaceState(null, "", `#${all}`);
   }).catch(() => {}); // a browser may refuse an address that changes too often
   return keeping;
 }
