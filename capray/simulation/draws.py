@@ -14,14 +14,17 @@ from typing import Final
 import numpy as np
 import numpy.typing as npt
 
-from capray.replica.streams import Outputs, later, outputs
+from capray.replica.streams import MOST, Outputs, advanced, outputs
 from capray.scenario.tables import TAIL_BIN, Table
 
 Integers = npt.NDArray[np.int64]
 Block = tuple[list[int], int]  # latencies in microseconds, the last first; the state behind them
 
-OUTPUTS: Final = 32  # of a lane at once: 96 draws
-KEPT: Final = 6_000  # blocks, some 4 KB each
+# Outputs of a block, three draws each. A call of numpy's costs as much as fifty draws one by one,
+# and little more for a long block than for a short one.
+SHORT: Final = 32
+LONG: Final = MOST
+KEPT: Final = 2_000  # blocks, of 4 or 14 KB
 
 _1, _DRAW = np.uint64(1), 0x1FFFFF
 
@@ -36,11 +39,11 @@ class Drawer:
         # by a lane's state, between two outputs, and its floor
         self.drawn: dict[tuple[int, int], Block] = {}
 
-    def draw(self, lanes: list[tuple[int, int]]) -> None:
-        """Draw the next block of lanes that stand at these (state, floor)."""
+    def draw(self, lanes: list[tuple[int, int]], length: int = SHORT) -> None:
+        """Draw the next block, of so many outputs, of lanes that stand at these (state, floor)."""
         if len(self.drawn) > KEPT:
             self.drawn.clear()
-        z = outputs(np.array([[state] for state, _ in lanes], dtype=np.uint64), OUTPUTS)
+        z = outputs(np.array([[state] for state, _ in lanes], dtype=np.uint64), length)
         times = self._thirds(z)
         bins = times >> 9
         times &= 0x1FF
@@ -54,7 +57,7 @@ class Drawer:
             np.nonzero(bins >= TAIL_BIN), z.view(np.int64), rows := times.tolist(), lanes
         )
         for lane, row, end in zip(lanes, rows, ends):
-            self.drawn[lane] = row[::-1], later(lane[0], end)
+            self.drawn[lane] = row[::-1], advanced(lane[0], end)
 
     @staticmethod
     def _thirds(z: Outputs) -> Integers:

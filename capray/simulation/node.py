@@ -88,7 +88,7 @@ class Node(Process):
         elif cls == TIMER:
             self.meet_timer(t, event)
         elif cls == REQUEST:
-            self._request(t, event)
+            self.meet_request(t, event)
         else:
             self._fault(t, event)
 
@@ -162,14 +162,15 @@ class Node(Process):
         """The disk has what these effects waited for."""
         self.replica.now = self.clock(t)
         if len(waiting) == 1 and waiting[0][0] == SYNCED:  # as `carry_out` would, much cheaper
-            self.replica.call_synced(waiting[0][1], *waiting[0][2])
+            self._call_synced(waiting[0][1], waiting[0][2])
         else:
             self.carry_out(t, waiting)
         if self.replica.effects:  # of methods that waited for the disk
             self.carry_out(t, self.replica.effects)
 
     # ---- clients ---------------------------------------------------------------------------------
-    def _request(self, t: int, event: Entry) -> None:
+    def meet_request(self, t: int, event: Entry) -> None:
+        """Run an event of the class REQUEST."""
         what: int = event[5]
         if what == ARRIVAL:
             f, key, value, gap = next(self.requests)

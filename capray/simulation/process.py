@@ -28,6 +28,7 @@ from capray.replica.replica import (
     SET_TIMER,
     VERSION,
     WHEN_SYNCED,
+    Replica,
 )
 from capray.replica.soundness import require_named
 from capray.scenario.scenario import Scenario
@@ -57,6 +58,7 @@ class Process(Machine):
 
     __slots__ = (
         *("client", "clients_outside", "counter", "facts", "members", "queue", "versions", "wire"),
+        "wrapped",
     )
 
     def __init__(
@@ -74,6 +76,8 @@ class Process(Machine):
         self.client = client
         self.disk = watched(self.disk, scenario, node, wire)
         self.clients_outside = scenario.workload.client_placement == "outside"
+        # else `call_synced` is left out: it is dear to hand arguments on
+        self.wrapped = type(self.replica).call_synced is not Replica.call_synced
         self.facts: dict[type[Message], tuple[int, int]] = {}
         self.counter = 0  # of events and messages; even, so that a datagram's double has the next
         self.versions: list[Version] = []
@@ -171,7 +175,7 @@ class Process(Machine):
         elif tag == CLOSE:
             self._close(t, effect[1], effect[2] if len(effect) > 2 else "")
         elif tag == SYNCED:
-            self.replica.call_synced(effect[1], *effect[2])
+            self._call_synced(effect[1], effect[2])
         elif tag == ROLE:
             self.wire.announce(t, self.id, effect[1])
         elif tag == CONNECT:
@@ -237,7 +241,13 @@ class Process(Machine):
         if (last := self.disk.last_sync(t)) or self.peers.ended:
             self._await_disk(last or t, 0, [(SYNCED, method, about)])  # it asks for no sync
         else:
-            self.replica.call_synced(method, *about)  # its effects follow those under way
+            self._call_synced(method, about)  # its effects follow those under way
+
+    def _call_synced(self, method: Callable[..., None], about: tuple[Any, ...]) -> None:
+        if self.wrapped:
+            self.replica.call_synced(method, *about)
+        else:
+            method(*about)
 
 
 def without_lost(
