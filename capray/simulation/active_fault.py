@@ -202,6 +202,7 @@ class ActiveFault:
             self.hits.append((self.struck[0], "wipe"))
 
     def _strike(self, node: int, how: str, *numbers: int) -> None:
+        """`how`: a word of HAPPENINGS (node.py); `undo` says the same word after "end-"."""
         self.network.tell(self.now, node, how, self.index, *numbers)
         self.hits.append((node, how))
         if node not in self.window.nodes:

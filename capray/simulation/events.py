@@ -23,7 +23,7 @@ Entry = tuple[Any, ...]  # (time, node, class, source, counter, ...): these five
 
 
 def push(queue: list[Entry], entry: Entry) -> None:
-    """Put an entry into its place."""
+    """Put an entry into its place. In plain Python heapq's function stands here, as for `pop`."""
     at: i64 = len(queue)
     queue.append(entry)
     time: i64 = entry[0]
@@ -76,16 +76,17 @@ FAULT: Final = 0
 DELIVERY: Final = 1
 TIMER: Final = 2
 REQUEST: Final = 3
-# What a TIMER event carries as its sixth item.
-REPLICA_TIMER: Final = 0
-DISK_DONE: Final = 1
-SERVED: Final = 2
+# What a TIMER event carries as its sixth item, and what follows that. A process's `generation` tells
+# whether it has crashed since.
+REPLICA_TIMER: Final = 0  # generation, the timer's name
+DISK_DONE: Final = 1  # generation, how many records the disk has, the effects that waited
+SERVED: Final = 2  # generation, the delivery or BEGUN request that waited for its service
 DEADLINE: Final = 3
-# What a REQUEST event carries there.
+# The same of a REQUEST event.
 ARRIVAL: Final = 0  # the workload's next request is due
 FINAL: Final = 1  # the last reads are
-BEGUN: Final = 2  # a request whose node was paused or busy
-SCHEDULED: Final = 3  # a request of the schedule's own
+BEGUN: Final = 2  # the number of a request whose node was paused or busy
+SCHEDULED: Final = 3  # a request of the schedule's own: the arguments of `Node._begin`
 
 # What a message's `kind` says, in its bits:
 #   0 to 2  its class: an index of KINDS (replica/messages.py)
@@ -93,7 +94,7 @@ SCHEDULED: Final = 3  # a request of the schedule's own
 #   5       ORPHANED
 #   6 on    the number of its connection's name; 0: the one without a name
 # Below 0 it is no message, but news of a connection. So what is below CLIENT_LANE is on the usual lane
-# between its two nodes.
+# between its two nodes. So 0b1_0_01_011, 75, is the answer (3) to a client (8) by connection 1.
 CLIENT: Final = 8  # a client's question, or the answer to it (`Sockets.is_own`)
 CLIENT_LANE: Final = 16  # the same of clients outside the cut
 ORPHANED: Final = 32  # its sender's end of that connection is closed
@@ -151,3 +152,14 @@ def unserved(queue: list[Entry], node: int, generation: int) -> list[Entry]:
         ]
         heapify(queue)
     return [event[7] for event in sorted(waiting)]
+
+
+def ended_in(waiting: list[Entry]) -> set[tuple[int, int]]:
+    """The connections of a paused process that have ended meanwhile, each by peer and name's number: as
+    the news says that wait for it, its peer has ended one, or dialled anew."""
+    return {
+        (event[3], number_of(event[5].name))
+        for event in waiting
+        if event[2] == DELIVERY
+        and (event[6] == DISCONNECTED or (event[6] == CONNECTED and event[5].hung_up < 0))
+    }

@@ -93,6 +93,7 @@ class Node(Process):
             self._fault(t, event)
 
     def _receive(self, t: int, event: Entry) -> None:
+        """Hand the replica a message, or news of a connection. `Trial.advance` copies the usual case."""
         src: int = event[3]
         kind: int = event[6]
         replica = self.replica
@@ -153,10 +154,15 @@ class Node(Process):
                 self.carry_out(t, replica.effects)
         elif what == DISK_DONE:
             self._go_on_synced(t, event[8])
-        elif event[7][2] == DELIVERY:
-            self._receive(t, event[7])
         else:
-            self._ask(t, event[7][6])
+            self._be_served(t, event[7])
+
+    def _be_served(self, t: int, waited: Entry) -> None:
+        """The service of a message, or of a request, is complete."""
+        if waited[2] == DELIVERY:
+            self._receive(t, waited)
+        else:
+            self._ask(t, request=waited[6])
 
     def _go_on_synced(self, t: int, waiting: list[tuple[Any, ...]]) -> None:
         """The disk has what these effects waited for."""

@@ -12,13 +12,12 @@ from capray.replica.messages import Notice
 from capray.simulation.events import (
     CLIENT_LANE,
     CONNECTED,
-    DELIVERY,
-    DISCONNECTED,
     NAMED,
     ORPHANED,
     REFUSED,
     SPECIAL,
     Entry,
+    ended_in,
     number_of,
 )
 
@@ -91,14 +90,9 @@ class Peers:
         self.closed, self.named, self.ended = peers, {}, set()
 
     def wake(self, waiting: list[Entry]) -> None:
-        """A pause ends. Note the connections that peers have ended meanwhile, or dialled anew, as the
-        news says that waits for the process."""
-        self.ended = set()
-        for _, _, cls, peer, _, *about in waiting:
-            if cls != DELIVERY:
-                continue
-            news, kind = about[0], about[1]
-            if kind == DISCONNECTED or (kind == CONNECTED and news.hung_up < 0):
-                number = number_of(news.name)
-                if (peer, number) in self.named if number else peer not in self.closed:
-                    self.ended.add((peer, number))
+        """A pause ends: note the open connections that have ended meanwhile."""
+        self.ended = {
+            (peer, number)
+            for peer, number in ended_in(waiting)
+            if ((peer, number) in self.named if number else peer not in self.closed)
+        }
