@@ -76,6 +76,17 @@ ADVICE: dict[str, Said] = {
     "min_replicas_to_write": _heard,
     "synchronous": STANDBY,
     "synchronous_mode": STANDBY,
+    "isolation": lambda value, _: f"run transactions at {value.replace('-', ' ')}",
+    "transactions.style": _of(
+        read_then_write="read balances without a lock",
+        in_place="subtract in place",
+        for_update="lock rows as they are read",
+    ),
+    "idle_in_transaction_session_timeout": lambda value, _: (
+        f"end a silent transaction after {took(_time(value))}"
+        if _time(value)
+        else "let a silent transaction be"
+    ),
     "synchronous_standby_names": lambda value, _: f"let commits wait for {value or 'nobody'}",
     "acks": _of(
         all="confirm only what all in sync have",
@@ -146,6 +157,8 @@ SAFETY: dict[str, Callable[[str], float]] = {  # more is safer
     "acks": _order("0", "1", "all"),
     "appendonly": _order("no", "everysec", "always"),
     "commitlog_sync": _order("periodic", "batch"),
+    "isolation": _order("read-committed", "repeatable-read", "serializable"),
+    "idle_in_transaction_session_timeout": lambda value: bool(_time(value)),
     "read_mode": _order("local", "sync"),
     "read_only_option": _order("lease", "safe"),
     "synchronous_commit": _order("off", "local", "remote_write", "on", "remote_apply"),

@@ -269,6 +269,8 @@ def is_cut(row: Row) -> bool:
 def wrong(row: Row) -> float:
     """Of all requests those that were answered with something old, or told ok and lost: while it
     was cut, or in the whole trial."""
+    if "harmful" in row:
+        return float(row["harmful"] / max(1, row["operations"]))
     while_ = "_during" if is_cut(row) else ""
     found = [row.get(f"{kind}{while_}") or 0 for kind in ("stale_reads_ordered", "lost_writes")]
     return float(sum(found) / max(1, row[f"operations{while_}"]))

@@ -16,12 +16,14 @@ from types import MappingProxyType
 from typing import Any, NamedTuple
 
 from capray.choose.fears import Fear, feared, usual_fears
+from capray.choose.money import usual_with
 from capray.choose.wishes import Wish
 from capray.choose.years import refuse_some
 from capray.errors import InputError, Note, wrong
 from capray.look import policy_name
 from capray.policies import load
 from capray.scenario.scenario import Scenario, from_dict
+from capray.scenario.transactions import with_settings
 
 Raw = dict[str, Any]  # a scenario as plain data
 Moves = Mapping[str, tuple[str, ...]]  # settings that go together -> their values
@@ -107,8 +109,7 @@ def _at_rate(asked: Question, rate: float) -> Question:
 
 def _scenario(asked: Question, policy: str, settings: Mapping[str, str]) -> Scenario:
     """The trial of one setting.  Raises InputError."""
-    own = {**asked.raw.get("settings", {}), **settings}
-    raw = {**asked.raw, "policy": policy, "settings": own}
+    raw = with_settings({**asked.raw, "policy": policy}, settings)
     with warnings.catch_warnings():  # said of one trial, and here are many
         warnings.simplefilter("ignore", Note)
         return from_dict(feared(raw, asked.fears) if asked.fears else raw)
@@ -219,7 +220,11 @@ def _fixed(asked: Question, policy: str) -> dict[str, str]:
 def _moves(asked: Question, policy: str) -> Moves:
     """The settings that move: those that were named, or all that the store names and nobody set. One
     without values has its usual ones."""
-    usual = {names: values for names, values in usual_of(policy).items() if len(values) > 1}
+    usual = {
+        names: values
+        for names, values in usual_with(asked.raw, usual_of(policy)).items()
+        if len(values) > 1
+    }
     if not asked.moves:
         own = asked.raw.get("settings", {})
         return {
@@ -231,7 +236,7 @@ def _moves(asked: Question, policy: str) -> Moves:
             known = next((both for both in usual if names in both.split()), "")
             fields = load(policy).Settings.__struct_fields__
             there = {field.removesuffix("_us") for field in fields}
-            if not there.issuperset(names.split()):
+            if not known and not there.issuperset(names.split()):
                 near = get_close_matches(names, there, 3) or sorted(there)
                 raise wrong("move", names, f"a setting of {policy}, such as {', '.join(near)}")
             if not known:

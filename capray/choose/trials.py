@@ -17,6 +17,7 @@ from typing import Any
 
 from capray.choose.advice import safest_first
 from capray.choose.counts import MACHINES, Count, Row, counts_of
+from capray.choose.money import money_counts, with_money
 from capray.choose.question import Question, Setting, command
 from capray.choose.race import Standing, race
 from capray.choose.years import with_year
@@ -35,7 +36,7 @@ Progress = Callable[[int, int, int, dict[str, Any] | None], None]
 
 def measured(scenario: Scenario, record: Record) -> dict[str, Any]:
     """A trial's row: its measures, as `capray run` has them, and how many copies a key has."""
-    return {**measure(record), "copies": len(scenario.placement("k0"))}
+    return {**with_money(measure(record)), "copies": len(scenario.placement("k0"))}
 
 
 def _begin() -> None:
@@ -110,7 +111,8 @@ class Trials:
     @cached_property
     def counts(self) -> tuple[Count, ...]:
         """On which settings are compared; known after the first look."""
-        return counts_of([row for own in self.rows.values() for row in own.values()])
+        rows = [row for own in self.rows.values() for row in own.values()]
+        return money_counts(rows) or counts_of(rows)
 
     @property
     def all_counts(self) -> tuple[Count, ...]:

@@ -154,6 +154,7 @@ def _question(
     from capray.choose.question import Question, parse_moves
     from capray.choose.wishes import parse_wish
     from capray.commands.named_trial import parse_settings
+    from capray.scenario.transactions import with_settings
     from capray.scenario.written import read_toml
 
     raw = read_toml(file) if file else {}
@@ -173,7 +174,7 @@ def _question(
     typed += [word for name, value in pairs.items() for word in ("--set", f"{name}={value}")]
     return Question(
         stores=tuple(stores) or (raw["policy"],),
-        raw={**raw, **given, "settings": {**raw.get("settings", {}), **pairs}},
+        raw=with_settings({**raw, **given}, pairs),
         fears=tuple(map(parse_fear, said["fear"])),
         wishes=tuple(map(parse_wish, said["require"])),
         moves=parse_moves(said["move"]),

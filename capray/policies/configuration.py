@@ -18,7 +18,19 @@ from capray.errors import duration_us
 Files = Mapping[str, Mapping[str, str]]  # a file -> a setting -> its line
 SECOND_US, MILLISECOND_US = 1_000_000, 1_000
 # In a line {} is the value; {ms} and {s} are a time in that unit; {on} is on or off.
+TRANSACTIONS = {
+    "isolation=read-committed": "default_transaction_isolation = 'read committed'",
+    "isolation=repeatable-read": "default_transaction_isolation = 'repeatable read'",
+    "isolation=serializable": "default_transaction_isolation = 'serializable'",
+    "lock_timeout": "lock_timeout = {ms}",
+    "idle_in_transaction_session_timeout": "idle_in_transaction_session_timeout = {ms}",
+    "tcp_keepalives_idle": "tcp_keepalives_idle = {s}",
+    "tcp_keepalives_interval": "tcp_keepalives_interval = {s}",
+    "tcp_keepalives_count": "tcp_keepalives_count = {}",
+    "tcp_user_timeout": "tcp_user_timeout = {ms}",
+}
 SERVER = {
+    **TRANSACTIONS,
     "synchronous_commit": "synchronous_commit = {}",
     "max_standby_streaming_delay": "max_standby_streaming_delay = {ms}",
     "hot_standby_feedback": "hot_standby_feedback = {on}",
@@ -26,6 +38,7 @@ SERVER = {
     "wal_sender_timeout": "wal_sender_timeout = {ms}",
 }
 FILES: dict[str, Files] = {
+    "rdbms": {"postgresql.conf": TRANSACTIONS},
     "redis": {
         "redis.conf": {
             "min_replicas_to_write": "min-replicas-to-write {}",
