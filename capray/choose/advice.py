@@ -37,6 +37,8 @@ def _of(**words: str) -> Said:
 
 
 def _copies(count: str) -> str:
+    if count == "majority":
+        return "a majority"
     return "1 copy" if count == "1" else f"{count} copies"
 
 
@@ -101,6 +103,16 @@ ADVICE: dict[str, Said] = {
     ),
     "replication_factor": lambda value, _: f"keep {_copies(value)}",
     "w": lambda value, _: f"let {_copies(value)} confirm a write",
+    "read_concern": _of(
+        linearizable="let a majority confirm each read",
+        majority="read only what a majority has",
+        local="let the leader read alone",
+    ),
+    "catch_up_timeout": lambda value, _: (
+        "let a new leader wait for all members' word"
+        if value == "none"
+        else f"let a new leader wait {took(_time(value))} for newer writes"
+    ),
     "r": lambda value, _: f"read {_copies(value)}",
     "sloppy_quorum": _either("let others stand in for a silent copy", "let nobody stand in"),
 }
@@ -139,7 +151,9 @@ def _order(*values: str) -> Callable[[str], float]:
 
 
 SAFETY: dict[str, Callable[[str], float]] = {  # more is safer
-    **dict.fromkeys(("min_insync_replicas", "min_replicas_to_write", "r", "w"), float),
+    **dict.fromkeys(("min_insync_replicas", "min_replicas_to_write", "r"), float),
+    "w": lambda value: float(value if value.isdecimal() else "inf"),  # MongoDB's majority
+    "read_concern": _order("local", "majority", "linearizable"),
     **dict.fromkeys(
         ("write_consistency", "read_consistency", "commit_consistency"),
         lambda value: LEVELS.get(value, 2),
