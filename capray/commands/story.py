@@ -172,10 +172,14 @@ def _exits(record: Record, names: Sequence[str]) -> Iterator[Line]:
 
 
 def _leaders(record: Record, names: Sequence[str]) -> Iterator[Line]:
-    """Each time that a node takes the lead, or takes itself to have it."""
+    """Each time that a node takes the lead, or takes itself to have it; and where its server stops
+    though the machine runs on."""
     reigns = sorted(reigns_of(record))
     for begins, _, node in reigns[:MOST_LEADERS]:
         yield Line(at_us=begins, kind="leader", said=f"{names[node]} leads")
+    for _, ends, node in reigns[:MOST_LEADERS]:
+        if (ends, node, "down") in (record.roles or ()):
+            yield Line(at_us=ends, kind="leader", said=f"the server on {names[node]} stops")
     if more := reigns[MOST_LEADERS:]:
         yield Line(at_us=more[0][0], kind="leader", said=f"the lead changes {len(more)} times more")
 

@@ -153,25 +153,33 @@ def _what_helps(table: Table, width: int) -> Iterator[str]:
     best = table.best
     yield f"\nWhat helps: {table.says}"
     yield from _indented(best.lines if best else {})
+    yield ""
+    yield from _tried(table, width)
+    yield from table.alike
+
+
+def _tried(table: Table, width: int) -> Iterator[str]:
+    """A row for each. Where that is too wide its name has a line of its own, or even each cell."""
     rows = [[cell.said for cell in row] for row in table.rows]
     heads = [_two_lines(head) for head in table.heads]
     widths = [max(map(len, (*head, *column))) for head, column in zip(heads, zip(*rows))]
-    names = [one.name for one in table.tried]
-    first = max(map(len, names))
-    if 2 + first + sum(widths) + 2 * len(widths) > width:  # then each name has a line of its own
-        first = 0
-    yield ""
+    names, room = [one.name for one in table.tried], width - 2 - sum(widths) - 2 * len(widths)
+    if room < 0:
+        yield from _indented(
+            {name: [*map(": ".join, zip(table.heads, row))] for name, row in zip(names, rows)}
+        )
+        return
+    first = max(map(len, names)) if max(map(len, names)) <= room else 0
     for cells in zip(*heads):
         yield _row("", first, cells, widths)
     for name, row in zip(names, rows):
         yield from [f"  {name}"] * (not first)
         yield _row(name if first else "", first, row, widths)
-    yield from table.alike
 
 
 def _indented(lines: Mapping[str, Sequence[str]]) -> Iterator[str]:
-    for file, own in lines.items():
-        yield f"  {file}:"
+    for heading, own in lines.items():
+        yield f"  {heading}:"
         yield from (f"    {line}" for line in own)
 
 

@@ -129,7 +129,7 @@ def _by_what_differs(stores: list[Store]) -> list[Store]:
 
 def _is_log(policy: str) -> bool:
     """Whether its clients send records, and write no values."""
-    return "append" in from_dict({"policy": policy}).answers
+    return from_dict({"policy": policy}).keeps_logs
 
 
 def _empty(raw: dict[str, Any]) -> None:

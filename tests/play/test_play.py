@@ -75,9 +75,11 @@ def test_nobody_asks_unseen() -> None:
         assert len(stage.show(steps).stores[0]["film"].asked) == asked
 
 
-def test_the_lesson_is_not_for_logs() -> None:
-    with pytest.raises(InputError, match="'write' is not accepted; .* send x 1 at A, poll x at A"):
-        stage_of(None, ["kafka"], [], {})
+def test_a_log_gets_an_empty_cluster_in_place_of_the_lesson() -> None:
+    stage = stage_of(None, ["kafka"], [], {})
+    assert not stage.show().scenes
+    [sent] = stage.show(["9s write x = ann at A"]).stores[0]["film"].asked
+    assert (sent.f, sent.type) == ("append", "ok")
 
 
 @pytest.mark.parametrize("policy", [one for one in POLICIES if not load(one).keeps_logs(None)])
@@ -429,6 +431,7 @@ def test_every_part_of_the_page_is_in_it() -> None:
         *page_module.MODULES,
         "types",
         "gallery",
+        "incident",
     }  # types.js is for those who read the others
 
 

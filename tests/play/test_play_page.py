@@ -439,8 +439,3 @@ def test_on_a_phone_the_caption_says_that_both_were_told_yes(
     browser.open(server.url)
     browser.js("page.go(page._end(3))")
     assert browser.js(SAID).endswith("which still reaches B. Below, both were told yes.")
-
-
-def test_a_log_gets_an_empty_cluster_in_place_of_the_lesson() -> None:
-    shown = stage_of(None, ["kafka"], [], {}).show()
-    assert not shown.scenes and "append" in shown.answers

@@ -126,3 +126,15 @@ def test_a_refusal_for_want_of_copies_says_so() -> None:
     raw = {**REDIS, "settings": settings, "steps": "3s cut A|B,C\n6s write n = 4 at A"}
     [cell] = moments_of(telling_of_raw(raw, Path("mine.toml")).sides[0].shown)[-1].cells
     assert cell[:2] == ("refused", "was heard by too few copies")
+
+
+def test_a_leaders_server_that_stops_is_told_of() -> None:
+    raw = {
+        "policy": "patroni",
+        "nodes": 3,
+        "settings": {"kill_at": "4s"},
+        "steps": "6s read n at B",
+    }
+    assert (4 * S, "the server on A stops") in [
+        (one.at_us, one.said) for one in in_terminal(raw).lines
+    ]

@@ -122,7 +122,7 @@ export class Hands {
     const withLevel = () => (level.value ? ` with ${level.value}` : "");
     const write = make("form", {onsubmit: (event) => {
       event.preventDefault();
-      does(() => this._write(key.value, value.value, name) + withLevel())();
+      does(() => `write ${key.value} = ${written(value.value)} at ${name}${withLevel()}`)();
     }}, key, " = ", value, make("button", {class: "main"}, "Write"));
     const button = (text, words, title) => make("button", {type: "button", title, onclick: does(() => words)}, text);
     const {film} = this.page.shown.stores[0], deals = film.bank ? dealings(film, name).map((one) => button(...one)) : undefined;
@@ -133,7 +133,7 @@ export class Hands {
       rest.length > 1 ? this._linksOf(node, rest) : ""], near);
     this.menu.replaceChildren(
       make("b", {}, `At ${name}`), ...deals ?? [write,
-        make("button", {type: "button", onclick: does(() => this._read(key.value, name) + withLevel())}, "Read")],
+        make("button", {type: "button", onclick: does(() => `read ${key.value} at ${name}${withLevel()}`)}, "Read")],
       levels.length ? make("label", {}, "with ", level) : "",
       ...this._more(name, key, value, does),
       rest.length ? button("Cut off", `cut ${this._sides([[node], rest])}`, "Cut its links to all others") : "",
@@ -146,19 +146,6 @@ export class Hands {
     this.from = near;
     value.focus();
     value.select();
-  }
-
-  /** A write in a story's words; a log is sent to. */
-  _write(key, value, name) {
-    return `${this._isLog() ? `send ${key}` : `write ${key} =`} ${written(value)} at ${name}`;
-  }
-
-  _read(key, name) {
-    return `${this._isLog() ? `poll ${key} from 0` : `read ${key}`} at ${name}`;
-  }
-
-  _isLog() {
-    return this.page.shown.answers.includes("append");
   }
 
   /** Put the menu beside the cluster, on the node's side where there is room; else below the node. */
@@ -176,8 +163,8 @@ export class Hands {
   _sheet(node, {name, rest, does, value, key, button, deals}, others, near) {
     const isOff = rest.length > 0 && rest.every((other) => this.page.cutBetween(node, other) !== null);
     this.menu.replaceChildren(make("b", {}, name), make("div", {class: "three"}, ...deals ?? [
-      make("button", {type: "button", onclick: does(() => this._write(key.value, value.value, name))}, "Write ", make("small", {}, value.value)),
-      make("button", {type: "button", onclick: does(() => this._read(key.value, name))}, "Read")],
+      make("button", {type: "button", onclick: does(() => `write ${key.value} = ${written(String(value.value))} at ${name}`)}, "Write ", make("small", {}, value.value)),
+      make("button", {type: "button", onclick: does(() => `read ${key.value} at ${name}`)}, "Read")],
       rest.length ? isOff ? button("Mend", "heal") : button("Cut off", `cut ${this._sides([[node], rest])}`) : ""),
     make("details", {}, make("summary", {}, "More"), ...others));
     this.menu.removeAttribute("style");
