@@ -9,7 +9,7 @@ TEXTS = [
     ROOT / "README.md",
     *sorted(ROOT.glob("docs/*.md")),
     *sorted(ROOT.glob("experiments/*.py")),
-    *(path for path in sorted(ROOT.glob("capray/**/*.py")) if path.name != "_old_names.py"),
+    *(path for path in sorted(ROOT.glob("capray/**/*.py")) if not path.name.startswith("_old_")),
 ]
 # Working papers that no clone has.
 PAPERS = re.compile(r"(?:DESIGN|METRICS|published|real_servers)\.md|\breference[/]")

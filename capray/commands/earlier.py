@@ -11,12 +11,15 @@ from capray.errors import InputError
 from capray.studies.study import STUDIES
 
 __all__ = ["STUDIES"]
+CHECK_OPTIONS = (
+    *("model", "initial", "consistency", "budget", "json", "witness", "figure", "nil_unknown"),
+)
 
 
 def main(files: list[str], *given: Any, **named: Any) -> None:
     """`capray check`, which ends the program with its exit status."""
-    nil_unknown = {"nil_unknown": given[7]} if len(given) > 7 else {}
-    raise SystemExit(check(files, *given[:7], **nil_unknown, **named))
+    named.update(zip(CHECK_OPTIONS, given))
+    raise SystemExit(check(files, **named))
 
 
 def draw_pngs(directory: Path) -> tuple[list[Path], str]:
