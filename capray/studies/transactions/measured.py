@@ -4,6 +4,8 @@ Source: runs made for capray, three to nine of each setting; psycopg 3.3 with li
 Each host was a network namespace on one machine of two cores that was busy with other work; a cut
 drops every packet. The numbers are medians. Left out are counts that only say how fast that
 machine was, two failovers beside a bulk load, and single statements of a client that is killed.
+Balances below zero were only sampled there (2 accounts, -49 at the lowest): in their place stands
+what the one run whose operations were kept gives, counted after every commit as here.
 """
 
 from __future__ import annotations
@@ -29,7 +31,6 @@ MEASURES = {
     "paid_twice": "of those cut at COMMIT paid twice, %",
     "retry_waits": "their retry waits for the old session, %",
     "forks": "forked pairs in 1,000 commits",
-    "forks_quick": "the same where no process waits for a processor",
     "missed": "the standby's answers that miss a commit, %",
     "gone": "confirmed transfers that are gone",
     "gone_new_side": "of them on the standby's side",
@@ -45,7 +46,7 @@ read, write; read committed | 87 0 13 2.0 740 2312 0 - 15.5 1.0
 read, write; repeatable read | 41 30 29 0.0 0 0 0 - 0.2 0.0
 read, write; serializable | 41 30 29 0.4 0 0 0 - 2.9 1.0
 read, write; serializable, scans | 23 50 27 0.0 0 0 0 - 0.1 0.0
-in place; read committed | 70 0 30 0.8 - 0 2 -49 6.4 1.0
+in place; read committed | 70 0 30 0.8 - 0 3 -114 6.4 1.0
 in place; serializable | 42 30 28 0.0 - 0 0 - 0.1 0.0
 FOR UPDATE; read committed | 66 0 31 16.9 0 0 0 - 93.9 2.0
 FOR UPDATE; 100 accounts | 71 0 29 0.0 0 0 0 - 0.8 0.0
@@ -89,12 +90,14 @@ cut halfway | 52 0
 cut halfway, after a pause | 40 40
 cut at the server | 3 0
 
-setting | forks forks_quick missed
-asynchronous | 1.9 - 47.3
-synchronous | 1.7 0.0 0.7
-remote_apply | 7.6 0.3 0.0
-ANY 1 of 2 | 3.8 - 7.8
-ANY 2 of 2 | 2.5 - 0.2
+setting | forks missed
+asynchronous | 1.9 47.3
+synchronous | 1.7 0.7
+synchronous, quick | 0.0 0.0
+remote_apply | 7.6 0.0
+remote_apply, quick | 0.3 0.0
+ANY 1 of 2 | 3.8 7.8
+ANY 2 of 2 | 2.5 0.2
 
 setting | gone gone_new_side old_last half_gone unknown gap
 failover, asynchronous | 7 0 0.12 0 1 6.9

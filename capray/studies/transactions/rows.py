@@ -112,7 +112,7 @@ def fork(record: Record, tries: list[Operation]) -> Row:
             at += 1
         missed.append(any(step[2] < told[step[1]] for step in one.result))
     forks = 1000 * len({frozenset(pair) for pair in pairs}) / len(done)
-    return {"forks": forks, "forks_quick": forks, "missed": _percent(sum(missed), len(missed))}
+    return {"forks": forks, "missed": _percent(sum(missed), len(missed))}
 
 
 def _only_in(one: tuple[int, ...], other: tuple[int, ...]) -> list[tuple[int, int]]:

@@ -141,11 +141,21 @@ def _at_commit(there_us: int, back_us: int, pause_us: int = 0) -> Setup:
 
 
 # ---- two readers, two orders ---------------------------------------------------------------------
-def _forks(commit: str, names: str, standbys: int = 1) -> Setup:
-    """Four clients count, with pauses of 2 ms; two read at each server, with pauses of 1 ms."""
-    reads = {"count": 2, "rate": 1000, "read_share": 1}
+# On that busy machine a read took 0.8 ms and a COMMIT 3, and clients paused for longer than they meant.
+CROWDED: Plain = {
+    "link": {"floor_us": 0, "latency": {"shape": "exponential", "mean_us": 400}},
+    "disk": {"shape": "lognormal", "median_us": 1000, "sigma": 1},
+}
+
+
+def _forks(commit: str, names: str, standbys: int = 1, quick: bool = False) -> Setup:
+    """Four clients count, with pauses of 3 ms; two read at each server, with pauses of 1.8 ms.
+    `quick`: they ran before all other work, and paused for 2 ms and 1 ms."""
+    reads = {"count": 2, "rate": 1000 if quick else 550, "read_share": 1}
     scenario = {
-        "workload": {**BUSY, "keys": 4, "rate": 500},
+        **LOCAL,
+        **({} if quick else CROWDED),
+        "workload": {**BUSY, "keys": 4, "rate": 500 if quick else 330},
         "transactions": {"work": "counters", "target_session_attrs": "any"},
         "clients": [
             {"name": "writer", "count": 4, "knows": [0]},
@@ -155,7 +165,7 @@ def _forks(commit: str, names: str, standbys: int = 1) -> Setup:
     }
     settings = {"standbys": list(range(1, standbys + 1)), "synchronous_commit": commit}
     settings["synchronous_standby_names"] = names
-    return Setup("fork", settings, {**LOCAL, **scenario}, 2, 1 + standbys)
+    return Setup("fork", settings, scenario, 1 if quick else 4, 1 + standbys)
 
 
 # ---- a failover ----------------------------------------------------------------------------------
@@ -164,13 +174,14 @@ FAILS_AT_US = 2 * S
 
 def _failover(killed: bool = False, cancels: str = "0s", **settings: Any) -> Setup:
     """An operator promotes the standby after 5 s, which took 0.23 s. On that busy machine a
-    transfer took 22 ms: here each of its four statements takes 4."""
+    transfer took 22 ms: here each of its four statements takes 4. Clients paused for 11.5 ms."""
     timeouts = {"tcp_user_timeout": "2s", "keepalives_idle": "1s", "keepalives_interval": "1s"}
     fault = {"kind": "crash-process", "nodes": [0]} if killed else {"shape": "0|1"}
     sides = [{"name": "new side", "beside": 1}, {"name": "old side", "beside": 0}]
     scenario = {
         "link": {"floor_us": 0, "latency": {"shape": "exponential", "mean_us": 2000}},
-        "workload": BUSY,
+        "disk": CROWDED["disk"],
+        "workload": {**BUSY, "rate": 87},
         "transactions": {"style": "in_place", "in_order": True, "think": 0, "balance": 10**6}
         | {"cancel_after": cancels, **timeouts},
         "clients": [{**side, "count": 4} for side in sides[: 1 if killed else 2]],
@@ -228,7 +239,9 @@ SETUPS = {
     "cut at the server": _at_commit(20_000, 50),
     "asynchronous": _forks("on", ""),
     "synchronous": _forks("on", "*"),
+    "synchronous, quick": _forks("on", "*", quick=True),
     "remote_apply": _forks("remote_apply", "*"),
+    "remote_apply, quick": _forks("remote_apply", "*", quick=True),
     "ANY 1 of 2": _forks("on", "ANY 1 (1, 2)", 2),
     "ANY 2 of 2": _forks("on", "ANY 2 (1, 2)", 2),
     "failover, asynchronous": _failover(),

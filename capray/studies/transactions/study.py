@@ -1,7 +1,7 @@
 """Are transactions here as those of a real PostgreSQL: at each isolation level, where a client falls
 silent, where the link is cut at COMMIT, at a standby, after a failover?
 
-52 settings in which PostgreSQL 15.18 was measured. `within`: the real runs' median lies in the range
+54 settings in which PostgreSQL 15.18 was measured. `within`: the real runs' median lies in the range
 of the simulated trials, rounded as it is; where it does not, `why` has the reason.
 
     python experiments/transactions.py --part silence COMMIT --engine local

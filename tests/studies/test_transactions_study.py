@@ -1,0 +1,65 @@
+"""The study of transactions: its numbers are those that were measured, and trials are like them."""
+
+from __future__ import annotations
+
+import os
+from argparse import Namespace
+
+import pytest
+
+from capray.simulation.trial import simulate
+from capray.studies.transactions.measured import MEASURES, MEDIANS, NEVER, WHY
+from capray.studies.transactions.setups import SETUPS
+from capray.studies.transactions.study import STUDY
+from capray.sweep.grid import points, scenario_of
+from capray.sweep.results import Row
+
+SWEEP = STUDY.sweep(Namespace(part=None, scale="default"))
+POINTS = {point.variant.label: point for point in points(SWEEP)}
+FULL = bool(os.environ.get("CAPRAY_FULL"))
+
+
+def trial(label: str, seed: int = 0) -> Row:
+    scenario = scenario_of(SWEEP, POINTS[label], seed)
+    return {"label": label, **STUDY.row_of(scenario, simulate(scenario, seed))}
+
+
+def test_each_setting_has_its_numbers() -> None:
+    assert MEDIANS.keys() == SETUPS.keys()
+    assert {measure for row in MEDIANS.values() for measure in row} == MEASURES.keys()
+    assert all(name.partition(" of ")[0] in MEASURES for name in WHY)
+
+
+@pytest.mark.parametrize("label", [name for name, one in SETUPS.items() if one.part == "silence"])
+def test_a_silent_client_holds_its_rows_as_long_as_a_real_one(label: str) -> None:
+    """To the grain of the kernel's timers."""
+    row = trial(label)
+    for measure, real in MEDIANS[label].items():
+        wanted = None if real == NEVER else pytest.approx(float(real), rel=0.03, abs=0.15)
+        assert row[measure] == wanted, measure
+
+
+@pytest.mark.parametrize(
+    ("label", "measure", "slack"),
+    [
+        ("on call; read committed", "nobody", 5),
+        ("cut halfway", "paid_twice", 15),
+        *[
+            ("read, write; serializable, scans", "refused", 5),
+            ("read, write; read committed", "lost_updates", 60),
+            ("near, after a pause", "retry_waits", 10),
+            ("remote_apply", "forks", 20),
+            ("failover, synchronous; clients cancel", "gone", 15),
+        ]
+        * FULL,
+    ],
+)
+def test_a_share_is_near_the_real_one(label: str, measure: str, slack: float) -> None:
+    assert trial(label)[measure] == pytest.approx(float(MEDIANS[label][measure]), abs=slack)
+
+
+def test_the_page_says_what_differs_and_why() -> None:
+    rows = [trial("killed"), trial("cut for good")]
+    assert STUDY.answers is not None
+    page = STUDY.page(SWEEP, rows, STUDY.answers(SWEEP, rows))
+    assert page.answer.startswith("Of 5 medians") and "killed" in str(page.parts[0])
