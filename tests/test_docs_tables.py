@@ -35,7 +35,7 @@ from capray.sweep.run import measured
 ROOT = Path(__file__).parents[1]
 DOCS = ROOT / "docs"
 PAGES = {
-    "docs/measures.md": 4,
+    "docs/measures.md": 5,
     "docs/measured-servers.md": 1,
     "docs/design.md": 1,
     "docs/policies.md": 2,

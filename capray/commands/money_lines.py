@@ -11,9 +11,9 @@ from msgspec.structs import replace
 
 from capray.measures.books import is_try
 from capray.measures.held import held_at
+from capray.play.fates import OK, WRONG, orders
 from capray.record.record import Operation, Record
 from capray.report.story import Line
-from capray.report.told_money import OK, WRONG, orders
 
 
 def with_transactions(

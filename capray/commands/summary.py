@@ -22,9 +22,9 @@ from capray.look import database_name, mark
 from capray.measures.definition import Definition
 from capray.measures.measure import DEFINED, DEFINITIONS
 from capray.measures.phases import column
+from capray.play.fates import remarks
 from capray.record.record import Record
 from capray.report.broke import Asked
-from capray.report.told_money import remarks
 from capray.report.told_trial import in_words, trial_of
 from capray.scenario.scenario import Scenario
 

@@ -14,9 +14,9 @@ import msgspec
 from msgspec.structs import replace
 
 from capray.measures.books import as_asked, is_try, primary_at
+from capray.play.fates import Fate, fates, orders
 from capray.policies.transactions.database import HOLDER
 from capray.record.record import Record
-from capray.report.told_money import Fate, fates, orders
 from capray.scenario.scenario import Scenario
 from capray.scenario.steps import TRANSACTIONS
 from capray.scenario.story import Story

@@ -123,6 +123,6 @@ MEDIANS = {name: row for table in TABLES.split("\n\n") for name, row in _medians
 # `measure`, or `measure of part`
 WHY = dict(
     entries("""
-x: y
+missed: As measured.
 """)
 )
