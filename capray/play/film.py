@@ -18,6 +18,7 @@ from msgspec.structs import astuple
 
 from capray.measures.expectations import READS
 from capray.measures.phases import said_no
+from capray.play.fates import Fate
 from capray.play.judge import Judged, judge
 from capray.play.money import ROWS, Bank, peeked, with_money
 from capray.play.people import Person, names_of, people_of, without_news
@@ -26,7 +27,6 @@ from capray.play.verdict import Verdict, verdict_of
 from capray.play.writes import cut_at
 from capray.record.record import FaultWindow, Operation, Record, TraceEvent
 from capray.replica import NEVER_US, Doing
-from capray.report.told_money import Fate
 from capray.scenario.scenario import Scenario
 from capray.scenario.steps import TRANSACTIONS
 from capray.scenario.story import Story
