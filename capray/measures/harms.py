@@ -23,8 +23,8 @@ FORK, STALE = "long fork", "stale read"
 SAID = {
     LOST: ("1 confirmed transaction is gone", "{:,} confirmed transactions are gone"),
     TWICE: ("1 payment was made twice", "{:,} payments were made twice"),
-    CREATED: ("1 came from nothing", "{:,} came from nothing"),
-    VANISHED: ("1 of the money vanished", "{:,} of the money vanished"),
+    CREATED: ("money worth {:,} came from nothing",) * 2,
+    VANISHED: ("money worth {:,} vanished",) * 2,
     OVERWRITTEN: ("1 payment overwrote another", "{:,} payments overwrote others"),
     OVERDRAWN: ("1 account fell below zero", "{:,} accounts fell below zero"),
     NOBODY: ("nobody was on call", "{:,} times nobody was on call"),
@@ -42,7 +42,7 @@ class Harm(NamedTuple):
 
     @property
     def said(self) -> str:
-        """`80 came from nothing`."""
+        """`1 payment was made twice`."""
         return SAID[self.what][self.size > 1].format(self.size)
 
     @property

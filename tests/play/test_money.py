@@ -49,7 +49,7 @@ def test_a_step_is_read_as_it_was_written(rows: list[str], amount: int, place: s
         (
             "from-nothing",
             ["paid", "paid, too", "joint 20, shop 80, inn 80"],
-            "80 came from nothing",
+            "money worth 80 came from nothing",
         ),
         ("nobody-on-call", ["left", "left, too", "ann 0, bob 0"], "nobody was on call"),
         ("was-i-charged", ["paid twice", "ann 40, shop 60"], "1 payment was made twice"),

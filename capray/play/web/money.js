@@ -5,6 +5,7 @@ import {WIDTH, draw, newest} from "./ring.js";
 import {make} from "./figures.js";
 
 const PADLOCK = "M4 8V5a4 4 0 0 1 8 0v3M2.5 8h11v7h-11z";
+const ABOVE = 3.2; // people, for whom there is room above a machine in a row
 const PAID = 30; // by hand
 
 /** The primary's sheet at an instant. @param {import("./types.js").Bank} bank @param {number} at */
@@ -35,7 +36,9 @@ export class Accounts {
    * @param {import("./ring.js").Ring} ring */
   constructor(ring) {
     this.element = make("div", {class: "accounts"});
-    if (ring.film.bank && !ring.row && ring.count < 3) ring.svg.setAttribute("viewBox", `0 115 ${ring.count > 1 ? WIDTH : 300} 250`);
+    if (!ring.film.bank) return;
+    if (ring.row) ring.large = Math.min(ring.large, ABOVE / ring.film.people.length); // all stand at one machine
+    if (!ring.row && ring.count < 3) ring.svg.setAttribute("viewBox", `0 115 ${ring.count > 1 ? WIDTH : 300} 250`);
   }
 
   /** @param {import("./types.js").Film} film @param {number} at */
