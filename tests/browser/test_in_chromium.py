@@ -6,6 +6,7 @@ CAPRAY_FULL=1 alone.
 
 from __future__ import annotations
 
+import hashlib
 import json
 import os
 import threading
@@ -14,16 +15,19 @@ from functools import partial
 from http.server import SimpleHTTPRequestHandler, ThreadingHTTPServer
 
 import chromium
-import msgspec
 import pytest
 from chromium import CHROMIUM, driven
 from test_worker import ASKED, MENDED, SAMPLE, line_of
 
 from capray.browser.exercise import OURS, filled
 from capray.browser.grading import handed_in
+from capray.browser.own import LOOPS
+from capray.browser.worker import Worker
 from capray.commands.course import write_touchable
-from capray.play.cast import stage_of
-from capray.play.incidents import file_of
+from capray.engines import watchdog
+from capray.play.incidents import file_of, incidents
+from capray.policies import POLICIES
+from capray.scenario.story import read_story
 
 pytestmark = [
     pytest.mark.skipif(not os.environ.get("CAPRAY_FULL"), reason="the engine: with CAPRAY_FULL=1"),
@@ -159,7 +163,7 @@ def test_the_sample_is_broken_and_its_link_runs_by_a_click_alone(visitor, place)
     assert visitor.browser.errors() == []
 
 
-def test_on_a_telephone_the_lesson_is_cut_and_an_incident_has_the_same_films(visitor, site):
+def test_on_a_telephone_the_lesson_is_cut_and_an_incident_is_chosen(visitor, site):
     visitor.browser.size(390, 740)
     visitor.open(f"{site.as_uri()}/play.html")
     visitor.cut_off_a()
@@ -170,11 +174,25 @@ def test_on_a_telephone_the_lesson_is_cut_and_an_incident_has_the_same_films(vis
     visitor.browser.js("""const story = document.getElementById('story');
         story.value = 'redis-two-primaries'; story.dispatchEvent(new Event('change'))""")
     visitor.link("story")
-    shown = stage_of(file_of("redis-two-primaries"), [], [], {}).show()
-    theirs = visitor.browser.js(
-        f"return JSON.parse({PLAYER}.document.getElementById('shown').text)"
-    )
-    assert theirs == json.loads(msgspec.json.encode(shown)) | {"live": True}
+    story = read_story(file_of("redis-two-primaries")).story
+    assert visitor.wait(f"{PLAYER}?.page?.shown.title") == story
+
+
+def test_the_engine_has_every_incident_and_policy_to_the_byte(visitor, host, monkeypatch):
+    monkeypatch.setattr(watchdog, "without_threads", None)
+    monkeypatch.setattr(LOOPS, "alive", None)
+    here = Worker(lambda news: None, lambda line: None)
+    visitor.open(f"{host.url}/play.html")
+    asked = [({"story": name}, {}) for name in incidents()]
+    clicks = {"steps": ["1s cut A|B,C", "2s write x = 1 at A", "3s read x at B"]}
+    asked += [({"policy": [name]}, clicks) for name in POLICIES]
+    for cast, question in asked:
+        status, _, films = here.ask("/stage", json.dumps(cast), json.dumps(question))
+        theirs = visitor.browser.js(f"""
+            return globalThis.touch.player.ask('/stage', {json.dumps(cast)}, {json.dumps(question)})
+              .then(({{body}}) => crypto.subtle.digest('SHA-256', new TextEncoder().encode(body)))
+              .then((digest) => [...new Uint8Array(digest)])""")
+        assert (status, bytes(theirs)) == (200, hashlib.sha256(films.encode()).digest()), cast
 
 
 def test_mistakes_stand_at_their_lines_and_the_page_goes_on(visitor, site):

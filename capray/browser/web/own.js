@@ -23,7 +23,7 @@ class Own {
     this.turn = Promise.resolve();
     for (const id of ["run", "break", "check", "clear"]) $(id).addEventListener("click", () => this.do(() => this[id]()));
     $("nodes").addEventListener("change", () => this.isTheirs || this.do(() => this.clear()));
-    $("stop").addEventListener("click", () => this.carrier.stop("Stopped"));
+    $("stop").addEventListener("click", () => this.carrier.stop(""));
     $("link").addEventListener("click", async () => this.tell(await copyLink("your code and your clicks")));
   }
 
@@ -77,8 +77,8 @@ class Own {
       if (!await this.carrier.start()) this.tell("");
       const slip = await does().catch((error) => ({says: String(error), line: 0}));
       if (slip) {
-        this.tell("");
-        this.editor.wrong(slip);
+        this.tell(slip.says ? "" : "Stopped.");
+        this.editor.wrong(slip.says ? slip : null);
         if (!this.player.page) $("stage").textContent = "No machines run this code yet.";
       }
       document.body.classList.remove("working");

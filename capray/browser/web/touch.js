@@ -6,6 +6,7 @@ import {Carrier} from "./carrier.js";
 import {$, Player} from "./player.js";
 
 const LESSON = "lesson", USUAL = ["etcd", "redis"];
+const SAID_MS = 6_000;
 
 class Touch {
   constructor() {
@@ -15,7 +16,12 @@ class Touch {
     this.words.delete("steps");
     for (const id of ["story", "first", "second", "nodes"]) $(id).addEventListener("change", () => this.choose(id));
     $("cluster").addEventListener("submit", (event) => event.preventDefault());
-    $("link").addEventListener("click", async () => this.tell(await copyLink("these databases and your clicks")));
+    $("link").addEventListener("click", async () => {
+      const said = await copyLink("these databases and your clicks");
+      this.tell(said);
+      setTimeout(() => $("news").textContent === said && this.tell(""), SAID_MS);
+    });
+    $("news").addEventListener("click", () => this.tell(""));
     $("change").addEventListener("click", () => $("change").setAttribute("aria-expanded", document.body.classList.toggle("choosing")));
   }
 
@@ -38,7 +44,7 @@ class Touch {
     this.carrier.start();
     const steps = await unpacked(address().get("steps")).catch(() => undefined);
     await this.stage(steps?.split("\n") ?? null);
-    if (steps === undefined) this.tell(`${NOT_WHOLE}: its clicks are left out`, true);
+    if (steps === undefined) this.tell(`${NOT_WHOLE}. Its clicks are left out`, true);
   }
 
   async stage(steps) {
