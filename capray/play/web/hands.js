@@ -175,6 +175,7 @@ export class Hands {
   /** What somebody with a name can ask, where all stores have it: a write on a condition, an increment, a lock. */
   _more(name, key, value, does) {
     const {shown, at} = this.page, {answers, stores} = shown, [{film}] = stores, more = [];
+    if (film.bank) return more;
     const [has, others] = keysTo(film, LOCK, at, NAMES.filter((one) => !this.page.names.includes(one)));
     if (answers.includes("cas")) {
       const held = film.looks[film.names.indexOf(name)].findLast((look) => look[0] <= at)?.[4][this.page.key];
