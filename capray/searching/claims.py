@@ -17,7 +17,7 @@ from __future__ import annotations
 import inspect
 import re
 from collections.abc import Callable, Iterator, Sequence
-from functools import cached_property, partial
+from functools import partial
 from traceback import extract_tb
 from typing import Any
 
@@ -35,7 +35,7 @@ from capray.measures.holdings import KeyHoldings, Tombstone
 from capray.measures.logs import lost_records
 from capray.measures.measure import measure
 from capray.measures.observed import Observed
-from capray.measures.phases import Calendar, kind_of, unanswered
+from capray.measures.phases import Calendar, unanswered
 from capray.measures.staleness import stale_reads
 from capray.record.record import Operation, Record
 from capray.replica.own_module import import_own
@@ -44,73 +44,16 @@ from capray.scenario.links import disk_preset, link_preset
 from capray.scenario.members import CHANGES
 from capray.scenario.scenario import Scenario
 from capray.searching import of_applications
+from capray.searching.ended import Ended
 from capray.simulation.trial import Trial
 from capray.studies.ladder.trial import LEVELS, commutes, eventual, levels, orders, regular
 
 FUNCTIONS = {"read", "write", "delete"}  # of every store's clients
 BUDGET = 20_000  # configurations of a checker: what takes longer is not looked at further
-SETTLED_US = 30_000_000  # of rest, after which what is to hold in the end shows
 
 
 class Unmeasured(InputError):
     """A claim is about a measure that a trial does not have."""
-
-
-class Ended:
-    """A trial that has ended, as claims look at it. `noticed`: what claims about its replicas'
-    states had to say while it ran."""
-
-    def __init__(self, trial: Trial, end_us: int, noticed: dict[str, str]) -> None:
-        self.trial = trial
-        self.record = with_last_reads(trial.record(end_us))
-        self.noticed = noticed
-
-    @cached_property
-    def seen(self) -> Observed:
-        """Its measures' input. A write that somebody has read counts as done, whatever its own
-        client was told."""
-        record = self.record
-        one_value = record.versions and not commutes(record)  # else a read proves no write
-        history = with_what_was_read(record.history) if one_value else record.history
-        calendar = Calendar(record.faults, record.nodes)
-        return Observed(history, calendar, record=replace(record, history=history))
-
-    @cached_property
-    def last(self) -> list[Operation]:
-        """What every node read in the end."""
-        return list({(op.node, op.key): op for op in self.record.history if op.final}.values())
-
-
-def with_last_reads(record: Record) -> Record:
-    """The record of a story with last reads: those that it asks once all has been still for
-    SETTLED_US. A load has its own."""
-    history = record.history
-    if any(op.final for op in history):
-        return record
-    changes = [op.invoke for op in history if kind_of(op) != "read"]
-    since = SETTLED_US + max([*changes, *(it.until or it.at for it in record.faults)], default=0)
-    marked = [
-        replace(op, final=True) if op.invoke >= since and (op.f != "poll" or op.value == 0) else op
-        for op in history
-    ]
-    return replace(record, history=marked)
-
-
-def with_what_was_read(history: Sequence[Operation]) -> list[Operation]:
-    """The history, with a write that was read as done."""
-    read_at = {
-        (op.key, canonical(op.result)): op.complete
-        for op in history
-        if op.f == "read" and op.type == "ok"
-    }
-    return [
-        replace(op, type="ok", complete=max(at, op.invoke))
-        if op.f == "write"
-        and op.type != "ok"
-        and (at := read_at.get((op.key, canonical(op.value)))) is not None
-        else op
-        for op in history
-    ]
 
 
 # ---- consistency ---------------------------------------------------------------------------------
@@ -121,7 +64,7 @@ def _consistency(name: str) -> Callable[[Ended], str]:
         verdict = judge(ended, name)
         if verdict.status != "invalid":
             return ""
-        history, evidence = ended.record.history, verdict.evidence
+        history, evidence = judged(ended), verdict.evidence
         if ended.trial.scenario.keeps_logs and (lost := _keeps_acknowledged(ended)):
             return f"not {name}: {lost}"
         by_time = name in ("linearizable", "regular") and not commutes(ended.record)
@@ -131,7 +74,9 @@ def _consistency(name: str) -> Callable[[Ended], str]:
         if evidence is None:
             return f"not {name}"
         last = max(
-            (history[at] for at in evidence.offending), key=lambda op: op.invoke, default=None
+            (history[at] for at in evidence.offending),
+            key=lambda op: (op.f == "read", op.invoke),
+            default=None,
         )
         problem = _in_place(evidence.problem, history)
         if by_time and last is not None and last.f == "read" and " at node " not in problem:
@@ -162,6 +107,12 @@ def _in_place(problem: str, history: Sequence[Operation]) -> str:
     )
 
 
+def judged(ended: Ended) -> list[Operation]:
+    """The history that verdicts are about: an update that was given up before it had read writes
+    nothing."""
+    return [op for op in ended.record.history if op.f != "update"]
+
+
 def judge(ended: Ended, name: str) -> Verdict:
     """The verdict on one level, the quick way where there is one."""
     if any(op.f in ("append", "poll") for op in ended.record.history):  # a log has its own rules
@@ -169,8 +120,7 @@ def judge(ended: Ended, name: str) -> Verdict:
         return check(ended.record.history) if name == "linearizable" else unknown
     if commutes(ended.record):
         return levels(ended.record)[name]
-    # an update that was given up before it had read writes nothing
-    history = [op for op in ended.record.history if op.f != "update"]
+    history = judged(ended)
     functions = {op.f for op in history}
     plain = functions <= FUNCTIONS
     if plain and name in ("eventual", "regular"):
@@ -184,6 +134,9 @@ def judge(ended: Ended, name: str) -> Verdict:
         verdict = linearizable_register(history)
     else:
         verdict = linearizable(history, model, None, BUDGET)
+    if name == "linearizable" and verdict.status == "invalid":
+        shown = check(history)  # which also says by which operations
+        return shown if shown.status == "invalid" else verdict
     if name == "linearizable" or verdict.status == "valid":
         return verdict
     return sequential(history, model, None, BUDGET, version_order(history, orders(ended.record)))

@@ -21,7 +21,6 @@ from capray.scenario.shapes import resolve
 from capray.scenario.workload import LEADER
 from capray.searching.claims import (
     INVARIANTS,
-    Ended,
     Invariant,
     Unmeasured,
     away,
@@ -29,6 +28,7 @@ from capray.searching.claims import (
     is_of_the_end,
 )
 from capray.searching.draw import SECOND, Moment
+from capray.searching.ended import Ended
 from capray.searching.promises import Promises
 from capray.simulation.events import DELIVERY, FINAL, REQUEST, push
 from capray.simulation.trial import Trial

@@ -21,14 +21,14 @@ from capray.searching.claims import (
     CLAIMS,
     INVARIANTS,
     OWN,
-    SETTLED_US,
-    Ended,
     claim_named,
     is_of_the_end,
     judge,
+    judged,
 )
 from capray.searching.draw import EVENT, MS, SECOND, Raw, Schedule
 from capray.searching.draw import read as read  # noqa: PLC0414 (others take it from here)
+from capray.searching.ended import SETTLED_US, Ended
 from capray.searching.examine import REST_US, RUNS, Judge, complaint_of, run
 from capray.searching.shrink import shrink
 from capray.searching.story import as_requests, fewer, story_of, with_letters, written
@@ -302,7 +302,7 @@ def _decisive(claim: str, ended: Ended) -> int:
     if claim in LEVELS and claim in CLAIMS:
         evidence = judge(ended, claim).evidence
         if evidence is not None and evidence.offending:
-            return max(ended.record.history[at].invoke for at in evidence.offending)
+            return max(judged(ended)[at].invoke for at in evidence.offending)
     return last
 
 

@@ -19,8 +19,9 @@ from capray.replica.replica import Replica, majority
 from capray.scenario.links import disk_preset, link_preset
 from capray.scenario.scenario import Scenario
 from capray.scenario.settings import settings_of
-from capray.searching.claims import CLAIMS, SETTLED_US, Ended
+from capray.searching.claims import CLAIMS
 from capray.searching.draw import FAULTS, WHERE_NAMED
+from capray.searching.ended import SETTLED_US, Ended
 from capray.studies.ladder.claims import RUNGS, Claim
 from capray.studies.ladder.trial import LEVELS
 

@@ -15,6 +15,7 @@ import msgspec
 
 from capray.record.record import Record
 from capray.report.broke import what_broke
+from capray.report.story import cut_words
 from capray.simulation.events import (
     CONNECTED,
     DELIVERY,
@@ -84,11 +85,11 @@ def fault_in_words(record: Record, index: int, names: Sequence[str] = ()) -> str
     were."""
     fault = record.faults[index]
     said = what_broke(msgspec.structs.replace(record, faults=[fault]))
-    struck = min(fault.groups, key=len) if fault.groups else fault.nodes
-    who = [names[node] for node in struck if node < len(names)]
-    return (
-        said[0].lower() + said[1:] + (f" ({', '.join(who)})" if 0 < len(who) < len(names) else "")
-    )
+    who = ", ".join(names[node] for node in fault.nodes if node < len(names))
+    if fault.groups and names and max(map(max, fault.groups)) < len(names):
+        who = cut_words(fault, names)
+        who = min(who.split(" | "), key=lambda side: side.count(","))  # of two sides the smaller
+    return said[0].lower() + said[1:] + (f" ({who})" if who else "")
 
 
 def _doing(trial: Trial, node: int, called: Called) -> str:

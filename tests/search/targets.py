@@ -30,8 +30,9 @@ from other_targets import Other, chain, released
 
 from capray.policies import load
 from capray.replica.streams import Stream
-from capray.searching.claims import CLAIMS, Ended
+from capray.searching.claims import CLAIMS
 from capray.searching.draw import FAULTS, MS, SECOND, Plan, Raw, Schedule, draw, one_of, plan_for
+from capray.searching.ended import Ended
 from capray.searching.examine import Judge
 from capray.searching.find import read
 from capray.searching.promises import Promises
