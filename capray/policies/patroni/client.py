@@ -166,10 +166,13 @@ class Client:
         return bool((yield from self.call(lambda number: Submit(number, plain, left), until)))
 
     def publish(self, key: str, value: Any, lease: int = 0) -> Thread[None]:
-        """Write a key where its value or its lease is another, in one try (catch_etcd_errors)."""
+        """Write a key where its value or its lease is another, in one try (catch_etcd_errors),
+        which has a second at least (_calculate_timeouts)."""
         cell = self.cells.get(key)
         if cell is None or (cell.value, cell.lease) != (value, lease):
-            until = self.owner.now + self.settings.retry_timeout_us // len(self.etcd)
+            until = self.owner.now + max(
+                SECOND_US, self.settings.retry_timeout_us // len(self.etcd)
+            )
             with suppress(Unreachable):
                 yield from self.submit(Put(key, value, lease), until)
 
