@@ -178,12 +178,15 @@ def test_a_standby_that_is_ahead_of_its_new_leader_is_rewound() -> None:
     assert [one.kind for one in record.versions if one.node == 2] == ["apply", "discard"]
 
 
-def test_a_member_says_again_that_it_is_there_however_short_its_retry_timeout() -> None:
-    """Its key ends with its lease during the cut; without a new one it gets no slot and no log."""
-    steps = "1s cut A|rest for 37s\n38s write x = 1 at B\n39s crash B for 11s"
-    settings = {"ttl": "20s", "loop_wait": "2s", "retry_timeout": "3s", "use_pg_rewind": True}
-    record = told("patroni", steps, nodes=5, settings=settings, duration="80s")
-    assert {one.node for one in record.versions} == set(range(5))
+def test_a_member_writes_its_key_again_however_short_its_retry_timeout() -> None:
+    """The key ends with its lease during the cut; who has none is not chosen to confirm."""
+    steps = "1s cut B|rest for 25s\n60s write x = 1 at A"
+    settings = {"ttl": "20s", "loop_wait": "2s", "retry_timeout": "3s", "standbys": [1]}
+    settings |= {"synchronous_mode": True}
+    record = told(
+        "patroni", steps + "\n61s cut B|rest\n62s write x = 2 at A", nodes=4, settings=settings
+    )
+    assert [op.type for op in asked(record, "write")] == ["ok", "info"]
 
 
 def test_a_ttl_below_patronis_least_is_refused_in_the_unit_that_was_typed() -> None:
