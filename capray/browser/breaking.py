@@ -71,8 +71,8 @@ def _breach(find: Find, nodes: int) -> Breach:
 
 
 def _on_as_many(find: Find, nodes: int) -> dict[str, Any]:
-    """A find's schedule on as many machines as were asked for, where it breaks there too: the search
-    has left out who is not needed."""
+    """A find's schedule on as many machines as were asked for, where it breaks there too: the
+    search has left out who is not needed."""
     larger = {**find.scenario, "nodes": nodes}
     try:
         return larger if complaint_of(read(larger), find.seed, find.claim) else find.scenario
@@ -108,7 +108,8 @@ def _in_words(claim: str, complaint: str, ended: Ended, story: Story) -> str:
     history, names = ended.record.history, story.node_names()
     stale = stale_reads(history) if claim in OF_STALE_READS else None
     if not stale:
-        return WORDS.get(claim) or with_letters(complaint.splitlines()[0])
+        found = with_letters(complaint.splitlines()[0].removeprefix(f"not {claim}").lstrip(": "))
+        return WORDS.get(claim) or f"It does not keep “{claim}”" + f": {found}" * bool(found)
     old, age_us = history[stale[0].position], stale[0].age_us
     done = ("write", old.key, "ok", old.invoke - age_us)
     newer = [

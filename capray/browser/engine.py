@@ -1,10 +1,10 @@
-"""engine.js: Python as WebAssembly (Pyodide) with capray in it, as one script that any page can load.
+"""engine.js: Python as WebAssembly (Pyodide) with capray in it, as one script for any page.
 
 Decides: what it holds, and when it is built anew: whenever one of capray's files has changed.
 May not know: pages.
 
-It is one classic script, since a page that was opened as a file may neither fetch anything nor start
-a module as a worker.
+It is one classic script, since a page that was opened as a file may neither fetch anything nor
+start a module as a worker.
 """
 
 from __future__ import annotations
@@ -40,19 +40,19 @@ PACKAGE = Path(__file__).parents[1]
 WEB = Path(__file__).parent / "web"
 PACKED = (".py", ".toml", ".csv", ".json", ".txt")
 NOWHERE = "https://engine.invalid/"  # where Pyodide takes its parts to be; worker.js has them
-SCRIPT = """// capray, with Pyodide {version} (MPL-2.0; source: github.com/pyodide/pyodide) and CPython.
+SCRIPT = """// capray, with Pyodide {version} (MPL-2.0; source: github.com/pyodide/pyodide).
 // {licences} beside this file has the licences of all its parts.
 globalThis.caprayEngine = {engine};
 """
 NOTICE = """{engine} holds capray, and these parts by others.
 
-Pyodide {pyodide}, under the Mozilla Public License 2.0 (https://mozilla.org/MPL/2.0/). Its source is at
-https://github.com/pyodide/pyodide, under that version's tag. Of pyodide.mjs and pyodide.asm.mjs the
-last lines and import.meta.url are replaced, so that they run as a classic script.
+Pyodide {pyodide}, under the Mozilla Public License 2.0 (https://mozilla.org/MPL/2.0/). Its source
+is at https://github.com/pyodide/pyodide, under that version's tag. Of pyodide.mjs and
+pyodide.asm.mjs the exports and import.meta.url are replaced, so that they run as a classic script.
 
 CPython {python} and a part of its standard library, as Pyodide has built them, under the Python
-Software Foundation License. https://docs.python.org/{python}/license.html has it, and the licences of
-the software that CPython takes in. Copyright (c) 2001 Python Software Foundation.
+Software Foundation License. https://docs.python.org/{python}/license.html has it, and the
+licences of the software that CPython takes in. Copyright (c) 2001 Python Software Foundation.
 
 The runtime of Emscripten, with musl, both under the MIT License:
 https://github.com/emscripten-core/emscripten/blob/main/LICENSE

@@ -80,8 +80,8 @@ def name_of(folder: Path) -> str:
 
 
 def read_exercise(folder: Path, made: Callable[[Path], object] | None = None) -> Exercise:
-    """An exercise with its checks; that runs its policy. With `made`, checks that a search finds are
-    written into the folder, and it is told of each. Raises InputError."""
+    """An exercise with its checks; that runs its policy. With `made`, checks that a search finds
+    are written into the folder, and it is told of each. Raises InputError."""
     title, _, task = read_text(folder / "task.md").strip().partition("\n")
     if not title.strip("# "):
         raise wrong("task", str(folder / "task.md"), "a text with its title in the first line")

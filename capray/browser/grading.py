@@ -3,8 +3,8 @@
 Decides: what counts as passed, and how a link holds code.
 May not know: how a grade is printed.
 
-Each answer runs in a process of its own, so that one that never ends or ends Python spoils no other.
-That process is no sandbox: it may do all that its user may.
+Each answer runs in a process of its own, so that one that never ends or ends Python spoils no
+other. That process is no sandbox: it may do all that its user may.
 """
 
 from __future__ import annotations

@@ -68,7 +68,7 @@ def slip_of(reason: str) -> Slip:
 
 
 def policy_in(code: str) -> str:
-    """Run this code as a module. Returns the name of its policy, of several the last. Raises Slip."""
+    """Run this code as a module. Returns the name of its last policy. Raises Slip."""
     module = sys.modules[MODULE] = ModuleType(MODULE)
     vars(module).update({"__file__": FILE, AT: LOOPS.at})
     load.cache_clear()

@@ -77,8 +77,8 @@ def _standard(stdlib: bytes, loaded: set[str]) -> Iterator[tuple[str, bytes]]:
 
 
 def _own(loaded: set[str]) -> Iterator[tuple[str, bytes]]:
-    """Each module as an empty source with its bytecode. capray's keep their docstrings: measures are
-    defined in them."""
+    """Each module as an empty source with its bytecode. capray's keep their docstrings: measures
+    are defined in them."""
     for file in sorted(HOME.rglob("*.*")):
         name = file.relative_to(HOME).as_posix()
         is_wanted = str(file) in loaded or not (_is_needless(name) or ".dist-info" in name)

@@ -27,11 +27,12 @@ WEB = Path(__file__).parent / "web"
 SHARED = ("address", "carrier", "player")  # modules; each after those that it imports
 ALLOWED = (
     "default-src 'none'; style-src 'unsafe-inline'; img-src data:; worker-src blob:; "
-    "script-src 'self' file: 'unsafe-inline' 'wasm-unsafe-eval'; base-uri 'none'; form-action 'none'"
+    "script-src 'self' file: 'unsafe-inline' 'wasm-unsafe-eval'; "
+    "base-uri 'none'; form-action 'none'"
 )
 GALLERY = {"index.html": "capray", "play.html": "Touch a cluster"}
-OWN_TASK = """This store promises one truth, and has a mistake. “Break it” looks for the cut that shows
-it. Mend the code, or write a store of your own: it runs in your browser, and nowhere else."""
+OWN_TASK = """This store promises one truth, and has a mistake. “Break it” looks for the cut
+that shows it. Mend the code, or write a store of your own: it runs in your browser alone."""
 
 
 def gallery_pages() -> dict[str, str]:

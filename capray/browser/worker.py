@@ -48,8 +48,9 @@ class Cast(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
 
 class Asked(msgspec.Struct, forbid_unknown_fields=True):
-    """`steps` (null: the stage's own) for films. For a search the kinds of `faults` (none: all), how
-    long it looks, and its seed. `checks`: stories to survive; `claims`: in place of the policy's."""
+    """`steps` (null: the stage's own) for films. For a search the kinds of `faults` (none: all),
+    how long it looks, and its seed. `checks`: stories to survive; `claims`: in place of the
+    policy's."""
 
     steps: list[str] | None = None
     faults: list[str] = []

@@ -84,9 +84,7 @@ def _begin(folder: Path) -> None:
     try:
         copytree(OURS, folder, ignore=ignore_patterns("__pycache__", "sample.py", "ruff.toml"))
     except OSError as error:
-        raise wrong(
-            "folder", str(folder), f"with --new one to be made ({error.strerror})"
-        ) from None
+        raise wrong("folder", str(folder), f"a new folder, for --new ({error.strerror})") from None
     print(f"{folder} is new: it has capray's own exercises, to change or to copy", file=sys.stderr)
 
 

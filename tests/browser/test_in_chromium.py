@@ -1,7 +1,7 @@
 """The pages with the real engine, in Chromium: from a folder, and from a plain web server.
 
-Building the engine takes Node.js, the registries of npm and pip, and half a minute: so these run with
-CAPRAY_FULL=1 alone.
+Building the engine takes Node.js, the registries of npm and pip, and half a minute: so these run
+with CAPRAY_FULL=1 alone.
 """
 
 from __future__ import annotations

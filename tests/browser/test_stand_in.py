@@ -62,10 +62,13 @@ TABLE = st.integers(1, 4).flatmap(
 EXPRESSIONS = """
     a.T[::-1]; a[:, None, :] < a[:, :, None]; (a > c[:, None]).any(axis=1); a[a > 0]; a[c > 0]
     a[np.argsort(c, kind="stable"), None]; a[:, np.flatnonzero(r)]; a[[0, -1], [-1, 0]]
-    a.min(axis=1, initial=0); a.argmin(axis=0); (a > 0).sum(axis=0); a.diagonal(); ~(a > 0) & (a < 3)
+    a.min(axis=1, initial=0); a.argmin(axis=0); (a > 0).sum(axis=0); a.diagonal()
+    ~(a > 0) & (a < 3)
     np.maximum.accumulate(a[:-1]); np.maximum.accumulate(r); np.where(a > 0, r, -1); -(-a // 2) % 3
-    np.unique(c, return_inverse=True)[1]; np.lexsort((c, c // 3)); np.bincount(np.abs(r), minlength=3)
-    np.searchsorted(np.sort(r), a, side="right"); np.repeat(r, np.abs(r)); np.diff(r); np.cumsum(r > 0)
+    np.unique(c, return_inverse=True)[1]; np.lexsort((c, c // 3))
+    np.bincount(np.abs(r), minlength=3)
+    np.searchsorted(np.sort(r), a, side="right"); np.repeat(r, np.abs(r)); np.diff(r)
+    np.cumsum(r > 0)
     np.concatenate((r, [9], c)); np.append(r, 7)[1:]; np.array_split(r, 2)[0]; np.clip(a / 2, 0, 1)
     np.interp(r, [-2, 0, 4], [0.0, 0.5, 1.0], left=0.0, right=1.0); np.rint(a / 2); a[:0].T
 """
