@@ -21,7 +21,7 @@ from capray.scenario.links import Link
 from capray.scenario.members import unknown_change
 from capray.scenario.scenario import Scenario, from_dict
 from capray.scenario.workload import LEADER, Workload
-from capray.simulation.client import Client
+from capray.simulation.network import Network
 from capray.simulation.trial import Trial
 
 # about 200 days of virtual time: an interactive cluster does not end by itself
@@ -30,25 +30,23 @@ CRASHES = ("crash-process", "crash-host")
 STEP_US = 1_000  # time moves in such steps while an answer is awaited
 
 
-class ByHand:
-    """One trial driven by hand, in this process: the engine `local`. The network actor overrides
-    what is elsewhere there: its nodes."""
+class Hand:
+    """What is done by hand to one trial, wherever its nodes are: here (`ByHand`), or on actors."""
 
-    def __init__(self, scenario: Scenario, seed: int) -> None:
-        self.trial: Any = Trial(scenario, seed)
+    def _network(self) -> Network:
+        raise NotImplementedError
 
     def advance(self, until: int) -> None:
         """Run everything up to and including `until` (virtual microseconds)."""
-        self.trial.advance(until)
+        raise NotImplementedError
 
     def call(self, node: int, at: int, f: str, key: str, value: Any) -> int:
         """A client of `node` asks at `at`.  Returns the request's id."""
-        return int(self.trial.nodes[node].call(at, f, key, value))
+        raise NotImplementedError
 
     def finished(self, node: int, request: int) -> Operation | None:
         """The operation of the newest request, once it is over."""
-        client: Client = self.trial.nodes[node].client
-        return None if request in client.open else client.history[-1]
+        raise NotImplementedError
 
     def ask(
         self, at: int, node: int, f: str, key: str, value: Any, step: int
@@ -63,29 +61,47 @@ class ByHand:
 
     def begin_fault(self, at: int, fault: Fault) -> int:
         """A fault begins now.  Returns its index, for `end_fault`."""
-        return int(self.trial.network.begin(at, fault))
+        return self._network().begin(at, fault)
 
     def struck(self, index: int) -> tuple[int, ...]:
         """The nodes that a fault has struck."""
-        nodes: tuple[int, ...] = self.trial.network.windows[index].nodes
-        return nodes
+        return self._network().windows[index].nodes
 
     def end_fault(self, at: int, index: int) -> None:
         """A fault ends now."""
-        self.trial.network.end_fault(at, index)
+        self._network().end_fault(at, index)
+
+    def roles(self) -> dict[int, str]:
+        """The newest role that each node announced."""
+        return dict(self._network().roles)
+
+
+class ByHand(Hand):
+    """One trial driven by hand, in this process: the engine `local`."""
+
+    def __init__(self, scenario: Scenario, seed: int) -> None:
+        self.trial = Trial(scenario, seed)
+
+    def _network(self) -> Network:
+        return self.trial.network
+
+    def advance(self, until: int) -> None:
+        self.trial.advance(until)
+
+    def call(self, node: int, at: int, f: str, key: str, value: Any) -> int:
+        return self.trial.nodes[node].call(at, f, key, value)
+
+    def finished(self, node: int, request: int) -> Operation | None:
+        client = self.trial.nodes[node].client
+        return None if request in client.open else client.history[-1]
 
     def peek(self, node: int, key: str) -> Any:
         """What a replica holds; None where its process is down."""
         return self.trial.nodes[node].peek(key)
 
-    def roles(self) -> dict[int, str]:
-        """The newest role that each node announced."""
-        return dict(self.trial.network.roles)
-
     def record(self, end: int) -> Record:
         """All that happened up to `end`; the trial goes on."""
-        found: Record = self.trial.record(end)
-        return found
+        return self.trial.record(end)
 
     def close(self) -> Any:
         """Nothing to end."""

@@ -41,7 +41,8 @@ class Wire:
         self, t: int, src: int, counter: int, dsts: tuple[int, ...], body: Any, kind: int, size: int
     ) -> None:
         """`post` to each of `dsts`, in that order; the sender's counter goes up by 2 each."""
-        self.deeds.append((t, src, counter, dsts, kind, size, body))
+        if dsts:
+            self.deeds.append((t, src, counter, dsts, kind, size, body))
 
     def connect(self, t: int, src: int, dst: int, name: str = "") -> None:
         """A node dials a peer, for the connection with this name."""
