@@ -19,8 +19,9 @@ from capray.measures.staleness import stale_reads
 from capray.record.record import Operation
 from capray.scenario.steps import ASKS, Step, step_words
 from capray.scenario.story import Story, story_from_dict, story_toml
-from capray.searching.claims import Ended, claim_named
+from capray.searching.claims import claim_named
 from capray.searching.draw import Schedule
+from capray.searching.ended import Ended
 from capray.searching.examine import RUNS, complaint_of, run
 from capray.searching.find import Find, read
 from capray.searching.session import Broken, withstands

@@ -178,18 +178,21 @@ def test_on_a_telephone_the_lesson_is_cut_and_an_incident_is_chosen(visitor, sit
     assert visitor.wait(f"{PLAYER}?.page?.shown.title") == story
 
 
-def test_the_engine_has_every_incident_and_policy_to_the_byte(visitor, host, monkeypatch):
+def test_the_engine_has_every_incident_and_policy_and_a_find_to_the_byte(
+    visitor, host, monkeypatch
+):
     monkeypatch.setattr(watchdog, "without_threads", None)
     monkeypatch.setattr(LOOPS, "alive", None)
     here = Worker(lambda news: None, lambda line: None)
     visitor.open(f"{host.url}/play.html")
-    asked = [({"story": name}, {}) for name in incidents()]
+    asked = [("/stage", {"story": name}, {}) for name in incidents()]
     clicks = {"steps": ["1s cut A|B,C", "2s write x = 1 at A", "3s read x at B"]}
-    asked += [({"policy": [name]}, clicks) for name in POLICIES]
-    for cast, question in asked:
-        status, _, films = here.ask("/stage", json.dumps(cast), json.dumps(question))
+    asked += [("/stage", {"policy": [name]}, clicks) for name in POLICIES]
+    asked += [("/break", {"code": SAMPLE}, {"faults": ["cut"], "seconds": 200})]
+    for path, cast, question in asked:
+        status, _, films = here.ask(path, json.dumps(cast), json.dumps(question))
         theirs = visitor.browser.js(f"""
-            return globalThis.touch.player.ask('/stage', {json.dumps(cast)}, {json.dumps(question)})
+            return globalThis.touch.player.ask(...{json.dumps([path, cast, question])})
               .then(({{body}}) => crypto.subtle.digest('SHA-256', new TextEncoder().encode(body)))
               .then((digest) => [...new Uint8Array(digest)])""")
         assert (status, bytes(theirs)) == (200, hashlib.sha256(films.encode()).digest()), cast
