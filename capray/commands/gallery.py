@@ -44,7 +44,7 @@ def gallery(
     touch: Annotated[
         bool,
         typer.Option(
-            help="Add the pages that run in a browser; the first time that takes Node.js and a network."
+            help="Add the pages that run in a browser; once that takes Node.js and a network."
         ),
     ] = True,
 ) -> None:
@@ -64,8 +64,8 @@ def gallery(
 
 
 def build(out: Path, results: Path | None, url: str, touch: bool = False) -> Path:
-    """Write the site. `touch`: it has play.html and own.html, so links lead there. Returns its first
-    page."""
+    """Write the site. `touch`: it has play.html and own.html, so links lead there. Returns its
+    first page."""
     from concurrent.futures import ProcessPoolExecutor
 
     from capray.play import clicks
@@ -75,11 +75,9 @@ def build(out: Path, results: Path | None, url: str, touch: bool = False) -> Pat
 
     out.mkdir(parents=True, exist_ok=True)
     jobs = [Job(name, str(out), url, touch) for name in incidents()]
-    pool = ProcessPoolExecutor(max_workers=min(MOST_AT_ONCE, os.cpu_count() or 1))
-    try:
+    with ProcessPoolExecutor(max_workers=min(MOST_AT_ONCE, os.cpu_count() or 1)) as pool:
+        # nothing else is done meanwhile, so the first error ends all that has not begun
         cards = dict(zip(incidents(), _counted(pool.map(write_incident, jobs), len(jobs))))
-    finally:
-        pool.shutdown(cancel_futures=True)  # after an error nothing more is begun
     write_lesson(out, touch)
     told = clicks.story()
     replace_file(out / clicks.PICTURE, card(told))

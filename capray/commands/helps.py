@@ -85,8 +85,8 @@ def _run(tried: Tried, at_us: int, lengths: Sequence[int]) -> Run:
 
 
 def came_of(watch: str, told: Told, seen: Seen) -> str:
-    """What came of a story's request at a time (`12s`), of a measure, or what a node holds in the end
-    (`C holds x`). Raises InputError."""
+    """What came of a story's request at a time (`12s`), of a measure, or what a node holds in the
+    end (`C holds x`). Raises InputError."""
     if watch[0].isdecimal():
         at_us = duration_us(watch, "watch")
         lines = [line for line in told.lines if (line.kind, line.at_us) == ("request", at_us)]
@@ -156,7 +156,7 @@ def _death(setup: str, at_us: int, for_us: int, workload: dict[str, Any]) -> lis
 def _new_leader(setup: str, at_us: int) -> int | None:
     """With one key, so that a store with a leader for each has one."""
     for for_us in (SOON_US, WAITED_US):
-        records = _death(setup, at_us, for_us, {"keys": 1})
+        records = _death(setup, at_us, for_us, {"keys": 1, "rate": 7})
         waits = [measure(record).get("failover_write_us") for record in records]
         if None not in waits:
             return round(fmean(wait or 0 for wait in waits))
@@ -167,7 +167,7 @@ def _new_leader(setup: str, at_us: int) -> int | None:
 def _others_answer(setup: str, at_us: int) -> float:
     asked = [
         op
-        for record in _death(setup, at_us, SOON_US, {})
+        for record in _death(setup, at_us, SOON_US, {"rate": 7})
         for op in record.history
         if op.invoke >= at_us and not op.final and op.node not in record.faults[0].nodes
     ]

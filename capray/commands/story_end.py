@@ -114,7 +114,8 @@ def _compared(incident: Incident, told: Told, seen: Seen) -> Iterator[str]:
     price = [now for old, now in pairs if _unanswered(now) and not _unanswered(old)]
     if was.wrong or told.wrong:
         cured = "no write is lost" if was.wrong.endswith(" lost") else "nothing is wrong"
-        yield f"{changes}: {told.wrong or cured}. (As it happened: {was.wrong or 'nothing was wrong'}.)"
+        now, old = told.wrong or cured, was.wrong or "nothing was wrong"
+        yield f"{changes}: {now}. (As it happened: {old}.)"
     elif helps is not None and _is_watched(helps.watch, was):
         now, old = came_of(helps.watch, told, seen), came_of(helps.watch, was, then)
         yield f"{changes}, {helps.about}: {now}. (As it happened: {old}.)"

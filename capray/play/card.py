@@ -33,8 +33,8 @@ def worst(moments: Sequence[Moment], database: int = 0) -> int:
 
 
 def three(moments: Sequence[Moment], shows: Sequence[str] = ()) -> list[Moment]:
-    """The moment that went wrong, what came of it, and how it ended; where that is less, what led to
-    it. `shows`: the times of other moments."""
+    """The moment that went wrong, what came of it, and how it ended; where that is less, what led
+    to it. `shows`: the times of other moments."""
     if shows:
         times = [duration_us(at, "shows") for at in shows]
         return [min(moments, key=lambda one: abs(one.at - at)) for at in times]

@@ -21,9 +21,8 @@ from capray.play.told import Telling, telling_of
 FILE = Path(__file__).with_suffix(".toml")
 PICTURE = "lose.svg"
 NAMES = ("Redis <small>simulated</small>", "etcd <small>the same clicks</small>")
-CLICKS = (
-    '<section class="clicks" aria-label="Make Redis lose a write" aria-live="polite">{}</section>'
-)
+CLICKS = """
+<section class="clicks" aria-label="Make Redis lose a write" aria-live="polite">{}</section>"""
 STEP = """
 <div class="step {on}"{hidden}><div class="say"><p>{says}</p><span>{then}</span></div>
 <div class="sides">{sides}</div></div>"""
@@ -39,7 +38,8 @@ LESSON = '<a class="go" href="lesson.html">Why? The lesson</a>'
 
 
 class Step(NamedTuple):
-    """What stands above the machines at `at`, and on the button; `on`: what else takes the click."""
+    """What stands above the machines at `at`, and on the button; `on`: what else takes the
+    click."""
 
     at: int
     click: int
@@ -82,7 +82,7 @@ def clicks(told: Telling, touch: bool = False) -> str:
         ),
         Step(asks, 0, DONE, "", "done"),
     )
-    drawn = []
+    drawn: list[str] = []
     for step in steps:
         sides = (
             SIDE.format(

@@ -1,5 +1,5 @@
-"""The gallery's first page: three clicks that lose a write, six doors, all incidents as cards, a store
-of one's own, and what was measured. Any web server or a double click shows it.
+"""The gallery's first page: three clicks that lose a write, six doors, all incidents as cards, a
+store of one's own, and what was measured. Any web server or a double click shows it.
 
 Decides: what stands on it. Its links are relative, and it asks nobody for anything.
 May not know: where files are written, how the main figure is drawn.
@@ -56,7 +56,8 @@ INDEX = """
 <p class="faint">What the clients of a real database asked and were told, as CSV, JSON lines or
 Jepsen's EDN. capray says whether one copy could have given those answers, and if not, which.</p>
 <pre>capray check history.csv --figure why.html</pre>
-<footer class="faint">The machines are simulated, and the databases' protocols written anew.</footer>"""
+<footer class="faint">
+The machines are simulated, and the databases' protocols written anew.</footer>"""
 TOUCH = '<p><a class="go" href="own.html">Write one here, and break it</a></p>'
 CARD = """
 <a class="card" href="{name}.html" data-still="{still}" data-is="{harm}|{database}">

@@ -20,11 +20,12 @@ from capray.scenario.story import varied
 
 AS_IT_WAS = "As it happened"
 SEEDS = 3  # of each outage
-WRITES_A_SECOND = 10
+WRITES_A_SECOND = 30  # as three machines get in `capray run`
 WAITED_US = 120_000_000  # for a new leader
 METHOD = (
     f"The first column is the story itself. Cuts and deaths are the mean of {SEEDS} runs with "
-    f"{WRITES_A_SECOND} writes and as many reads a second. Out of date is a share of the reads that were answered, no answer one of all requests."
+    f"{WRITES_A_SECOND} writes and as many reads a second. Out of date is a share of the reads "
+    "that were answered, no answer one of all requests."
 )
 FEW = 0.005  # of requests: a smaller share is not told
 WRONG = "stale"  # the kind of a cell that says that something was lost or out of date
@@ -41,8 +42,8 @@ class Helps(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
 
 class Tried(NamedTuple):
-    """One way to tell an incident. `raw`: the story's plain data; `lines`: what is to be set for it,
-    by the file in which that stands."""
+    """One way to tell an incident. `raw`: the story's plain data; `lines`: what is to be set for
+    it, by the file in which that stands."""
 
     name: str
     raw: dict[str, Any]
@@ -52,8 +53,9 @@ class Tried(NamedTuple):
 
 
 class Outage(msgspec.Struct, frozen=True):
-    """What a cut did under load: writes lost, and shares of the reads out of date and of the requests
-    not answered while it lasted; `conflicts`: some writes were taken unknown to each other."""
+    """What a cut did under load: writes lost, and shares of the reads out of date and of the
+    requests not answered while it lasted; `conflicts`: some writes were taken unknown to each
+    other."""
 
     lost: float
     stale: float
@@ -62,10 +64,10 @@ class Outage(msgspec.Struct, frozen=True):
 
 
 class Run(msgspec.Struct, frozen=True, omit_defaults=True):
-    """What came of one thing tried. `came`: of what is watched; `wrong`: what spoke against one truth,
-    if anything. `leads`: the store has a leader; `again_us`: after its death the first write is
-    answered so late, null for never; `answered`: without leaders, the share that the others answer
-    once a machine has died."""
+    """What came of one thing tried. `came`: of what is watched; `wrong`: what spoke against one
+    truth, if anything. `leads`: the store has a leader; `again_us`: after its death the first write
+    is answered so late, null for never; `answered`: without leaders, the share that the others
+    answer once a machine has died."""
 
     name: str
     came: str
@@ -86,13 +88,14 @@ class Cell(NamedTuple):
 
 class Table(NamedTuple):
     """All that is told of what helps. `alike`: in a sentence each, the columns that were left out,
-    since all that was tried fared the same in them."""
+    since all that was tried fared the same in them; `method`: how the numbers were made."""
 
     says: str
     tried: list[Tried]
     heads: list[str]
     rows: list[list[Cell]]
     alike: list[str]
+    method: str
 
     @property
     def best(self) -> Tried | None:
@@ -103,7 +106,7 @@ class Table(NamedTuple):
 def helps_of(raw: Mapping[str, Any]) -> Helps | None:
     """What a story's plain data says that helps; null where it does not. Raises InputError."""
     try:
-        return msgspec.convert(raw.get("helps"), Helps | None)  # type: ignore[no-any-return]
+        return msgspec.convert(raw.get("helps"), Helps | None)
     except msgspec.ValidationError as error:
         raise InputError(f"helps: {error}") from None
 
@@ -163,7 +166,7 @@ def table_of(incident: Path, raw: dict[str, Any]) -> Table | None:
     same = [head for head, cells in list(columns.items())[1:] if len(set(cells)) == 1]
     alike = [_sentence(head, columns.pop(head)[0]) for head in same]
     rows = [list(row) for row in zip(*columns.values())]
-    return Table(helps.says, tried, list(columns), rows, alike)
+    return Table(helps.says, tried, list(columns), rows, alike, METHOD * bool(helps.outages))
 
 
 def _came(run: Run, was: Run) -> Cell:

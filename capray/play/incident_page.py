@@ -12,7 +12,7 @@ from html import escape
 
 from capray.look import Cast, took
 from capray.play.card import three
-from capray.play.helps import METHOD, Cell, Table, Tried
+from capray.play.helps import Cell, Table, Tried
 from capray.play.incidents import Incident, incidents
 from capray.play.machines import machines_svg
 from capray.play.moments import Moment, films_of, is_busy, moments_of, verdict
@@ -21,7 +21,8 @@ from capray.play.story_page import static_page, tables, web
 from capray.play.told import Side, Telling, for_player, source_words
 
 INCIDENT = """
-<header><b><a href="index.html">capray</a></b><a href="index.html#incidents">All incidents</a></header>
+<header><b><a href="index.html">capray</a></b>
+<a href="index.html#incidents">All incidents</a></header>
 <p class="faint kicker">{title}</p><h1>{line}</h1><p class="lead">{story}</p>
 <div class="poster">{poster}</div>
 <section class="movie" hidden aria-label="The film"><div aria-live="polite">{frames}</div>
@@ -40,7 +41,8 @@ TOUCH = """
 <p><a class="go" href="play.html#story={name}">Touch it here</a>
 <span class="faint">or on your machine:</span></p>"""
 STILL = '<div class="{kind}"><p><time>{at}</time>{says}</p>{machines}<b>{told}</b></div>'
-FRAME = '<div class="moment" hidden><p><time>{at}</time>{says}</p><div class="sides">{sides}</div></div>'
+FRAME = """
+<div class="moment" hidden><p><time>{at}</time>{says}</p><div class="sides">{sides}</div></div>"""
 PANEL = '<div class="{kind}"><h3>{name}</h3>{machines}<b>{told}</b><small>{small}</small></div>'
 HELPS = """
 <h2>What helps</h2><div class="cure"><p>{says}</p>{lines}</div>
@@ -156,7 +158,7 @@ def _helps(table: Table) -> str:
         lines=f"<pre>{lines}</pre>" if lines else "",
         heads="".join(f"<th>{escape(head)}</th>" for head in table.heads),
         rows="".join(_row(one, table.heads, cells) for one, cells in zip(table.tried, table.rows)),
-        notes=escape(" ".join([*table.alike, METHOD])),
+        notes=escape(" ".join([*table.alike, table.method])),
     )
 
 

@@ -129,8 +129,8 @@ def _versions(history: Sequence[Operation]) -> frozenset[int]:
 
 def looked_at(f: str, value: Any, asked: int, answered: int | None, before: int) -> int:
     """When the machines are shown beside a request that was `answered` ok (null: it was not): as a
-    read found them; else once its copies are made, while what it wrote still lives, and `before` the
-    next step."""
+    read found them; else once its copies are made, while what it wrote still lives, and `before`
+    the next step."""
     calm = min(CALM_US, value[1] // 2) if f == "write-for" else CALM_US
     settled = min(before - 1, asked + calm)
     if answered is None or answered >= before:

@@ -135,4 +135,5 @@ def machines_svg(film: Film, key: str, at: int, cast: Cast) -> str:
     """The picture for a page."""
     inside, wide, high = draw_machines(film, key, at, cast)
     size = f'viewBox="0 0 {wide:g} {high:g}" width="{wide:g}" height="{high:g}"'
-    return f'<svg class="machines{" low" * (high < HIGH)}" {size} text-anchor="middle" aria-hidden="true">{inside}</svg>'
+    kind = "machines low" if high < HIGH else "machines"
+    return f'<svg class="{kind}" {size} text-anchor="middle" aria-hidden="true">{inside}</svg>'

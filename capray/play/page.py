@@ -42,7 +42,8 @@ _EXPORTED = re.compile(r"^export \{[^}]*\};\n", re.MULTILINE)
 
 def page(shown: Shown, after: Mapping[str, str] = {}, command: str = "capray play") -> str:
     """A page that plays these films; `shown.live`: and asks its server for others. `after`: pages
-    beside it to which the last step leads, with what each link says; `command`: that it proposes, if any."""
+    beside it to which the last step leads, with what each link says; `command`: that it proposes,
+    if any."""
     links = [f'<a href="{html.escape(to)}">{html.escape(says)}</a>' for to, says in after.items()]
     if command:
         links.append(f"<span>Now your own: <code>{html.escape(command)}</code></span>")

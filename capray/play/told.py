@@ -94,8 +94,9 @@ def source_words(source: str) -> tuple[str, str]:
 
 
 def _whole(stage: Stage) -> Shown:
-    """The films to the end of the story: what is lost is known only then. A film goes on for a while
-    after its last step; where others ask all the time it ends with the story, and counts as that."""
+    """The films to the end of the story: what is lost is known only then. A film goes on for a
+    while after its last step; where others ask all the time it ends with the story, and counts as
+    that."""
     ends = [_end(store.story) for store in stage.stores]
     shown = stage.show(until=max(ends))
     stores = list(shown.stores)

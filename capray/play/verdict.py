@@ -1,6 +1,7 @@
 """With what a story ends: whether one truth was told, and how far that reaches.
 
-Decides: the words of the terminal's last line, a table's last row, the player's figure and its moral.
+Decides: the words of the terminal's last line, a table's last row, the player's figure and its
+moral.
 May not know: how any of them is drawn.
 """
 

@@ -1,9 +1,10 @@
-"""What became of a story's writes: which are lost, and which two were told yes unknown to each other.
+"""What became of a story's writes: which are lost, and which two were told yes unknown to each
+other.
 
-Decides: what "lost" means wherever a story is told. A write is lost where it was answered ok, nobody
-can read it in the end, and nobody who could have seen it wrote over it. So of two that both sides of
-a cut took, the one that had to give way is lost, also where a store has only kept the newer one.
-Among many requests the measure `lost_writes` alone says which they are.
+Decides: what "lost" means wherever a story is told. A write is lost where it was answered ok,
+nobody can read it in the end, and nobody who could have seen it wrote over it. So of two that both
+sides of a cut took, the one that had to give way is lost, also where a store has only kept the
+newer one. Among many requests the measure `lost_writes` alone says which they are.
 May not know: what is said of it.
 """
 
@@ -59,8 +60,8 @@ def _gave_way(record: Record, write: Operation) -> bool:
 
 
 def _readable(record: Record, key: str) -> list[object]:
-    """What the copies hold in the end. Where each holds the same several values and a read was given
-    only one of them, the store picks that one."""
+    """What the copies hold in the end. Where each holds the same several values and a read was
+    given only one of them, the store picks that one."""
     held = list((held_at(record, key, record.end) or {}).values())
     values: list[object] = [canonical(value) for own in held for value in own]
     last = next(op for op in reversed(record.history) if op.key == key)

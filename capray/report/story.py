@@ -49,8 +49,8 @@ class Line(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
 
 
 class Told(msgspec.Struct, frozen=True, kw_only=True):
-    """A whole story: its lines, and the sentences about all of it. `truth`: yes, no or open, whether
-    one truth was told; `wrong`: what spoke against it; `verdict`: the story's last line."""
+    """A whole story: its lines, and the sentences about all of it. `truth`: yes, no or open,
+    whether one truth was told; `wrong`: what spoke against it; `verdict`: the story's last line."""
 
     lines: list[Line]
     expect: list[Judged]

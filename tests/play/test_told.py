@@ -9,9 +9,11 @@ from xml.etree import ElementTree
 import pytest
 
 from capray.errors import InputError
+from capray.look import Cast
 from capray.play.card import card, three
 from capray.play.incidents import chapters, file_of, incidents, story_file
-from capray.play.moments import moments_of
+from capray.play.machines import machines_svg
+from capray.play.moments import films_of, moments_of
 from capray.play.story_page import story_page
 from capray.play.told import Telling, telling_of
 from capray.report.figures.files import AS_IT_IS, _for_kaleido
@@ -75,6 +77,14 @@ def test_the_card_shows_what_went_wrong_what_came_of_it_and_the_end(lost: Tellin
     assert "A write that was answered ok never came back." in card(lost)
     options = _for_kaleido(card(lost), Path("card.png"), AS_IT_IS)["opts"]
     assert (options["width"], options["height"], options["scale"]) == (1200, 630, 1.0)
+
+
+def test_a_single_link_is_drawn_as_one_and_the_picture_begins_with_it() -> None:
+    story = telling_of(file_of("etcd-one-link"))
+    first = three(moments_of(story.sides[0].shown))[0]
+    assert first.says == "A and C do not reach each other."
+    drawn = machines_svg(films_of(story.sides[0].shown)[0], "x", first.cells[0].at, Cast())
+    assert re.findall(r'<path d="([^"]+)"', drawn) == ["M29 7V1.5H129V7"]  # from A over B to C
 
 
 def test_a_users_text_stays_text(tmp_path: Path) -> None:

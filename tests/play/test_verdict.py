@@ -113,7 +113,8 @@ def test_the_last_column_is_what_a_read_found_and_what_a_write_left() -> None:
 
 
 def test_a_table_that_has_no_room_puts_the_nodes_below(capsys: pytest.CaptureFixture[str]) -> None:
-    told = in_terminal({**ONE, "names": ["Copenhagen", "Bratislava"], "steps": BOTH.replace("A", "Copenhagen").replace("B", "Bratislava")})  # fmt: skip
+    steps = BOTH.replace("B", "Bratislava").replace("A", "Copenhagen")
+    told = in_terminal({**ONE, "names": ["Copenhagen", "Bratislava"], "steps": steps})
     print_story("", told, "", 60)
     lines = capsys.readouterr().out.splitlines()
     assert (
