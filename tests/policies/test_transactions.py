@@ -96,10 +96,13 @@ def test_what_a_later_statement_sees(isolation: str, payee: int) -> None:
 @pytest.mark.parametrize(
     ("isolation", "bob"), [(REPEATABLE, "ok"), (SERIALIZABLE, sql.DEPENDENCIES)]
 )
-def test_write_skew(isolation: str, bob: str) -> None:
+@pytest.mark.parametrize(
+    "pause", ["0s", "2s"]
+)  # with it both have written before the first commits
+def test_write_skew(isolation: str, bob: str, pause: str) -> None:
     """13.2.3: "one transaction will commit and the other will be rolled back"."""
     steps = "1s ann leaves if bob stays\n2s bob leaves if ann stays"
-    record = told(steps, settings={"isolation": isolation})
+    record = told(steps, {"pause": pause}, settings={"isolation": isolation})
     assert came(record) == ["ok", bob] and measure(record)["nobody_on_call"] == (bob == "ok")
 
 
@@ -262,6 +265,12 @@ def test_a_failover_loses_whole_transfers_and_the_old_primary_drops_them(
     row, books = measure(record), [books_of(record, node, record.end) for node in (0, 1)]
     assert (row["transfers_lost"] > 0) != synchronous and books[0] == books[1]
     assert row["money_created"] == row["money_lost"] == 0
+
+
+def test_an_old_primary_that_follows_shows_its_branch_no_more() -> None:
+    steps = "1s cut A|B for 5s\n2s ann pays 30 from a to b at A\n20s ann checks a and b at A"
+    record = told(steps, {"think": 0}, **STANDBY, settings={"standby": 1, "promote_at": "3s"})
+    assert came(record) == ["ok", "ok"] and [s[2] for s in record.history[1].result] == [100, 100]
 
 
 def test_a_new_standby_has_the_rows() -> None:
