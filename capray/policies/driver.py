@@ -30,6 +30,8 @@ A pool's first connection is the one that two nodes have from the start: its cli
 work for a while. The others have names.
 """
 
+# The messages are offered here too: whoever has a pool needs them.
+# ruff: noqa: PLC0414
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
@@ -37,17 +39,15 @@ from operator import attrgetter
 from typing import Any, Generic, TypeVar
 
 import msgspec
+from mypy_extensions import mypyc_attr
 
-from capray.replica import (
-    LONG_AGO_US,
-    READ,
-    RESPONSE,
-    WRITE,
-    Doing,
-    Message,
-    Replica,
-    Request,
-)
+from capray.policies.queries import Cancel as Cancel
+from capray.policies.queries import Ready as Ready
+from capray.policies.queries import Result as Result
+from capray.policies.queries import Select as Select
+from capray.policies.queries import Startup as Startup
+from capray.policies.queries import Update as Update
+from capray.replica import LONG_AGO_US, Doing, Replica, Request
 from capray.replica.doing import called
 from capray.replica.soundness import takes_name
 
@@ -64,68 +64,8 @@ SIGN_OF_LIFE_US = 5_000_000
 T = TypeVar("T")
 
 
-class Select(Message, frozen=True, repr_omit_defaults=True):
-    """A client's read.  `id` is the asking node's request; `connection`, here and below, the name
-    of the one that it comes by, and that its answer takes."""
-
-    kind = READ
-    client = True
-    id: int
-    key: str
-    connection: str = ""
-
-
-class Update(Message, frozen=True, repr_omit_defaults=True):
-    """A client's write, a transaction of its own."""
-
-    kind = WRITE
-    client = True
-    id: int
-    key: str
-    value: Any
-    connection: str = ""
-
-
-class Result(Message, frozen=True):
-    """The server's answer to query `id`, in a history's terms: outcome, result, error."""
-
-    kind = RESPONSE
-    client = True
-    id: int
-    outcome: str
-    value: Any = None
-    error: str | None = None
-
-
-class Cancel(Message, frozen=True, repr_omit_defaults=True):
-    """The driver gave query `id` up and asks the server to stop it (a CancelRequest, PostgreSQL
-    manual 55.2.8): it may be too late.  The server closes the connection that it came by."""
-
-    client = True
-    id: int
-    connection: str = ""
-
-
-class Startup(Message, frozen=True, repr_omit_defaults=True):
-    """A new connection's first packet (PostgreSQL manual 55.2.1), on behalf of query `id`.  Below 0
-    there is none: an idle connection is asked for a sign of life."""
-
-    client = True
-    id: int
-    connection: str = ""
-
-
-class Ready(Message, frozen=True):
-    """The server's process for the connection stands by (ReadyForQuery), or would serve reads only
-    (a standby)."""
-
-    kind = RESPONSE
-    client = True
-    id: int
-    read_only: bool = False
-
-
-class PendingQuery(msgspec.Struct, gc=False):
+@mypyc_attr(allow_interpreted_subclasses=True)
+class PendingQuery:
     """A query that waits for its answer from `server`, or for its connection to be open.
 
     `at`: when its client asked, by `Replica.elapsed`, as all times here; `sent`: whether it has
@@ -133,14 +73,23 @@ class PendingQuery(msgspec.Struct, gc=False):
     person who asks once, 0 for an application; her `at` is when she turned to `server`, and
     `silent` says that a host was."""
 
-    query: Select | Update
-    server: int
-    at: int
-    sent: bool
-    refused: int = 0
-    due: int = 0
-    until: int = 0
-    silent: bool = False
+    def __init__(
+        self,
+        query: Select | Update,
+        server: int,
+        at: int,
+        sent: bool,
+        refused: int = 0,
+        due: int = 0,
+    ) -> None:
+        self.query = query
+        self.server = server
+        self.at = at
+        self.sent = sent
+        self.refused = refused
+        self.due = due
+        self.until = 0
+        self.silent = False
 
     @property
     def connection(self) -> str:
@@ -148,6 +97,7 @@ class PendingQuery(msgspec.Struct, gc=False):
         return self.query.connection
 
 
+@mypyc_attr(allow_interpreted_subclasses=True)
 class Alarm(Generic[T]):
     """One timer of a replica for the time-outs of many queries: it rings for the earliest."""
 
@@ -186,6 +136,7 @@ class Alarm(Generic[T]):
             self.owner.later(due - self.owner.elapsed, self.ring)
 
 
+@mypyc_attr(allow_interpreted_subclasses=True)
 class Pool:
     """A node's connections to servers, and its queries under way, each on one for itself. The owner
     passes on what it hears; answers go to the owner's clients."""
@@ -346,6 +297,7 @@ class Pool:
         self.owner.reply(query.id, outcome, None, why)
 
 
+@mypyc_attr(allow_interpreted_subclasses=True)
 class Driver(Pool):
     """A node's pool of connections to the first of `hosts` that takes writes."""
 

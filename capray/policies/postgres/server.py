@@ -53,7 +53,7 @@ from capray.replica import Message, Replica, Request, messages_in
 PRIMARY, STANDBY, PROMOTING = "leader", "follower", "promoting"
 READ_WRITE = "read-write"  # a request's level: its client wants a primary (target_session_attrs)
 ROW = "row"  # the value of an `acquire` that is SELECT ... FOR UPDATE, no advisory lock
-MESSAGES = (*messages_in("capray.policies.driver"), *wal.MESSAGES)
+MESSAGES = (*messages_in("capray.policies.queries"), *wal.MESSAGES)
 
 
 class Server:

@@ -29,6 +29,8 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any, ClassVar
 
+from mypy_extensions import mypyc_attr
+
 from capray.policies.driver import Pool, Ready, Result, Select, Startup, Update
 from capray.policies.expiring import written
 from capray.policies.redis.members import Members
@@ -61,6 +63,7 @@ from capray.replica import Change, Doing, Message, Replica, Request, Stream, maj
 from capray.replica.doing import called
 
 
+@mypyc_attr(allow_interpreted_subclasses=True)
 class Redis(Replica):
     """One node: a Redis, a Sentinel, clients."""
 

@@ -26,6 +26,8 @@ from __future__ import annotations
 
 from typing import Any
 
+from mypy_extensions import mypyc_attr
+
 from capray.policies.expiring import written
 from capray.policies.redis.history import (
     SECOND_US,
@@ -58,6 +60,7 @@ READ_ONLY = "READONLY You can't write against a read only replica."
 NO_REPLICAS = "NOREPLICAS Not enough good replicas to write."
 
 
+@mypyc_attr(allow_interpreted_subclasses=True)
 class Server:
     """One node's Redis."""
 

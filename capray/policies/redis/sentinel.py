@@ -29,6 +29,8 @@ from __future__ import annotations
 
 from typing import Any, ClassVar
 
+from mypy_extensions import mypyc_attr
+
 from capray.policies.redis.failover import (
     MAX_DESYNC_US,
     NONE,
@@ -67,6 +69,7 @@ TILT_PERIOD_US = 30_000_000
 STABLE_US = 4 * PUBLISH_PERIOD_US
 
 
+@mypyc_attr(allow_interpreted_subclasses=True)
 class Sentinel:
     """One node's Sentinel: the processes that it watches, what it has promised, and what it
     does."""
