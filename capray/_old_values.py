@@ -4,9 +4,6 @@ Decides: nothing. A program that imports one gets the value that it last had.
 """
 
 VALUES: dict[str, dict[str, object]] = {
-    "capray.record.foreign.events": {
-        "TRANSACTIONS": "these are transactions (Jepsen's append and wr), and no built-in model judges them: Jepsen's Elle does",
-    },
     "capray.choose.answer": {
         "CUT_WISH": "Everybody answered, and one truth: no setting.",
         "CUT_WHY": "Who is cut off cannot ask the others. It answers alone and may be wrong, or it does not answer. That is the CAP theorem.",
@@ -15,23 +12,25 @@ VALUES: dict[str, dict[str, object]] = {
     },
     "capray.commands.search": {
         "DRAWN": (
-            *("story", "source", "names", "seed", "steps", "expect", "variants", "faults"),
-            *("requests", "duration", "duration_us", "quiet", "quiet_us"),
+            "story",
+            "source",
+            "names",
+            "seed",
+            "steps",
+            "expect",
+            "variants",
+            "faults",
+            "requests",
+            "duration",
+            "duration_us",
+            "quiet",
+            "quiet_us",
         )
-    },
-    "capray.searching.find": {
-        "OF_LAST_READS": ("eventual", "fresh-in-the-end", "answers", "runs"),
-        "SENTENCES": {
-            "no-lost-writes": "no acknowledged write is lost",
-            "converges": "divergence_final = 0",
-            "answers": "every node answers in the end",
-            "answers-with-a-majority": "every node answers in the end",
-            "fresh-in-the-end": "stale_reads_final = 0",
-        },
     },
     "capray.commands.story": {"FEW": 60},
     "capray.commands.terminal_line": {"LONGEST": 100},
     "capray.commands.trial_table": {"MORE": "{page}  All: --all", "NO_BREAK": "\xa0"},
+    "capray.commands.versus": {"WIDTH": 78},
     "capray.engines.carriers": {"TAKEN_AT_ONCE": 65_536},
     "capray.engines.mixed": {"LONGEST_US": 33_000_000},
     "capray.engines.network_actor": {"COHORTS": 2, "CLOSING": 2},
@@ -131,6 +130,9 @@ VALUES: dict[str, dict[str, object]] = {
     "capray.policies.zookeeper.zab_election": {"RTO_US": 204_000, "SILENT_DIAL_US": 900_000},
     "capray.policies.zookeeper.zab_learner": {"CLOCK_ERROR_US": 1000},
     "capray.policies.zookeeper.zab_peer": {"CLOCK_ERROR_US": 1000},
+    "capray.record.foreign.events": {
+        "TRANSACTIONS": "these are transactions (Jepsen's append and wr), and no built-in model judges them: Jepsen's Elle does"
+    },
     "capray.report": {"TRIAL_BYTES": 4_000_000},
     "capray.report.definitions": {
         "NEARLY": 0.03,
@@ -203,6 +205,16 @@ VALUES: dict[str, dict[str, object]] = {
         "NAMED": {
             "nodes": " (shape 'isolate' cuts nodes off)",
             "period_us": " (shape 'flapping' comes and goes)",
+        },
+    },
+    "capray.searching.find": {
+        "OF_LAST_READS": ("eventual", "fresh-in-the-end", "answers", "runs"),
+        "SENTENCES": {
+            "no-lost-writes": "no acknowledged write is lost",
+            "converges": "divergence_final = 0",
+            "answers": "every node answers in the end",
+            "answers-with-a-majority": "every node answers in the end",
+            "fresh-in-the-end": "stale_reads_final = 0",
         },
     },
     "capray.simulation.draws": {"WIDE": 5120, "LEAST": 8, "OUTPUTS": 32},

@@ -18,11 +18,12 @@ from capray.simulation.trial import simulate
 
 RELEASED = {one.file: one.text for one in blocks(Path(__file__).with_name("released_stories.md"))}
 INCIDENTS = "experiments/incidents"
+WORDS = ("story", "source", "helps")
 
 
 def tellings(text: str) -> dict[str, dict]:
     """A story and its variants, by name, without the words that decide nothing."""
-    raw = {k: v for k, v in tomllib.loads(text).items() if k not in ("story", "source")}
+    raw = {k: v for k, v in tomllib.loads(text).items() if k not in WORDS}
     variants = {name: varied(raw, name) for name in raw.get("variants", {})}
     return {"": {k: v for k, v in raw.items() if k != "variants"}, **variants}
 
