@@ -24,8 +24,8 @@ OF_THE_STORE = ("synchronous", "synchronous_mode")  # that move too
 def usual_with(
     raw: Mapping[str, Any], usual: Mapping[str, tuple[str, ...]]
 ) -> dict[str, tuple[str, ...]]:
-    """A store's `usual` settings, where a scenario has transactions: of those that move only the ones
-    that decide what is lost, and the application's that it does not name."""
+    """A store's `usual` settings, where a scenario has transactions: of those that move only the
+    ones that decide what is lost, and the application's that it does not name."""
     how = raw.get("transactions")
     if not isinstance(how, dict):
         return dict(usual)

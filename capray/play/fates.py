@@ -41,7 +41,7 @@ HARMED = {  # what is added to what was told, and why
 
 
 class Fate(NamedTuple):
-    """What came of a try: in a word or two, of which kind that is, and what more there is to say."""
+    """What came of a try: in a word or two, its kind, and what more there is to say."""
 
     told: str
     kind: str

@@ -91,8 +91,8 @@ def with_money(film: Film, story: Story, scenario: Scenario, record: Record) -> 
 
 
 def shown_at(film: Film, op: Asked, before: int) -> int:
-    """When the accounts are looked at for a step, of which the next is at `before`: as a check found
-    them; else once all that came of it is there."""
+    """When the accounts are looked at for a step, of which the next is at `before`: as a check
+    found them; else once all that came of it is there."""
     if film.bank and op.f == "check" and op.ended and op.node is not None:
         for sheet in reversed(film.bank.sheets[op.node]):
             held = dict(zip(film.bank.rows, sheet.values))

@@ -56,7 +56,7 @@ def loaded(seed: int, how: dict[str, Any], **setup: Any) -> Record:
         # 13.2.1: "the second updater proceeds with its operation using the updated version"
         (COMMITTED, "read_then_write", "ok", 20, 180),
         (COMMITTED, "in_place", "ok", -60, 180),
-        # 13.2.1: of SELECT FOR UPDATE "it is the updated version of the row that is locked and returned"
+        # 13.2.1: "it is the updated version of the row that is locked and returned"
         (COMMITTED, "for_update", "ok", 20, None),
         # 13.2.2: "could not serialize access due to concurrent update"
         (REPEATABLE, "read_then_write", sql.CONCURRENT_UPDATE, 20, None),
@@ -184,7 +184,7 @@ def test_a_circle_by_way_of_the_tuples_lock_is_one() -> None:
     assert not locks.take("ann", "b") and all(map(locks.is_deadlocked, ("ann", "bob", "cleo")))
 
 
-# ---- what only a cut shows (more in tests/studies/test_transactions_study.py) ---------------------
+# ---- what only a cut shows (more in tests/studies/test_transactions_study.py) --------------------
 @pytest.mark.parametrize(
     ("retry", "tries", "shop"),
     [

@@ -27,7 +27,7 @@ def trial(label: str, seed: int = 0) -> Row:
 def test_each_setting_has_its_numbers() -> None:
     assert MEDIANS.keys() == SETUPS.keys()
     assert {measure for row in MEDIANS.values() for measure in row} == MEASURES.keys()
-    assert all(name.partition(" of ")[0] in MEASURES for name in WHY)
+    assert all(measure in MEDIANS[setting] for setting, measure in WHY)
 
 
 @pytest.mark.parametrize("label", [name for name, one in SETUPS.items() if one.part == "silence"])

@@ -1,4 +1,4 @@
-"""An application that runs transactions on one connection, through libpq: PostgreSQL 15 manual 34.1.
+"""An application that runs transactions on one connection of libpq's: PostgreSQL 15 manual 34.1.
 
 Decides: which server it has a session with, what becomes of each try, what is tried again.
 May not know: what a transaction's statements are (programs.py), who is the primary.

@@ -3,7 +3,7 @@
 Decides: what each reads, what it makes of that, what it writes.
 May not know: connections, errors: a transaction that is refused is simply not asked to go on.
 
-A program yields a statement, and is handed the values that it found; or THINK or PAUSE, which take time.
+A program yields a statement, and is handed the values that it found; or THINK, or PAUSE.
 """
 
 from __future__ import annotations

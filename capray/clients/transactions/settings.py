@@ -26,7 +26,8 @@ class ApplicationSettings(LibpqSettings, frozen=True, kw_only=True):
     work: what the load is: transfers between accounts; on_call, where two doctors each leave if the
         other stays; counters, of which each client raises its own; by choice: transfers
     style: how a transfer is written: it reads both balances and writes both; it reads the payer's,
-        and has the server subtract and add; it locks both rows as it reads them; by choice the first
+        and has the server subtract and add; it locks both rows as it reads them; by choice:
+        the first
     in_order: whether rows are locked in the order of their names, which avoids deadlocks; else the
         payer's first; by choice: no
     think: the time between reading and writing; microseconds; by choice 10 ms

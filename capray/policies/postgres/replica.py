@@ -10,8 +10,8 @@ May not know: who is reachable.
 - Nobody fences the old primary, so two may take writes (27.3: "you must have a mechanism for
   informing the old primary that it is no longer the primary. This is sometimes known as STONITH").
 - With `rejoin = "rewind"` an operator runs pg_rewind wherever a server meets the newer timeline.
-- A promoted server goes on waiting for synchronous_standby_names (syncrep.c, SyncRepWaitForLSN; seen
-  on 15.18), unless `after_promotion` is "alone".
+- A promoted server goes on waiting for synchronous_standby_names (syncrep.c, SyncRepWaitForLSN;
+  seen on 15.18), unless `after_promotion` is "alone".
 - A new standby, or one whose disk was lost, copies the primary (backup.py) and streams from there
   on (27.2.5; repmgr standby clone, register). A primary whose disk was lost waits until another
   leads.

@@ -233,7 +233,7 @@ class Database:
             self._refuse(session, error)
 
     def _on_interrupt(self, src: int, message: Interrupt) -> None:
-        """A statement that waits for a row is refused; a COMMIT that waits for a standby is done."""
+        """What waits for a row is refused; a COMMIT that waits for a standby is done."""
         session = self.sessions.get(message.session)
         if session is None or session.transaction is None:
             return

@@ -1,7 +1,7 @@
 """What an application and its session at a server say: PostgreSQL 15 manual 55.2, appendix A.
 
 Decides: the statements that there are, and the errors.
-May not know: what either side does. Every message names the session, which is its connection's name.
+May not know: what either side does. Every message has the name of its connection.
 """
 
 from __future__ import annotations

@@ -11,8 +11,8 @@ from typing import Any, NamedTuple
 
 from capray.replica import Replica
 
-# A transaction in a log: {"id": its number, "rows": {row: [what it held, what it holds now]}}. Plain
-# data, which is the same after a journey.
+# A transaction in a log: {"id": its number, "rows": {row: [what it held, what it holds now]}}.
+# Plain data, which is the same after a journey.
 Commit = dict[str, Any]
 Place = tuple[int, int]  # in a log: timeline, record
 

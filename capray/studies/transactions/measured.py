@@ -120,29 +120,39 @@ def _medians(table: str) -> dict[str, dict[str, str]]:
 
 # setting -> measure -> the median as it is written, which says how exactly it is known
 MEDIANS = {name: row for table in TABLES.split("\n\n") for name, row in _medians(table).items()}
-# by `measure`, or by `measure of setting`
-WHY = dict(
-    entries("""
-deadlocks: the real runs had 0.4 to 10. Two meet only between their two UPDATEs, which a process that
-  waits for a processor draws out; here none does
-waited_ms: milliseconds of a busy machine. Most are the seconds of deadlocks, spread over all
-done: one point; the three real runs had 23 to 24
-client_hears: the server sends its answer again, and its time-out was probably a few milliseconds
-  longer than the client's: it had waited for delayed acknowledgements. Here both ends have one
-others_go_on: fifteen tries, each after a time-out of the server's end, which was probably a few
-  milliseconds longer than the client's. Here both ends have one
-others_go_on of cut 60 s; idle 10 s: the real cut came 3.2 s after the last statement, give or take
+# Where 16 trials differ: the measure, its settings, and why.
+DIFFERENCES = """
+deadlocks | read, write; read committed: the real runs had 0.4 to 10. Two meet only between their
+  two UPDATEs, which a process that waits for a processor draws out; here none does
+waited_ms | read, write; read committed | in place; read committed | FOR UPDATE; 100 accounts:
+  milliseconds of a busy machine, and the seconds of its deadlocks spread over all
+done | read, write; serializable, scans: one point; the three real runs had 23 to 24
+client_hears | cut 20 s; idle 10 s | cut 20 s in COMMIT: the server sends its answer again, after
+  time-outs that were probably a few milliseconds longer than the client's. Here both ends have the
+  same
+others_go_on | cut in a statement | cut in a statement; keepalives 11 s: the server tries fifteen
+  times, after time-outs that were probably a few milliseconds longer than the client's. Here both
+  ends have the same
+others_go_on | cut 60 s; idle 10 s: the real cut came 3.2 s after the last statement, give or take
   0.1 s; the lock was held for 10.0 s in both
-others_go_on of killed: 0.05 s: killing a process on a busy machine
-retry_waits: Linux confirms an answer after 0.04 to 0.2 s, here always after 0.04 s. Where the pause
-  of 0.1 s was too short for that, the real server found out by sending it again
-forks: they depend on how long processes wait for a processor. Here that is one measured distribution,
-  of a machine that was busy half of the time: too much for a quick one. The real runs of a busy one
-  spread from 0.4 to 8.7
-missed: the same distribution holds up the standby's replay, by 4 ms in one of 25 cases, while clients
-  go on; on the real machine a reader probably waited with it
-old_last: the old primary confirms until the run ends, which the real clients did a little earlier
-gap: 0.1 s on a busy machine
-unknown: chance among four clients: the three real runs had 2, 3 and 3
-""")
-)
+others_go_on | killed: 0.05 s: killing a process on a busy machine
+retry_waits | cut halfway, after a pause: Linux confirms an answer after 0.04 to 0.2 s, here always
+  after 0.04 s. Where the pause of 0.1 s was too short for that, the real server found out by
+  sending it again
+forks | asynchronous | synchronous, quick | remote_apply | remote_apply, quick: they depend on how
+  long processes wait for a processor. Here that is one measured distribution, of a machine that was
+  busy half of the time: too much for a quick one. The real runs of a busy one spread from 0.4 to
+  8.7
+missed | asynchronous | synchronous | synchronous, quick | ANY 1 of 2 | ANY 2 of 2: one replay in 25
+  waits 4 ms for a processor here, while readers go on; on the one real machine they probably waited
+  with it
+old_last | failover, asynchronous; idle 2 s: the old primary confirms until its clients stop, which
+  the real ones did a little earlier
+gap | failover, asynchronous; killed: 0.1 s on a busy machine
+unknown | failover, synchronous: chance among four clients: the three real runs had 2 to 3
+"""
+WHY = {
+    (setting, where.partition(" | ")[0]): why
+    for where, why in entries(DIFFERENCES)
+    for setting in where.split(" | ")[1:]
+}

@@ -66,8 +66,8 @@ WATCHED_S = 3120  # as long as the real sessions were
 def _silent(
     cut_s: int, server: Given = NONE, client: Given = NONE, blocked_s: int = 0, **base: Any
 ) -> Setup:
-    """It is cut off, and sends COMMIT a second later. With `blocked_s` its second UPDATE runs for so
-    long after the cut: a third client has that row."""
+    """It is cut off, and sends COMMIT a second later. With `blocked_s` its second UPDATE runs for
+    so long after the cut: a third client has that row."""
 
     def pays(machine: int, at: str, rows: str) -> Plain:
         return {"at": at, "node": machine, "f": "pay", "key": rows, "value": 1}
@@ -141,7 +141,7 @@ def _at_commit(there_us: int, back_us: int, pause_us: int = 0) -> Setup:
 
 
 # ---- two readers, two orders ---------------------------------------------------------------------
-# On that busy machine a read took 0.8 ms and a COMMIT 3, and clients paused for longer than they meant.
+# On that busy machine a read took 0.8 ms and a COMMIT 3.
 CROWDED: Plain = {
     "link": {"floor_us": 0, "latency": {"shape": "exponential", "mean_us": 400}},
     "disk": {"shape": "lognormal", "median_us": 1000, "sigma": 1},

@@ -1,8 +1,8 @@
-"""Are transactions here as those of a real PostgreSQL: at each isolation level, where a client falls
-silent, where the link is cut at COMMIT, at a standby, after a failover?
+"""Are transactions here as those of a real PostgreSQL: at each isolation level, where a client
+falls silent, where the link is cut at COMMIT, at a standby, after a failover?
 
-54 settings in which PostgreSQL 15.18 was measured. `within`: the real runs' median lies in the range
-of the simulated trials, rounded as it is; where it does not, `why` has the reason.
+54 settings in which PostgreSQL 15.18 was measured. `within`: the real runs' median lies in the
+range of the trials, rounded as it is; where that of 16 lacks it, `why` has the reason.
 
     python experiments/transactions.py --part silence COMMIT --engine local
     python experiments/transactions.py --seeds 16 --json
@@ -73,7 +73,7 @@ def _answer(label: str, measure: str, real: str, trials: list[float | None]) -> 
         within = None in trials
     else:
         within = bool(known) and min(known) <= float(real) <= max(known)
-    why = None if within else WHY.get(f"{measure} of {label}", WHY.get(measure))
+    why = None if within else WHY.get((label, measure))
     about = {"setting": label, "least": least, "most": most, "trials": len(trials), "why": why}
     published = real if real == NEVER else float(real)
     return answer_of(measure, summarize(known), label, published, within, **about)
