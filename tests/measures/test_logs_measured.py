@@ -75,7 +75,9 @@ def recorded(ops: list[Operation]) -> Record:
 
 def test_a_trial_is_told_in_the_voice_of_all_others() -> None:
     lost = recorded(history())
-    assert in_words(trial_of(lost)).endswith("everybody got an answer, but 2 writes were lost.")
+    assert in_words(trial_of(lost)).endswith(
+        "2 writes were lost, 100% of the 2 that it confirmed; everybody got an answer."
+    )
     assert measure(lost)["divergence_final"] is None
     kept = recorded([appended(0, 3, 0), polled(0, 4, 0), polled(1, 20, 0, final=True)])
     assert in_words(trial_of(kept)).endswith(
