@@ -34,7 +34,6 @@ def test_a_setting_has_its_real_name_or_keeps_its_own():
 def test_every_line_is_of_a_setting_and_all_that_choose_moves_have_one(policy):
     settings = load(policy).Settings
     lined = {key.partition("=")[0] for known in FILES[policy].values() for key in known}
-    coming = {"primary_start_timeout"}
-    assert lined - coming <= {name.removesuffix("_us") for name in settings.__struct_fields__}
+    assert lined <= {name.removesuffix("_us") for name in settings.__struct_fields__}
     moved = (names for names, values in settings.usual.items() if len(values) > 1)
     assert {name for names in moved for name in names.split()} <= lined
