@@ -448,4 +448,4 @@ def not_as_expected(record: Record, sentence: str) -> str:
         raise Unmeasured(str(error).replace("expect", "claim", 1)) from None
     if not judged.holds and judged.found == expectations.show_measure("", None):
         raise Unmeasured(str(wrong("claim", sentence, "a measure that these trials have")))
-    return "" if judged.holds else f"not {sentence}: {judged.found}"
+    return "" if judged.holds else f"{sentence} does not hold: {judged.found}"
