@@ -62,7 +62,7 @@ def test_a_long_trial_whose_time_passes_is_left_alone(monkeypatch):
             {
                 "policy": "abd",
                 "nodes": 5,
-                "duration_us": 120_000_000,
+                "duration_us": 240_000_000,
                 "quiet_us": 0,
                 "workload": {"rate": 10, "keys": 2},
             }
