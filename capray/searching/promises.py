@@ -12,6 +12,7 @@ from collections.abc import Callable, Iterable, Mapping
 from typing import Any, NamedTuple
 
 from capray.policies.cassandra.settings import SERIAL_LEVELS
+from capray.policies.patroni.synchronous import SETTLE_US
 from capray.policies.ring import block_for
 from capray.policies.transactions.settings import TransactionSettings
 from capray.replica.messages import Settings
@@ -98,13 +99,15 @@ class Line(NamedTuple):
 
     `claims`: by the group of faults, "" for all others. `agrees`: replicas agree in the end also
     where no level is promised. `unclaimed`: what the settings give up. `hosts`: so many hosts that
-    lose their power may take acknowledged writes with them; 0: a majority."""
+    lose their power may take acknowledged writes with them; 0: a majority. `from_us`: it may lose
+    writes where a fault comes before then."""
 
     name: str
     claims: Mapping[str, Claim]
     agrees: bool = False
     unclaimed: tuple[str, ...] = ()
     hosts: int = 0
+    from_us: int = 0
 
 
 LINES = {rung.name: Line(rung.name, rung.claims) for rung in RUNGS}
@@ -128,12 +131,18 @@ def _kafka(line: Line, settings: Any, nodes: int) -> Line:
 def _patroni(line: Line, settings: Any, nodes: int) -> Line:
     """Patroni documentation, Replication modes. A failover loses what the old primary alone had.
     With synchronous_mode that was not acknowledged, but is visible once its client has given it up.
-    An old primary follows only where it is rewound."""
+    That mode begins once the first leader has named a standby, within two turns: until then
+    anybody may be promoted. An old primary follows only where it is rewound."""
     failed = _losing("Patroni documentation, Replication modes")
     if settings.synchronous_mode and settings.synchronous_commit in ("on", "remote_apply"):
         failed = failed._replace(loses=False)
     healthy = _losing("reads at a standby") if settings.standby_reads else STRICTEST
-    return Line("patroni", {"": failed, "healthy": healthy}, agrees=settings.use_pg_rewind)
+    return Line(
+        "patroni",
+        {"": failed, "healthy": healthy},
+        agrees=settings.use_pg_rewind,
+        from_us=2 * settings.loop_wait_us + SETTLE_US,
+    )
 
 
 def _postgres(line: Line, settings: Any, nodes: int) -> Line:
@@ -251,10 +260,12 @@ class Promises:
         level = (weakest,) if weakest in CLAIMS else ()
         if self.policy == "cassandra" and scenario.workload.update_share:
             level = ()  # lightweight transactions and plain writes are not ordered with each other
+        early = any(fault.at_us < line.from_us for fault in scenario.faults)
+        keeps = not early and not any(claim.loses for claim in made)
         if scenario.transactions:
-            return _of_transactions(scenario, weakest, not any(claim.loses for claim in made))
+            return _of_transactions(scenario, weakest, keeps)
         lossless: tuple[str, ...] = ()
-        if not any(claim.loses for claim in made):
+        if keeps:
             kept = ("no-lost-writes", "fresh-in-the-end")
             lossless = kept if weakest != "none" else ("keeps-acknowledged",)
         agree = ("converges",) if weakest != "none" or line.agrees else ()

@@ -11,7 +11,7 @@ from capray.searching.promises import Promises
 FAULTS = {
     "cut": {"shape": "isolate", "at": "1s", "for": "1s"},
     "crash": {"kind": "crash-process", "nodes": [1], "at": "1s", "for": "1s"},
-    "power": {"kind": "crash-host", "nodes": [1], "at": "1s", "for": "1s"},
+    "power": {"kind": "crash-host", "nodes": [1], "at": "30s", "for": "1s"},
 }
 # policy and settings | a fault | claims that are made, and with ! those that are not
 CASES = """
@@ -24,7 +24,8 @@ postgres synchronous_commit=off | crash | !linearizable !no-lost-writes
 postgres synchronous_commit=off | cut | linearizable
 patroni | cut | !keeps-acknowledged !converges
 patroni synchronous_mode=true use_pg_rewind=true | power | keeps-acknowledged converges
-patroni synchronous_mode=true synchronous_commit=local | cut | !keeps-acknowledged
+patroni synchronous_mode=true | cut | !keeps-acknowledged
+patroni synchronous_mode=true synchronous_commit=local | power | !keeps-acknowledged
 cassandra write_consistency=LOCAL_QUORUM read_consistency=TWO | cut | linearizable
 cassandra write_consistency=ALL | cut | regular !linearizable
 cassandra write_consistency=TWO | cut | eventual !regular
