@@ -121,11 +121,8 @@ class PromotesTheStalest(Redis):
 class RashSentinel(Sentinel):
     """Takes its own word for the others'."""
 
-    def _check_objectively_down(self, now: int) -> None:
-        down = self.redis[self.master].s_down
-        if down and not self.o_down:
-            self.o_down_since = now
-        self.o_down = down
+    def _check_objectively_down(self) -> None:
+        self.o_down = self.redis[self.master].s_down
 
 
 class QuorumNotAsked(Redis):

@@ -97,7 +97,6 @@ class Sentinel:
         self.leader = NOBODY  # this Sentinel's vote
         self.leader_epoch = 0
         self.o_down = False
-        self.o_down_since = LONG_AGO_US
         self.failover = self.FAILOVER(self)
         self.tilt_since = LONG_AGO_US
         self.others_heard = False  # some other Sentinel's word may still count
@@ -224,7 +223,7 @@ class Sentinel:
         if not acts:
             return
         if master.s_down or self.o_down:
-            self._check_objectively_down(now)
+            self._check_objectively_down()
         if self.o_down and self.failover.start_if_needed(now):
             self.ask_others(now, forced=True)
         self.failover.step(now)
@@ -271,12 +270,9 @@ class Sentinel:
             each.post(hello(me, self.current_epoch, self.current_master, self.config_epoch))
 
     # ---- is the primary down? --------------------------------------------------------------------
-    def _check_objectively_down(self, now: int) -> None:
+    def _check_objectively_down(self) -> None:
         agree = 1 + sum(each.says_down for each in self.sentinels)
-        down = self.redis[self.master].s_down and agree >= self.settings.quorum
-        if down and not self.o_down:
-            self.o_down_since = now
-        self.o_down = down
+        self.o_down = self.redis[self.master].s_down and agree >= self.settings.quorum
 
     def ask_others(self, now: int, forced: bool = False) -> None:
         """sentinelAskMasterStateToOtherSentinels()."""

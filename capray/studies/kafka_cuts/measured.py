@@ -48,11 +48,6 @@ class Event(NamedTuple):
     settings: Mapping[str, Any] = NOTHING
     sides: tuple[int, int] = (0, 1)  # the nodes that `min` and `maj` stand beside
 
-    @property
-    def ends_s(self) -> float:
-        """When all is well again."""
-        return AT_S + max(at + lasts for at, lasts, _ in self.faults)
-
 
 def _cut(lasts: float, shape: str) -> tuple[tuple[float, float, dict[str, Any]], ...]:
     return ((0, lasts, {"shape": shape}),)
