@@ -25,7 +25,7 @@ MEANS = tuple(name for name in Fault.__struct_fields__ if name not in WHEN)
 
 def doubts(scenario: Scenario) -> Iterator[str]:
     """Each contradiction in a sentence; of a scenario that is valid."""
-    regions, settings = len(scenario.wire.regions), scenario.policy_settings
+    regions, settings = len(scenario.link_used.regions), scenario.policy_settings
     centres = getattr(settings, "datacenters", 1)
     if regions and centres % regions and regions % centres:
         yield (
@@ -58,14 +58,14 @@ def doubts(scenario: Scenario) -> Iterator[str]:
 
 def _idle_in_tables(scenario: Scenario) -> Iterator[str]:
     """What is written of the link and the workload, and decides nothing."""
-    wire, load = scenario.wire, scenario.workload
+    link, load = scenario.link_used, scenario.workload
     # a link that leaves the transport to the policy may be meant for several policies
-    if wire.transport == "tcp" and wire.duplication:
-        yield f"link.duplication {wire.duplication:g} is not looked at: TCP delivers once"
-    if wire.transport == "datagram" and scenario.transport == "tcp":
+    if link.transport == "tcp" and link.duplication:
+        yield f"link.duplication {link.duplication:g} is not looked at: TCP delivers once"
+    if link.transport == "datagram" and scenario.transport == "tcp":
         yield f'link.transport "datagram" is not looked at: {scenario.policy} speaks TCP'
-    elif wire.transport == "datagram" and wire.rto_us != Link().rto_us:
-        yield f"link.rto {show_us(wire.rto_us)} is not looked at: datagrams are not sent again"
+    elif link.transport == "datagram" and link.rto_us != Link().rto_us:
+        yield f"link.rto {show_us(link.rto_us)} is not looked at: datagrams are not sent again"
     if load.zipf_exponent != Workload().zipf_exponent and load.key_distribution != "zipfian":
         yield (
             f"workload.zipf_exponent {load.zipf_exponent:g} is not looked at: the keys are "

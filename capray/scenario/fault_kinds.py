@@ -9,7 +9,7 @@ A new kind is a class here and a line in KINDS. One of the user's own is such a 
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any, ClassVar
+from typing import TYPE_CHECKING, ClassVar, Protocol
 
 import msgspec
 
@@ -18,12 +18,40 @@ from capray.scenario.members import CHANGES, change_problems
 from capray.scenario.shapes import SHAPES, shape_problems
 
 if TYPE_CHECKING:
+    from capray.replica.streams import Stream
     from capray.scenario.faults import Fault
 
 Regions = tuple[str, ...]
 
 
-World = Any  # what a fault sees of a trial, and its means: capray/simulation/active_fault.py
+class World(Protocol):
+    """What a fault sees of a trial, and its means. Each is told at `ActiveFault`, which is one
+    (simulation/active_fault.py)."""
+
+    fault: Fault
+    nodes: int
+    leader: int
+    now: int
+    struck: tuple[int, ...]
+    stream: Stream
+
+    def cut(self, where: str) -> None: ...
+    def crash(self, *nodes: int, host: bool = False) -> None: ...
+    def pause(self, *nodes: int) -> None: ...
+    def slow(self, *nodes: int, factor: int = 1, service_us: int = 0) -> None: ...
+    def skew(self, *nodes: int, offset_us: int) -> None: ...
+    def fill_disk(self, *nodes: int) -> None: ...
+    def change_members(self) -> None: ...
+    def worsen(
+        self,
+        where: str,
+        *,
+        loss: float = 0.0,
+        delay_us: int = 0,
+        reordering: float = 0.0,
+        duplication: float = 0.0,
+        bandwidth: int = 0,
+    ) -> None: ...
 
 
 class FaultKind(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):

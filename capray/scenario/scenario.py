@@ -97,12 +97,12 @@ class Scenario(
     def resolved(self) -> Scenario:
         """The same scenario with presets, files and settings resolved and everything validated.
         Raises InputError."""
-        wire = self.wire
+        used = self.link_used
         link = msgspec.structs.replace(
-            wire,
-            latency=load_files(wire.latency, "link.latency"),
-            by_class={k: load_files(v, "link.by_class") for k, v in wire.by_class.items()},
-            between={k: load_files(v, f"link.between.{k}") for k, v in wire.between.items()},
+            used,
+            latency=load_files(used.latency, "link.latency"),
+            by_class={k: load_files(v, "link.by_class") for k, v in used.by_class.items()},
+            between={k: load_files(v, f"link.between.{k}") for k, v in used.between.items()},
         )
         disk = load_files(self.storage, "disk")
         settings = _set_fields(settings_of(self.policy_class, self.settings))
@@ -122,7 +122,7 @@ class Scenario(
         yield from self._timing_problems()
         for group in self.clients:
             yield from group.problems(nodes)
-        yield from self.wire.problems()
+        yield from self.link_used.problems()
         yield from [f"disk: {problem}" for problem in self.storage.problems()]
         yield from self.workload.problems()
         yield from self._too_long()
@@ -243,7 +243,7 @@ class Scenario(
     @cached_property
     def policy_settings(self) -> Settings:
         """The policy's settings, defaults and what follows from the link's regions filled in."""
-        regions = min(self.nodes, len(self.wire.regions))
+        regions = min(self.nodes, len(self.link_used.regions))
         return settings_of(self.policy_class, self.settings).in_regions(regions)
 
     @cached_property
@@ -323,12 +323,14 @@ class Scenario(
 
     def distance_us(self, src: int, dst: int) -> int:
         """The constant part of the latency between two machines."""
-        return self.wire.distance_us(*self.places(src, dst))
+        return self.link_used.distance_us(*self.places(src, dst))
 
     @cached_property
-    def wire(self) -> Link:
+    def link_used(self) -> Link:
         """The link itself, also where a preset was named."""
         return link_preset(self.link) if isinstance(self.link, str) else self.link
+
+    wire = property(lambda self: self.link_used)  # as earlier versions called it
 
     @cached_property
     def storage(self) -> AnyDistribution:
@@ -339,8 +341,8 @@ class Scenario(
     def regions(self) -> tuple[str, ...]:
         """The regions or data centres, by name: node i stands in number i mod as many as they
         are."""
-        if self.wire.regions:
-            return region_names(self.wire)
+        if self.link_used.regions:
+            return region_names(self.link_used)
         centres = getattr(self.policy_settings, "datacenters", 1)
         return tuple(map(str, range(centres))) if centres > 1 else ()
 
@@ -355,7 +357,7 @@ class Scenario(
     @cached_property
     def transport(self) -> str:
         """`tcp` or `datagram`."""
-        own, policy = self.wire.transport, self.policy_class
+        own, policy = self.link_used.transport, self.policy_class
         if own == "datagram" and policy.datagrams is None:
             return "tcp"
         return policy.transport if own == "policy" else own
@@ -371,8 +373,8 @@ class Scenario(
     def lookahead_us(self) -> int:
         """The smallest one-way latency any link can give."""
         # a visitor may stand in the same region as its server
-        near = 2 * max(1, len(self.wire.regions)) if self.clients else 0
-        return self.wire.lookahead_us(max(self.nodes, near))
+        near = 2 * max(1, len(self.link_used.regions)) if self.clients else 0
+        return self.link_used.lookahead_us(max(self.nodes, near))
 
     @cached_property
     def load_us(self) -> int:

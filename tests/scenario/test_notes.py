@@ -97,7 +97,7 @@ def test_points_and_regions_take_units_and_without_them_are_said(tmp_path: Path)
         )
         with warnings.catch_warnings(record=True) as said:
             warnings.simplefilter("always")
-            wire = from_dict(read_toml(tmp_path / "a.toml")).wire
+            wire = from_dict(read_toml(tmp_path / "a.toml")).link_used
         return wire, [str(one.message) for one in said]
 
     units, silent = scenario(('"1ms"', '"4ms"', '"90ms"'), '"40ms"')

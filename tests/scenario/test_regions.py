@@ -34,7 +34,7 @@ def link_of(tmp_path: Path, text: str, table: str) -> Link:
     """The link of a scenario's file that names one of regions beside it."""
     (tmp_path / "far.csv").write_text(text)
     (tmp_path / "s.toml").write_text(f"policy = 'abd'\nnodes = 4\n[link]\n{table}\n")
-    return from_dict(read_toml(tmp_path / "s.toml")).wire
+    return from_dict(read_toml(tmp_path / "s.toml")).link_used
 
 
 def test_pings_become_regions_with_names_and_jitter(tmp_path: Path) -> None:

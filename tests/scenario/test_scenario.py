@@ -106,8 +106,8 @@ def test_every_duration_may_carry_its_unit() -> None:
         found.service_us,
     ) == (60_000_000, 2_000_000, 50)
     assert (found.clock_offset_us, found.trace_us) == ((1000, -2000, 0), (9_000_000, 11_000_000))
-    parts = found.wire.latency.parts  # type: ignore[union-attr]
-    assert (found.wire.floor_us, parts[0].of, parts[1].plus_us) == (200, Exponential(75), 3000)
+    parts = found.link_used.latency.parts  # type: ignore[union-attr]
+    assert (found.link_used.floor_us, parts[0].of, parts[1].plus_us) == (200, Exponential(75), 3000)
     assert found.faults == (
         Fault(shape="flapping", at_us=10_000_000, for_us=5_000_000, period_us=500_000),
         Fault(kind="skew", nodes=(1,), at_us=12_000_000, offset_us=-5000),
@@ -267,7 +267,7 @@ def test_a_measured_file_stands_beside_the_scenario(tmp_path: Path) -> None:
     (tmp_path / "rtt.txt").write_text("0.4\n2\n")
     link = '[link]\nlatency = { shape = "samples", file = "rtt.txt", unit = "ms" }\n'
     (tmp_path / "mine.toml").write_text('\ufeffpolicy = "rdbms"\n' + link)
-    latency = from_dict(read_toml(tmp_path / "mine.toml")).wire.latency
+    latency = from_dict(read_toml(tmp_path / "mine.toml")).link_used.latency
     assert latency == Samples(times_us=(400, 2000), counts=(1, 1))
 
 

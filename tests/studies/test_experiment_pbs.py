@@ -135,7 +135,7 @@ def test_each_key_is_written_once_and_read_at_the_commit_and_once_later():
 def test_on_the_wan_one_replica_is_local_drawn_apart_for_write_and_read():
     setup = Setup(fit="wan")
     assert writers(setup) == readers(setup) == [3, 4, 5]
-    link = scenario_of(setup).wire
+    link = scenario_of(setup).link_used
     for coordinator in writers(setup):
         assert sorted(link.distance_us(coordinator, replica) for replica in range(3)) == [
             0,

@@ -69,8 +69,11 @@ def test_every_combination_is_a_line_of_its_own_and_says_where_it_stands():
         ("deadline=2s", lambda one: one.workload.deadline_us == 2_000_000),
         ("workload.keys=7", lambda one: one.workload.keys == 7),
         ("quiet=3s", lambda one: one.quiet_us == 3_000_000),
-        ("link=lan", lambda one: not one.wire.regions),
-        ("loss=0.1", lambda one: one.wire.loss == 0.1 and one.wire.regions),  # the rest stays
+        ("link=lan", lambda one: not one.link_used.regions),
+        (
+            "loss=0.1",
+            lambda one: one.link_used.loss == 0.1 and one.link_used.regions,
+        ),  # the rest stays
         (
             "settings.election_timeout=2s",
             lambda one: one.policy_settings.election_timeout_us == 2 * 10**6,
