@@ -3,6 +3,20 @@
 Decides: nothing. A program that imports one gets the value that it last had.
 """
 
+_POSTGRES: dict[str, object] = {
+    "TIMES": (
+        "wal_receiver_timeout_us",
+        "wal_sender_timeout_us",
+        "wal_receiver_status_interval_us",
+        "wal_retrieve_retry_interval_us",
+    ),
+    "WAITS": (
+        "monitor_interval_us",
+        "failover_timeout_us",
+        "query_timeout_us",
+        "connect_timeout_us",
+    ),
+}
 VALUES: dict[str, dict[str, object]] = {
     "capray.choose.answer": {
         "CUT_WISH": "Everybody answered, and one truth: no setting.",
@@ -81,34 +95,8 @@ VALUES: dict[str, dict[str, object]] = {
     },
     "capray.policies.patroni.replica": {"OWN_PATIENCE_US": 2_000_000},
     "capray.policies.postgres.receiver": {"SYN_US": 900_000},
-    "capray.policies.postgres.replica": {
-        "TIMES": (
-            "wal_receiver_timeout_us",
-            "wal_sender_timeout_us",
-            "wal_receiver_status_interval_us",
-            "wal_retrieve_retry_interval_us",
-        ),
-        "WAITS": (
-            "monitor_interval_us",
-            "failover_timeout_us",
-            "query_timeout_us",
-            "connect_timeout_us",
-        ),
-    },
-    "capray.policies.postgres.settings": {
-        "TIMES": (
-            "wal_receiver_timeout_us",
-            "wal_sender_timeout_us",
-            "wal_receiver_status_interval_us",
-            "wal_retrieve_retry_interval_us",
-        ),
-        "WAITS": (
-            "monitor_interval_us",
-            "failover_timeout_us",
-            "query_timeout_us",
-            "connect_timeout_us",
-        ),
-    },
+    "capray.policies.postgres.replica": _POSTGRES,
+    "capray.policies.postgres.settings": _POSTGRES,
     "capray.policies.redis.paths": {"NEVER": -(1 << 62), "ABORT_US": 900_000},
     "capray.policies.redis.settings": {
         "TIMES": (

@@ -11,7 +11,7 @@ from __future__ import annotations
 
 import re
 import tomllib
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any, NamedTuple
 
@@ -190,3 +190,16 @@ def database_name(policy: str, settings: Mapping[str, Any], nodes: int) -> str:
     return LOOK.names.get(key, policy).format(
         nodes=nodes, majority=copies // 2 + 1, write=write, read=read
     )
+
+
+def listed(names: Sequence[str], last: str = "and") -> str:
+    """`A`, `A and B`, `A, B and C`."""
+    return f" {last} ".join([", ".join(names[:-1]), names[-1]] if names[1:] else names)
+
+
+def encodes(encoding: str, text: str) -> bool:
+    """Whether a terminal has these letters."""
+    try:
+        return bool(text.encode(encoding))
+    except (UnicodeEncodeError, LookupError):
+        return False

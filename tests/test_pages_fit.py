@@ -92,8 +92,8 @@ def index() -> str:
     return index_page(
         {INCIDENT: incident_card(telling_of(file_of(INCIDENT)))},
         clicks(story()),
-        "Everybody got an answer, but 47% of reads were out of date.",
         Measured(headline(cut)[0], wide, narrow),
+        "Everybody got an answer, but 47% of reads were out of date.",
     )
 
 

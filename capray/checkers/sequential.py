@@ -26,7 +26,7 @@ from capray.checkers.linearizable import DEFAULT_BUDGET, MEMORY_BYTES, lineariza
 from capray.checkers.precedence import NotDistinct, Precedence, in_time
 from capray.checkers.values import canonical
 from capray.checkers.verdict import Evidence, Verdict, evidence_of, verdict_on
-from capray.checkers.writes import refutation, write_order
+from capray.checkers.writes import refutation, show_op, write_order
 from capray.record.record import Operation
 
 # of the budget: what a guess at the order of the writes counts for (both take some 50 ms on a
@@ -129,7 +129,7 @@ def verify_order(
     pure = [model.pure(call) for call in calls]
     for i, op in enumerate(ops):
         if op.type == "ok" and not pure[i] and order[i] is None:
-            return evidence_of(ops, [i], f"{_show(op)} has no place in it")
+            return evidence_of(ops, [i], f"{show_op(op)} has no place in it")
     ranked = sorted(
         [
             i
@@ -147,7 +147,7 @@ def verify_order(
         line = states.setdefault(ops[i].key, [(0, model.start(initial))])
         after = model.step(line[-1][1], calls[i])
         if after is ILLEGAL:
-            return evidence_of(ops, [i], f"{_show(ops[i])} is not legal where it stands")
+            return evidence_of(ops, [i], f"{show_op(ops[i])} is not legal where it stands")
         line.append((r, after))
     return _place_reads(ops, model, initial, calls, rank, states)
 
@@ -167,7 +167,7 @@ def _place_reads(
         now = at.get(op.process, 0)
         if i in rank:
             if rank[i] <= now:
-                told = f"{_show(op)} stands before what its process had done or seen"
+                told = f"{show_op(op)} stands before what its process had done or seen"
                 return evidence_of(ops, [i], told)
             if op.type == "ok":
                 at[op.process] = rank[i]
@@ -181,18 +181,11 @@ def _place_reads(
         while k < len(line) and model.step(line[k][1], calls[i]) is ILLEGAL:
             k += 1
         if k == len(line):
-            problem = f"{_show(op)} is legal nowhere after what its process had done or seen"
+            problem = f"{show_op(op)} is legal nowhere after what its process had done or seen"
             return evidence_of(ops, [i], problem)
         cursor[op.process, op.key] = k
         at[op.process] = max(now, line[k][0])
     return None
-
-
-def _show(op: Operation) -> str:
-    return (
-        f"{op.f} {op.key or ''} {op.result if op.value is None else op.value!r} by process "
-        f"{op.process} at {op.invoke}"
-    )
 
 
 # ---- the search ----------------------------------------------------------------------------------

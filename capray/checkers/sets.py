@@ -34,6 +34,7 @@ from capray.checkers.counters import show
 from capray.checkers.precedence import pairs_in_time
 from capray.checkers.set_reads import Broken, Judged, Rule, Story, members, propagated, settled
 from capray.checkers.verdict import Evidence, end_of, evidence_of
+from capray.record.record import Operation
 
 TWICE = "an element is added twice: answers do not tell which add they saw"
 
@@ -364,3 +365,8 @@ def _explains(story: Story, order: Sequence[int]) -> bool:
         elif op.f != "remove":
             held[op.key] = held.get(op.key, 0) | 1 << n
     return True
+
+
+def removed_levels(ops: Sequence[Operation]) -> dict[str, Judged] | Evidence:
+    """`levels_of`, for programs written for earlier versions."""
+    return levels_of(Story(ops))

@@ -29,13 +29,13 @@ def refutation(ops: Sequence[Operation], order: Precedence) -> Evidence | None:
     evidence."""
     if order.thin:
         i = order.thin[0]
-        return evidence_of(ops, [i], f"{_show(ops[i])}: nothing wrote that value")
+        return evidence_of(ops, [i], f"{show_op(ops[i])}: nothing wrote that value")
     _initial_first(order)
     cycle = _saturate(order)
     if not cycle:
         return None
     shown = [order.ops[e] for e in cycle]
-    steps = " -> ".join(_show(ops[i]) for i in shown)
+    steps = " -> ".join(show_op(ops[i]) for i in shown)
     return Evidence(
         problem=f"each must come before the next, and the last before the first: {steps}",
         operations=shown,
@@ -43,9 +43,10 @@ def refutation(ops: Sequence[Operation], order: Precedence) -> Evidence | None:
     )
 
 
-def _show(op: Operation) -> str:
+def show_op(op: Operation) -> str:
+    """An operation as evidence names it."""
     return (
-        f"{op.f} {op.key or ''} {op.result if op.f == 'read' else op.value!r} by process "
+        f"{op.f} {op.key or ''} {op.result if op.value is None else op.value!r} by process "
         f"{op.process} at {op.invoke}"
     )
 

@@ -112,10 +112,6 @@ class EtcdClient(Library):
             pause = ROUND_PAUSE_US - tenth + self.stream.below(2 * tenth)
             self.later(pause, self._try_again, request.id)
 
-    def _try_again(self, number: int) -> None:
-        if number in self.waiting:
-            self.on_request(self.waiting[number])
-
     def forget(self, request: int) -> int | None:
         self.tries.pop(request, None)
         return super().forget(request)

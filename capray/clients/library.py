@@ -184,6 +184,11 @@ class Library(Replica):
             result = asked[1] if adds and outcome == "ok" else read
             self.reply(update.id, "fail" if f == "read" else outcome, result, error)
 
+    def _try_again(self, number: int) -> None:
+        """Place a request anew, unless it is over."""
+        if number in self.waiting:
+            self.on_request(self.waiting[number])
+
     # ---- for libraries to override ---------------------------------------------------------------
     def choose(self, request: Request) -> None:
         """The user asks: `call` a server."""

@@ -84,10 +84,6 @@ class RenewedLocks(Library):
         """Try for a lock once more, a little later."""
         self.later(self.settings.retry_us, self._try_again, request.id)
 
-    def _try_again(self, number: int) -> None:
-        if number in self.waiting:
-            self.on_request(self.waiting[number])
-
     def _renew(self, lock: str) -> None:
         if lock in self.held:
             self.later(self.settings.ttl_us // 3, self._renew, lock)

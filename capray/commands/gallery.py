@@ -22,7 +22,7 @@ from capray.errors import InputError, wrong
 from capray.files import replace_file
 
 if TYPE_CHECKING:
-    from capray.play.gallery import Card, Measured
+    from capray.play.gallery import Measured
 
 AFTER_LESSON = {
     "report.html": "See it measured",
@@ -85,7 +85,7 @@ def build(out: Path, results: Path | None, url: str, touch: bool = False) -> Pat
     if url:
         write_previews(out, list(cards))
     page = out / "index.html"
-    replace_file(page, index_page(cards, clicks.clicks(told, touch), cut_notes(), measured, touch))
+    replace_file(page, index_page(cards, clicks.clicks(told, touch), measured, cut_notes(), touch))
     return page
 
 
@@ -98,7 +98,7 @@ class Job(NamedTuple):
     touch: bool = False
 
 
-def write_incident(job: Job) -> Card:
+def write_incident(job: Job) -> str:
     """Write an incident's page, its player and its picture. Returns its card for the first page."""
     from capray.play.card import card
     from capray.play.gallery import incident_card
@@ -125,7 +125,7 @@ def cut_notes() -> str:
     return in_words(trial_of(run_here(trial.scenario, trial.seed)))
 
 
-def _counted(cards: Iterator[Card], count: int) -> Iterator[Card]:
+def _counted(cards: Iterator[str], count: int) -> Iterator[str]:
     """The cards as they come, counted on a terminal."""
     for number, card in enumerate(cards, 1):
         show_line(f"{number} of {count} incidents")
@@ -144,7 +144,7 @@ def write_previews(out: Path, names: list[str]) -> None:
         raise InputError(f"url: {why}")
 
 
-def write_lesson(out: Path, touch: bool) -> None:
+def write_lesson(out: Path, touch: bool = False) -> None:
     """Write the lesson's page."""
     from capray.play.cast import stage_of
     from capray.play.page import page

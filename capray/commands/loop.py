@@ -17,9 +17,8 @@ from html import escape
 from textwrap import wrap
 from typing import Any, NamedTuple
 
-from capray.look import DARK, FONT, LIGHT, LOOK, Cast
+from capray.look import DARK, FONT, LIGHT, LOOK, Cast, listed
 from capray.report.figures.svg import Drawing
-from capray.report.headline import listed
 
 CLOSING = "One truth, or an answer for everybody. Not both."
 FIRST_S, CUT_S, ASKED_S, TOLD_S, LAST_S = 4.0, 1.5, 0.9, 2.0, 3.0  # seconds that a picture stays

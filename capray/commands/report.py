@@ -167,7 +167,8 @@ def _told_story(manifest: dict[str, Any]) -> ToldStory | None:
     if not kept:
         return None
     from capray.play.moments import films_of, is_busy
-    from capray.play.story_page import tables, web
+    from capray.play.page import web
+    from capray.play.story_page import tables
     from capray.play.told import telling_of_raw
 
     told = telling_of_raw(kept["story"], Path(kept["name"]))

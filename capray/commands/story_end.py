@@ -18,12 +18,11 @@ from capray.commands.helps import answer_of, came_of
 from capray.commands.story import run_here, tell
 from capray.commands.terminal_line import columns
 from capray.errors import Failed, duration_us
-from capray.look import took
+from capray.look import listed, took
 from capray.measures.expectations import Seen
 from capray.measures.measure import measure
 from capray.play.helps import Table, changed_settings, helps_of, table_of
 from capray.play.incidents import file_of, incidents
-from capray.play.plain import listed
 from capray.report.story import Line, Told, print_story
 from capray.scenario.story import story_from_dict, variants_of, varied
 from capray.scenario.written import read_toml

@@ -18,7 +18,7 @@ from capray.commands.fault_notes import asked_of, fault_notes, never_begun, note
 from capray.commands.terminal_line import columns
 from capray.commands.trial_table import NO_PAGE, page_of
 from capray.errors import show_us
-from capray.look import database_name, mark
+from capray.look import database_name, encodes, mark
 from capray.measures.definition import Definition
 from capray.measures.measure import DEFINED, DEFINITIONS
 from capray.measures.phases import column
@@ -76,14 +76,6 @@ def describe(
     page = NO_PAGE if out is None else f"Open it: {out / 'report.html'}"
     for line in page_of(trial, name, record, measurement, notes, columns(), ascii, page):
         console.print(line)
-
-
-def encodes(encoding: str, text: str) -> bool:
-    """Whether a terminal has these letters."""
-    try:
-        return bool(text.encode(encoding))
-    except (UnicodeEncodeError, LookupError):
-        return False
 
 
 def _whole(

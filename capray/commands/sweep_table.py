@@ -12,9 +12,8 @@ from collections.abc import Iterator, Sequence
 from rich.console import Console
 from rich.text import Text
 
-from capray.commands.summary import encodes
 from capray.commands.terminal_line import columns, wrapped
-from capray.look import TERMINAL, mark, percent
+from capray.look import TERMINAL, encodes, mark, percent
 from capray.report.cut import BOTH, GROUPS, NONE_DID, THEOREM, Cut, Store
 from capray.report.headline import headline
 

@@ -20,7 +20,7 @@ from capray.checkers.linearizable import DEFAULT_BUDGET
 from capray.checkers.logs import ONE_LOG
 from capray.checkers.transactions.steps import steps_of
 from capray.checkers.verdict import Evidence
-from capray.look import TERMINAL, took
+from capray.look import TERMINAL, encodes, took
 from capray.record.record import Operation
 from capray.report.told_history import Told
 
@@ -45,7 +45,7 @@ def print_answer(
     where it was asked for; `is_one`: no other file is checked; `is_drawn`: a figure was asked
     for."""
     console = Console(file=out or sys.stdout, highlight=False, soft_wrap=True, markup=False)
-    ascii = not _can_write(console.encoding, GUILTY)
+    ascii = not encodes(console.encoding, GUILTY)
     for line in _lines(checked, told, proof, ascii):
         console.print(line)
     if is_one or told is not None:
@@ -156,13 +156,6 @@ def as_json(checked: Any, out: TextIO) -> str:
     }
     written = (getattr(out, "encoding", None) or "utf-8").lower().startswith("utf")
     return json.dumps(some, ensure_ascii=not written, separators=(",", ":"))
-
-
-def _can_write(encoding: str, sign: str) -> bool:
-    try:
-        return bool(sign.encode(encoding))
-    except (UnicodeEncodeError, LookupError):
-        return False
 
 
 def _count(number: int, noun: str) -> str:

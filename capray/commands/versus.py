@@ -12,10 +12,9 @@ from pathlib import Path
 from rich.console import Console
 from rich.text import Text
 
-from capray.commands.summary import encodes
 from capray.commands.terminal_line import columns, wrapped
 from capray.commands.trial_table import NO_PAGE
-from capray.look import TERMINAL, dots, mark, percent
+from capray.look import TERMINAL, dots, encodes, mark, percent
 from capray.report.cut import Served, Store
 from capray.report.told_comparison import DASH, MINUS, Versus
 

@@ -47,7 +47,7 @@ from capray.measures.columns import HistoryColumns, reads_by_place, with_columns
 from capray.measures.definition import Definition, defined
 from capray.measures.holdings import KeyHoldings
 from capray.measures.observed import Observed
-from capray.measures.phases import PHASES, column
+from capray.measures.phases import PHASES, Calendar, column
 from capray.measures.staleness import sibling_reads, stale_among
 from capray.record.record import Operation
 
@@ -238,3 +238,15 @@ def orders_of(keys: Mapping[str, KeyHoldings]) -> dict[tuple[str | None, Hashabl
         for value, write in holdings.number.items()
         if holdings.orders[write]
     }
+
+
+def ordered_staleness(
+    history: Sequence[Operation],
+    keys: Mapping[str, KeyHoldings] | None,
+    calendar: Calendar,
+    initial: Any = None,
+) -> Row:
+    """`measure`, for programs written for earlier versions."""
+    seen = Observed(history, calendar, initial)
+    seen.keys = None if keys is None else dict(keys)
+    return measure(seen) or ordered_columns(seen, None)

@@ -32,13 +32,15 @@ def worst(moments: Sequence[Moment], database: int = 0) -> int:
     return next((kinds.index(kind) for kind in (WRONG, NONE) if kind in kinds), len(kinds) - 1)
 
 
-def three(moments: Sequence[Moment], shows: Sequence[str] = ()) -> list[Moment]:
+def three(
+    moments: Sequence[Moment], still: int | None = None, shows: Sequence[str] = ()
+) -> list[Moment]:
     """The moment that went wrong, what came of it, and how it ended; where that is less, what led
-    to it. `shows`: the times of other moments."""
+    to it. `still`: another moment to begin at; `shows`: the times of three others."""
     if shows:
         times = [duration_us(at, "shows") for at in shows]
         return [min(moments, key=lambda one: abs(one.at - at)) for at in times]
-    first = worst(moments)
+    first = worst(moments) if still is None else still
     kind, end = moments[first].cells[0].kind, len(moments) - 1
     like = [i for i, one in enumerate(moments) if i > first and one.cells[0].kind == kind]
     gone = [i for i in like if moments[i].cells[0].told.endswith(" gone")]
@@ -58,7 +60,7 @@ def card(told: Telling) -> str:
     film, cast, moments = films_of(side.shown)[0], Cast(), moments_of(side.shown)
     for moment in moments:  # colours are those of the story's page
         draw_machines(film, moment.key, moment.cells[0].at, cast)
-    chosen = three(moments, told.shows)
+    chosen = three(moments, told.still, told.shows)
     wrong = any(moment.cells[0].kind == WRONG for moment in chosen)
     top = drawing.heading(told.title, told.line, "said" if wrong else "ink")
     wide = (WIDTH - 2 * EDGE - GAP * (len(chosen) - 1)) / len(chosen)

@@ -259,8 +259,9 @@ class Camera:
                     ends.get(id(operation)),
                     side,
                     i in findings.stale,
-                    gone.get(i),
+                    gone.get(i) is not None,
                     "" if operation.session is None else self.people[operation.session],
+                    gone.get(i),
                 )
                 for i, (operation, side) in enumerate(zip(record.history, findings.sides))
             ],
@@ -292,8 +293,9 @@ def operation_shown(
     end: tuple[int, str] | None,
     side: str,
     stale: bool,
-    gone: int | None,
+    lost: bool,
     who: str,
+    gone: int | None = None,
 ) -> Asked:
     """An operation for the page; `end`: when its client was told, and what its node did then."""
     at_once = end is not None and operation.type == "ok" and end[0] == operation.invoke
@@ -310,7 +312,7 @@ def operation_shown(
         error=operation.error if end else None,
         side=side,
         stale=stale,
-        lost=gone is not None,
+        lost=lost,
         gone=gone,
         why=why,
         then=past(why),

@@ -19,7 +19,8 @@ from capray.play.card import worst
 from capray.play.incidents import chapters, first_shown
 from capray.play.machines import machines_svg
 from capray.play.moments import films_of, is_busy, moments_of
-from capray.play.story_page import static_page, web
+from capray.play.page import web
+from capray.play.story_page import static_page
 from capray.play.told import Telling
 
 FRAMES = 7  # of a card
@@ -63,6 +64,7 @@ CARD = """
 <a class="card" href="{name}.html" data-still="{still}" data-is="{harm}|{database}">
 <div class="film">{frames}<span class="bar"></span></div>
 <div class="about"><h3>{title}</h3><p>{line}</p><small>{database}</small></div></a>"""
+_IS = re.compile(r'data-is="(.*?)\|(.*?)"')  # a card's harm and database
 FRAME = """<div class="frame {kind}{on}"><span class="says">{says}</span>{machines}
 <span class="heard">{told}</span></div>"""
 CHIP = '<button type="button" aria-pressed="false" data-is="{0}">{0} <small>{1}</small></button>'
@@ -76,27 +78,24 @@ class Measured(NamedTuple):
     narrow: str
 
 
-class Card(NamedTuple):
-    """An incident on the first page: how it went wrong, in which database, and the card itself."""
-
-    harm: str
-    database: str
-    drawn: str
-
-
 def index_page(
-    cards: Mapping[str, Card], clicks: str, met: str, measured: Measured, touch: bool = False
+    cards: Mapping[str, str],
+    lesson: str | Mapping[str, str],
+    measured: Measured,
+    met: str = "",
+    touch: bool = False,
 ) -> str:
-    """`cards`: by incident; `clicks`: of capray.play.clicks; `met`: what a cut did to the people of
-    capray.play.notes, in a sentence; `touch`: the site has own.html."""
+    """`cards`: by incident; `lesson`: of capray.play.clicks, or pictures by `four_looks`; `met`: what
+    a cut did to the people of capray.play.notes, in a sentence; `touch`: the site has own.html."""
+    kinds = _IS.findall("".join(cards.values()))
     order = dict.fromkeys([*(name for name in first_shown() if name in cards), *cards])
     code = Path(__file__).with_name("notes.py").read_text(encoding="utf-8").split('"""')[2].strip()
     body = INDEX.format(
-        clicks=clicks,
+        clicks=lesson if isinstance(lesson, str) else lesson["lesson.svg"],
         count=len(cards),
-        harms=_chips(Counter(card.harm for card in cards.values()).items()),
-        databases=_chips(Counter(card.database for card in cards.values()).most_common()),
-        cards="".join(cards[name].drawn for name in order),
+        harms=_chips(Counter(harm for harm, _ in kinds).items()),
+        databases=_chips(Counter(database for _, database in kinds).most_common()),
+        cards="".join(cards[name] for name in order),
         lines=code.count("\n") + 1,
         code=escape(code),
         met=escape(met),
@@ -109,10 +108,10 @@ def index_page(
 
 
 def _chips(counted: Iterable[tuple[str, int]]) -> str:
-    return "".join(CHIP.format(escape(name), count) for name, count in counted)
+    return "".join(CHIP.format(name, count) for name, count in counted)
 
 
-def incident_card(told: Telling) -> Card:
+def incident_card(told: Telling) -> str:
     """An incident on the first page: a small film of its first database."""
     shown = told.sides[0].shown
     film, cast, moments = films_of(shown)[0], Cast(), moments_of(shown)
@@ -138,7 +137,7 @@ def incident_card(told: Telling) -> Card:
         if one.file == told.name
     )
     database = re.split(", | with | under ", policy_name(told.policy, len(film.names)))[0]
-    drawn = CARD.format(
+    return CARD.format(
         name=told.name,
         still=still - first,
         harm=escape(harm),
@@ -147,4 +146,3 @@ def incident_card(told: Telling) -> Card:
         title=escape(told.title),
         line=escape(told.line),
     )
-    return Card(harm, database, drawn)

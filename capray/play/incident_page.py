@@ -15,9 +15,10 @@ from capray.play.card import three
 from capray.play.helps import Cell, Table, Tried
 from capray.play.incidents import Incident, incidents
 from capray.play.machines import machines_svg
+from capray.play.moments import Cell as MomentCell
 from capray.play.moments import Moment, films_of, is_busy, moments_of, verdict
-from capray.play.page import page
-from capray.play.story_page import static_page, tables, web
+from capray.play.page import page, web
+from capray.play.story_page import static_page, tables
 from capray.play.told import Side, Telling, for_player, source_words
 
 INCIDENT = """
@@ -64,7 +65,7 @@ def incident_page(told: Telling, url: str = "", picture: str = "", touch: bool =
     body = INCIDENT.format(
         **about,
         story=escape(f"{told.story}."),
-        poster="".join(_still(side, moment, cast) for moment in three(moments, told.shows)),
+        poster="".join(_still(side, moment, cast) for moment in three(moments, shows=told.shows)),
         frames=frames,
         player=player_file(told.name),
         helps=_helps(told.helps) if told.helps else "",
@@ -115,15 +116,16 @@ def _still(side: Side, moment: Moment, cast: Cast) -> str:
     )
 
 
+def _panel(name: str, cell: MomentCell, machines: str) -> str:
+    told, small = escape(cell.told), escape(cell.small)
+    return PANEL.format(
+        kind=cell.kind, name=escape(name), machines=machines, told=told, small=small
+    )
+
+
 def _frame(side: Side, moment: Moment, cast: Cast) -> str:
     panels = (
-        PANEL.format(
-            kind=cell.kind,
-            name=escape(name),
-            machines=_machines(side, column, moment, cast),
-            told=escape(cell.told),
-            small=escape(cell.small),
-        )
+        _panel(name, cell, _machines(side, column, moment, cast))
         for column, (name, cell) in enumerate(zip(side.columns, moment.cells))
     )
     return FRAME.format(at=took(moment.at), says=_says(moment), sides="".join(panels))
@@ -132,16 +134,7 @@ def _frame(side: Side, moment: Moment, cast: Cast) -> str:
 def _end(side: Side) -> str:
     """The film's last frame: the verdicts."""
     films = films_of(side.shown)
-    panels = (
-        PANEL.format(
-            kind=cell.kind,
-            name=escape(name),
-            machines="",
-            told=escape(cell.told),
-            small=escape(cell.small),
-        )
-        for name, cell in zip(side.columns, map(verdict, films))
-    )
+    panels = (_panel(name, cell, "") for name, cell in zip(side.columns, map(verdict, films)))
     return FRAME.format(at="In the end", says=films[0].verdict.question, sides="".join(panels))
 
 

@@ -61,8 +61,8 @@ class Findings(NamedTuple):
     sides: list[str]
     stale: frozenset[int]
     lost: frozenset[int]
-    unread: frozenset[int]
-    versions: frozenset[int]
+    unread: frozenset[int] = frozenset()
+    versions: frozenset[int] = frozenset()
 
 
 def judge(record: Record) -> Findings:

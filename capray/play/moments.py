@@ -11,13 +11,12 @@ from collections.abc import Iterator, Sequence
 from itertools import pairwise
 from typing import Any, NamedTuple
 
-from capray.look import percent
+from capray.look import listed, percent
 from capray.measures.expectations import READS
 from capray.play.film import Asked, Film
 from capray.play.instant import LEADS, Instant, has_locks
 from capray.play.judge import CALM_US, looked_at
 from capray.play.money import ROWS, shown_at
-from capray.play.plain import listed
 from capray.play.stage import Scene, Shown
 from capray.play.verdict import NO, OPEN
 from capray.play.writes import FEW
@@ -269,3 +268,8 @@ def _state(film: Film, at: int) -> Cell:
     both, alone = ("both have it", "has it") if locks else ("both lead", "leads")
     wrong = len(own) > 1 and film.verdict.truth == NO
     return Cell(f"{listed(own)} {both if len(own) > 1 else alone}", "", WRONG if wrong else "", at)
+
+
+def is_lost(film: Film, op: Asked) -> bool:
+    """`op.lost`, for programs written for earlier versions."""
+    return op.lost

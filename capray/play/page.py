@@ -53,10 +53,10 @@ def page(shown: Shown, after: Mapping[str, str] = {}, command: str = "capray pla
         .replace("</", "<\\/")
         .replace("<!--", "<\\u0021--")
     )
-    return Template(_text("page.html")).substitute(
+    return Template(web("page.html")).substitute(
         POLICY=ALLOWED + ("; connect-src 'self'" if shown.live else ""),
         TITLE=html.escape(shown.title),
-        STYLE=f"{look.css()}\n{_text('style.css')}",
+        STYLE=f"{look.css()}\n{web('style.css')}",
         SHOWN=data,
         AFTER=" ".join(links),
         SCRIPT=script(),
@@ -73,9 +73,10 @@ def _packed(data: bytes) -> bytes:
 def script() -> str:
     """The modules as one: their names differ, so what one imports of another is simply there."""
     return "\n".join(
-        _EXPORTED.sub("", _EXPORT.sub("", _IMPORT.sub("", _text(f"{name}.js")))) for name in MODULES
+        _EXPORTED.sub("", _EXPORT.sub("", _IMPORT.sub("", web(f"{name}.js")))) for name in MODULES
     )
 
 
-def _text(name: str) -> str:
+def web(name: str) -> str:
+    """A file of web/."""
     return (files("capray.play") / "web" / name).read_text(encoding="utf-8")

@@ -10,6 +10,7 @@ import re
 from collections.abc import Sequence
 from functools import lru_cache
 
+from capray.look import listed
 from capray.replica import Doing
 
 ALONE = "needs no other machine to agree"
@@ -146,8 +147,3 @@ def _need(others: int, reached: Sequence[str], what: str = " to agree") -> str:
         return f"needs {machines}{what}, and can reach none"
     whom = listed(reached) if len(reached) <= 3 else str(len(reached))
     return f"needs {machines}{what}, and can reach {'only ' * (others > len(reached))}{whom}"
-
-
-def listed(names: Sequence[str], last: str = "and") -> str:
-    """`A`, `A and B`, `A, B and C`."""
-    return f" {last} ".join([", ".join(names[:-1]), names[-1]] if names[1:] else names)

@@ -9,7 +9,7 @@ from __future__ import annotations
 import re
 
 from capray.errors import show_us
-from capray.play.plain import listed
+from capray.look import listed
 from capray.scenario.shapes import REST, SHAPES
 from capray.scenario.steps import ANY, TRANSACTIONS, Step, show_value
 from capray.scenario.story import NOTHING

@@ -9,13 +9,13 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from html import escape
-from importlib.resources import files
 
 from capray import look
 from capray.look import Cast, took
 from capray.play.instant import has_locks
 from capray.play.machines import machines_svg
 from capray.play.moments import Cell, Moment, films_of, is_busy, moments_of, verdict
+from capray.play.page import web
 from capray.play.told import Side, Telling
 
 PAGE = """<!doctype html>
@@ -53,11 +53,6 @@ def static_page(title: str, body: str, style: str = "", script: str = "", head: 
         body=body,
         script=f"<script>{script}</script>" if script else "",
     )
-
-
-def web(name: str) -> str:
-    """A file of web/."""
-    return (files("capray.play") / "web" / name).read_text(encoding="utf-8")
 
 
 def story_page(told: Telling) -> str:

@@ -38,6 +38,7 @@ class Telling(NamedTuple):
     source: str
     policy: str
     sides: tuple[Side, ...]
+    still: int | None = None  # the moment that its picture begins at, if not the worst
     shows: tuple[str, ...] = ()
     story: str = ""
     helps: Table | None = None

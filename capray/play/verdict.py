@@ -12,14 +12,13 @@ from typing import NamedTuple
 
 import msgspec
 
-from capray.look import took
+from capray.look import listed, took
 from capray.measures.harms import harms
 from capray.measures.locks import at_once, holds
 from capray.measures.observed import LOCKS
 from capray.measures.phases import is_ok
 from capray.play.judge import Findings
 from capray.play.people import without_news
-from capray.play.plain import listed
 from capray.play.writes import FEW, both_told_yes, cut_at, is_whole
 from capray.record.record import FaultWindow, Operation, Record
 

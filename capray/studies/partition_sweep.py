@@ -126,6 +126,8 @@ FURTHER = (  # at the full scale
     _set_up("cassandra QUORUM, RF 3", "Cassandra on 3 of {nodes}, 2 must agree", "cassandra", "majority", **QUORUM),
 )  # fmt: skip
 VARIANTS = (*SET_UPS, *FURTHER)
+# as earlier versions had them
+SETTINGS = {one.label: one.settings for one in VARIANTS if one.policy == "cassandra"}
 LARGE = ("rdbms", "zookeeper", "write-all", "cassandra")  # policies that are tried on 25 nodes too
 AT_ALL_SIZES = tuple(variant.label for variant in VARIANTS if variant.policy in LARGE)
 ALL_DURATIONS = ("0s", "1s", "2s", "5s", "10s", "20s", "43s", "60s", "90s")

@@ -21,7 +21,7 @@ from typing import Any, NamedTuple
 from capray.errors import Failed, InputError, with_place, wrong
 from capray.record.record import Record
 from capray.scenario.scenario import Scenario
-from capray.studies.answers import Answer, agreement, answers_table
+from capray.studies.answers import Answer, agreement, answers_table, number, table
 from capray.studies.labels import with_coordinates
 from capray.studies.page import Page, Part, write_study
 from capray.sweep.earlier import RENAMED
@@ -212,3 +212,21 @@ def one_of(field: str, asked: Sequence[str] | None, known: Sequence[str]) -> lis
         if name not in known:
             raise wrong(field, name, "one of " + "; ".join(known))
     return list(dict.fromkeys(asked or known))
+
+
+def what_differs(
+    real: str,
+    found: Sequence[Answer],
+    measures: Mapping[str, str],
+    place: Callable[[Answer], str],
+    decimals: int = 1,
+) -> Part:
+    """The answers whose `real` value lies outside of the simulated trials, and why."""
+    rows = []
+    for one in (one for one in found if not one.within):
+        both = one["least"], one["most"]
+        ends = (round(x, decimals) if isinstance(x, float) else x for x in both)
+        values = number(one.published), " to ".join(dict.fromkeys(map(number, ends)))
+        rows.append((place(one), measures[one.measure], *values, one["why"] or ""))
+    heads = ("setting", "measure", real, "simulated", "why")
+    return Part(f"What differs from {real}", table(heads, rows))

@@ -51,7 +51,7 @@ def test_results_stand_alone_without_the_files_that_were_measured(tmp_path):
     file.unlink()
     held = {"shape": "samples", "times_us": (400, 2000), "counts": (1, 1)}
     assert sweep.base["link"]["latency"] == held
-    assert scenario_of(sweep, points(sweep)[0], 0).wire.latency.times_us == (400, 2000)
+    assert scenario_of(sweep, points(sweep)[0], 0).link_used.latency.times_us == (400, 2000)
     assert with_files_read(TINY) == TINY
 
 

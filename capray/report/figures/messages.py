@@ -14,7 +14,7 @@ from typing import NamedTuple
 from capray import look
 from capray.look import LIGHT, percent
 from capray.report.figures.dots import NARROW, WIDE
-from capray.report.figures.svg import Drawing, even_lines
+from capray.report.figures.svg import Drawing
 
 COUNT, DEEP = 100, 4  # dots of a setting, and the rows that they stand in
 LEGEND = (
@@ -45,7 +45,7 @@ def draw_messages(
     stands alone."""
     figure = Messages(wide, colours)
     if titled:
-        figure.title(title)
+        figure.title(title, wide)
     figure.legend()
     for heading, fates in groups.items():
         figure.y += 28
@@ -64,13 +64,6 @@ class Messages(Drawing):
         super().__init__(form.width, dict(colours))
         self.wide, self.pitch, self.left = wide, form.pitch, form.left
         self.right = form.left + COUNT / DEEP * form.pitch
-
-    def title(self, said: str) -> None:
-        """The bold sentence, in lines about as long as one another."""
-        for line in even_lines(said, 50 if self.wide else 32):
-            self.y += 32 if self.wide else 24
-            self.text(0, line, 26 if self.wide else 18, weight=700)
-        self.y += 12
 
     def legend(self) -> None:
         """What a dot means."""

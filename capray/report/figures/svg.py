@@ -26,6 +26,13 @@ class Drawing:
         self.y = 0.0
         self.parts: list[str] = []
 
+    def title(self, said: str, wide: bool) -> None:
+        """The bold sentence, in lines about as long as one another."""
+        for line in even_lines(said, 50 if wide else 32):
+            self.y += 32 if wide else 24
+            self.text(0, line, 26 if wide else 18, weight=700)
+        self.y += 12
+
     def text(
         self,
         x: float,

@@ -19,7 +19,7 @@ from typing import Any
 from capray.errors import wrong
 from capray.record.record import Operation, Record
 from capray.scenario.scenario import Scenario
-from capray.studies.answers import Answer, answer_of, bounded, grouped, number, table
+from capray.studies.answers import Answer, answer_of, bounded, grouped
 from capray.studies.kafka_cuts.measured import (
     AT_S,
     EVENTS,
@@ -32,7 +32,7 @@ from capray.studies.kafka_cuts.measured import (
     Setting,
 )
 from capray.studies.page import Page, Part
-from capray.studies.study import Study, every_answer
+from capray.studies.study import Study, every_answer, what_differs
 from capray.sweep.grid import Grid, Sweep, Variant
 from capray.sweep.results import Row
 from capray.sweep.stats import summarize
@@ -197,19 +197,7 @@ def page(sweep: Sweep, rows: Sequence[Row], found: list[Answer]) -> Page:
 
 def differences(found: list[Answer]) -> Part:
     """The medians that lie outside of the simulated trials, and why."""
-    rows = [
-        (
-            one.place,
-            MEASURES[one.measure],
-            number(one.published),
-            " to ".join(number(one[end] and round(one[end], 1)) for end in ("least", "most")),
-            one["why"] or "",
-        )
-        for one in found
-        if not one.within
-    ]
-    heads = ("setting", "measure", "a real Kafka", "simulated", "why")
-    return Part("What differs from a real Kafka", table(heads, rows))
+    return what_differs("a real Kafka", found, MEASURES, lambda one: one.place)
 
 
 STUDY = Study(

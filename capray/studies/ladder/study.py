@@ -33,8 +33,8 @@ from capray.checkers import evidence
 from capray.checkers.linearizable import linearizable
 from capray.checkers.models import model_named
 from capray.errors import InputError
+from capray.look import listed
 from capray.report.figures.style import INK, Look, style
-from capray.report.headline import listed
 from capray.studies.answers import Answer, grouped
 from capray.studies.answers import table as html_table
 from capray.studies.drawing import dots

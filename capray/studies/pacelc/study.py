@@ -28,10 +28,9 @@ from typing import Any
 import plotly.graph_objects as go
 
 from capray.errors import duration_us, wrong
-from capray.look import LINES
+from capray.look import LINES, listed
 from capray.report.figures.style import COLOURS as COLOUR_RING
 from capray.report.figures.style import INK, MARKERS, Look, hollow, style
-from capray.report.headline import listed
 from capray.studies.answers import Answer, grouped
 from capray.studies.answers import table as html_table
 from capray.studies.drawing import dots, panels

@@ -27,7 +27,7 @@ from capray.errors import duration_us
 from capray.record.record import Record
 from capray.report.figures.style import looks, style
 from capray.scenario.scenario import Scenario
-from capray.studies.answers import Answer, answer_of, bounded, grouped, number, table
+from capray.studies.answers import Answer, answer_of, bounded, grouped
 from capray.studies.drawing import dots, trials_told
 from capray.studies.page import Page, Part
 from capray.studies.postgres_failover.measured import (
@@ -42,7 +42,7 @@ from capray.studies.postgres_failover.measured import (
     WHY,
     Real,
 )
-from capray.studies.study import Study, every_answer
+from capray.studies.study import Study, every_answer, what_differs
 from capray.sweep.grid import Grid, Sweep, Variant
 from capray.sweep.results import Row
 from capray.sweep.stats import summarize
@@ -272,19 +272,11 @@ def page(sweep: Sweep, rows: Sequence[Row], answers: list[Answer]) -> Page:
 
 def differences(beside: list[Answer], hosts: Mapping[str, str] = {}) -> Part:
     """The measures of real hosts (by label) that lie outside of the simulated trials, and why."""
-    rows = [
-        (
-            hosts.get(one["system"], one["system"].removeprefix(MEASURED)),
-            MEASURES[one.measure],
-            number(one.published),
-            " to ".join(number(round(one[end], 1)) for end in ("least", "most")),
-            one["why"] or "",
-        )
-        for one in beside
-        if not one.within
-    ]
-    heads = ("setting", "measure", "real hosts", "simulated", "why")
-    return Part("What differs from real hosts", table(heads, rows))
+
+    def place(one: Answer) -> str:
+        return hosts.get(one["system"]) or str(one["system"]).removeprefix(MEASURED)
+
+    return what_differs("real hosts", beside, MEASURES, place)
 
 
 def figure(marks: dict[tuple[str, str], Answer], cut: str) -> go.Figure:

@@ -13,9 +13,9 @@ from __future__ import annotations
 from argparse import ArgumentParser, Namespace
 from collections.abc import Sequence
 
-from capray.studies.answers import Answer, answer_of, grouped, number, table
-from capray.studies.page import Page, Part
-from capray.studies.study import Study, every_answer, one_of
+from capray.studies.answers import Answer, answer_of, grouped
+from capray.studies.page import Page
+from capray.studies.study import Study, every_answer, one_of, what_differs
 from capray.studies.transactions.measured import MEASURES, MEDIANS, NEVER, WHY
 from capray.studies.transactions.rows import PARTS, row_of
 from capray.studies.transactions.setups import SETUPS, Setup
@@ -81,22 +81,12 @@ def _answer(label: str, measure: str, real: str, trials: list[float | None]) -> 
 
 def page(sweep: Sweep, rows: Sequence[Row], answers: list[Answer]) -> Page:
     """How many agree, and those that do not."""
-    differ = [
-        (
-            one["setting"],
-            MEASURES[one.measure],
-            number(one.published),
-            " to ".join(dict.fromkeys(number(one[end]) for end in ("least", "most"))),
-            one["why"] or "",
-        )
-        for one in answers
-        if not one.within
-    ]
-    heads = ("setting", "measure", "real server", "simulated", "why")
+    within = sum(bool(one.within) for one in answers)
+    differs = what_differs("a real server", answers, MEASURES, lambda one: one["setting"], 4)
     return Page(
         answer=f"Of {len(answers)} medians of a real PostgreSQL, "
-        f"<b>{len(answers) - len(differ)}</b> lie among the simulated trials.",
-        parts=[*[Part("What differs", table(heads, differ))] * bool(differ), every_answer(answers)],
+        f"<b>{within}</b> lie among the simulated trials.",
+        parts=[*[differs] * (within < len(answers)), every_answer(answers)],
     )
 
 
