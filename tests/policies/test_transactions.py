@@ -72,6 +72,13 @@ def test_two_pay_from_one_account(
     assert (came(record), now["joint"], now.get("b")) == (["ok", bob], joint, b)
 
 
+def test_who_cannot_pay_has_thought_as_long_and_held_its_rows() -> None:
+    """As the real clients: those that were too poor took 10.8 ms, of which they thought 10."""
+    steps = "1s ann pays 500 from joint to a\n2s bob pays 80 from joint to b"
+    _, bob = tries_in(told(steps, {"style": "for_update"}, duration="7s").history)
+    assert bob.value["waited_us"] == pytest.approx(S, rel=0.05)
+
+
 def test_who_has_waited_goes_on_where_the_holder_rolls_back() -> None:
     """13.2.2: "If the first updater rolls back, then its effects are negated and the repeatable
     read transaction can proceed"."""

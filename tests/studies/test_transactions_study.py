@@ -4,8 +4,10 @@ from __future__ import annotations
 
 import os
 from argparse import Namespace
+from functools import cache
 
 import pytest
+from msgspec.structs import replace
 
 from capray.simulation.trial import simulate
 from capray.studies.transactions.measured import MEASURES, MEDIANS, NEVER, WHY
@@ -19,6 +21,7 @@ POINTS = {point.variant.label: point for point in points(SWEEP)}
 FULL = bool(os.environ.get("CAPRAY_FULL"))
 
 
+@cache
 def trial(label: str, seed: int = 0) -> Row:
     scenario = scenario_of(SWEEP, POINTS[label], seed)
     return {"label": label, **STUDY.row_of(scenario, simulate(scenario, seed))}
@@ -40,10 +43,32 @@ def test_a_silent_client_holds_its_rows_as_long_as_a_real_one(label: str) -> Non
 
 
 @pytest.mark.parametrize(
+    ("label", "measure", "least", "most"),
+    [
+        # with the client's time-out of 204 ms, not the server's of 208, it is 939 to 941
+        ("cut in a statement", "others_go_on", 943.5, 946.5),
+        # the server's FIN follows its last word; that alone would be sent 0.2 s later
+        ("cut 20 s; idle 10 s", "client_hears", 20.25, 20.55),
+    ],
+)
+def test_a_server_sends_again_when_a_real_one_did(
+    label: str, measure: str, least: float, most: float
+) -> None:
+    assert all(least < trial(label, seed)[measure] < most for seed in range(4))
+
+
+def test_a_commit_that_waits_at_the_old_primary_to_the_end_is_unknown() -> None:
+    scenario = scenario_of(SWEEP, POINTS["failover, synchronous"], 0)
+    record = simulate(replace(scenario, duration_us=8_000_000))
+    unknown = [one.session for one in record.history if one.type == "info"]
+    assert max(unknown) >= 4 and STUDY.row_of(scenario, record)["unknown"] == len(unknown)
+
+
+@pytest.mark.parametrize(
     ("label", "measure", "slack"),
     [
         ("on call; read committed", "nobody", 5),
-        ("cut halfway", "paid_twice", 15),
+        ("cut halfway", "retry_waits", 0),  # the server's last answer is never confirmed
         *[
             ("read, write; serializable, scans", "refused", 5),
             ("read, write; read committed", "lost_updates", 60),
@@ -55,7 +80,12 @@ def test_a_silent_client_holds_its_rows_as_long_as_a_real_one(label: str) -> Non
     ],
 )
 def test_a_share_is_near_the_real_one(label: str, measure: str, slack: float) -> None:
-    assert trial(label)[measure] == pytest.approx(float(MEDIANS[label][measure]), abs=slack)
+    assert trial(label, 0)[measure] == pytest.approx(float(MEDIANS[label][measure]), abs=slack)
+
+
+def test_about_half_of_the_commits_that_are_cut_halfway_are_paid_twice() -> None:
+    shares = [trial("cut halfway", seed)["paid_twice"] for seed in range(3)]
+    assert sum(shares) / 3 == pytest.approx(float(MEDIANS["cut halfway"]["paid_twice"]), abs=15)
 
 
 def test_the_page_says_what_differs_and_why() -> None:

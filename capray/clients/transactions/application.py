@@ -228,6 +228,8 @@ class Application(Libpq):
             self._broke_off(why)
 
     def on_message(self, src: int, message: Any) -> None:
+        if isinstance(message, sql.Terminate):  # why has come before it
+            return
         if not isinstance(message, (sql.Opened, sql.Outcome)):
             super().on_message(src, message)
         elif self.socket is None or self.socket.name != message.session:

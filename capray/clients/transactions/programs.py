@@ -54,10 +54,10 @@ def pay(order: Order, how: ApplicationSettings) -> Program:
     seen = {}
     for row in (payer,) if in_place else rows:
         [seen[row]] = yield Sql(FOR_UPDATE if how.style == "for_update" else SELECT, (row,))
+    yield THINK
     if seen[payer] < order.amount:
         yield Sql(COMMIT)
         return
-    yield THINK
     for row in rows:
         change = changes[row]
         yield Sql(ADD, (row,), change) if in_place else Sql(SET, (row,), seen[row] + change)

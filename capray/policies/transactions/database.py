@@ -119,7 +119,8 @@ class Database:
     def _idle_too_long(self, session: Session) -> None:
         if session.transaction is not None and session.statement is None:
             session.socket.send(Outcome(session.socket.name, [], error=sql.IDLE))
-            session.socket.forget()  # and its kernel goes on sending that
+            session.socket.send(sql.Terminate(session.socket.name))  # its FIN: a second segment
+            session.socket.forget()  # and its kernel goes on sending both
             self._lost(session)
 
     def terminate(self) -> None:

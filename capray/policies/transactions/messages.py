@@ -77,7 +77,7 @@ class Interrupt(Message, frozen=True, tag="session:cancel"):
 
 
 class Terminate(Message, frozen=True, tag="session:terminate"):
-    """The application has closed its connection, or its kernel has for it."""
+    """One end has closed its connection, or its kernel has for it."""
 
     session: str
 

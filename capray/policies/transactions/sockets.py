@@ -4,6 +4,8 @@ Decides: whether what was sent is confirmed, when keepalives are sent, who learn
 May not know: what is said on the connection.
 
 - What was sent and is not confirmed is given up after TCP_USER_TIMEOUT, or else after 15 tries.
+- The time-out is 0.2 s and the smoothed round trip (RFC 6298), in which a delayed acknowledgement
+  counts: Linux 6.18 has 204 ms at a client, and 208 ms at a server whose client has paused once.
 - Keepalives go out only while all is confirmed. So an end that waits with nothing to send learns
   nothing for two hours.
 - A kernel that gives up forgets the connection. Its one reset is not sent again, so in a cut the
@@ -11,7 +13,7 @@ May not know: what is said on the connection.
 
 The network retransmits messages, and has no packets that are simply lost. So an acknowledgement, a
 keepalive and a reset are each one try of a dial: the other kernel answers it, whatever its process
-does, and a cut swallows it.
+does, and a cut swallows it. Messages themselves are sent again after the link's one time-out.
 """
 
 from __future__ import annotations
@@ -28,6 +30,7 @@ from capray.replica.tcp import (
     abandoned_at,
     retransmission_at,
     runs_out,
+    whole_jiffies,
 )
 
 KEEPALIVE_IDLE_US, KEEPALIVE_INTERVAL_US, KEEPALIVE_COUNT = 7_200_000_000, 75_000_000, 9
@@ -59,6 +62,8 @@ class Socket:
         self.forgotten = False  # by the other end, which this one cannot know yet
         self.heard_at = self.owner.elapsed
         self.unconfirmed_since = -1
+        self.probed_at = -1
+        self.round_trip_us = 0  # smoothed
         self.keepalives = 0  # sent since anything was heard
         self.keepalive_at = 0  # when the next is due, once one was sent
         self.looks_at = NEVER_US
@@ -73,7 +78,10 @@ class Socket:
             self._look_at(self.unconfirmed_since + DELAYED_ACK_US)
 
     def heard(self) -> None:
-        """A packet has come."""
+        """A packet has come. Had it come later, an acknowledgement would have gone before it."""
+        if self.unconfirmed_since >= 0:
+            took = min(self.owner.elapsed - self.unconfirmed_since, DELAYED_ACK_US)
+            self.round_trip_us += (took - self.round_trip_us) // 8
         self.heard_at, self.unconfirmed_since, self.keepalives = self.owner.elapsed, -1, 0
 
     def close(self) -> None:
@@ -110,15 +118,16 @@ class Socket:
         since, boot = self.unconfirmed_since, self.owner.kernel_phase
         if now < since + DELAYED_ACK_US:
             return since + DELAYED_ACK_US
+        rto_us = max(RTO_US, whole_jiffies(RTO_FIRST_US + self.round_trip_us))
         if limit := self.kernel.patience.user_timeout_us:
             # from the first time-out on, which follows the tail loss probe: 2.4 s and 10.4 s seen
-            ends = abandoned_at(runs_out(since, RTO_US, boot), limit, RTO_US, boot)
+            ends = abandoned_at(runs_out(since, rto_us, boot), limit, rto_us, boot)
         else:
-            ends = retransmission_at(since, since + GIVE_UP_US, RTO_US, boot, alone=True)
+            ends = retransmission_at(since, since + GIVE_UP_US, rto_us, boot, alone=True)
         if now >= ends:
             return None
-        self.kernel.dial(self.peer, PROBE, self.name)
-        return min(ends, retransmission_at(since, now + 1, RTO_US, boot, alone=True))
+        self._probe(now)
+        return min(ends, retransmission_at(since, now + 1, rto_us, boot, alone=True))
 
     def _keep_alive(self, now: int) -> int | None:
         """tcp_keepalive_timer; when to look again, None: never."""
@@ -134,8 +143,12 @@ class Socket:
             return None
         self.keepalives += 1
         self.keepalive_at = runs_out(now, patience.interval_us, boot)
-        self.kernel.dial(self.peer, PROBE, self.name)
+        self._probe(now)
         return min(self.keepalive_at, now + patience.idle_us)
+
+    def _probe(self, now: int) -> None:
+        self.probed_at = now
+        self.kernel.dial(self.peer, PROBE, self.name)
 
     def _give_up(self) -> None:
         if self.unconfirmed_since >= 0:
@@ -181,5 +194,5 @@ class Kernel:
         elif what == RESET or socket.forgotten:
             socket.close()
             socket.lost(CLOSED)
-        else:
-            socket.heard()
+        elif not own or socket.unconfirmed_since <= socket.probed_at:
+            socket.heard()  # an acknowledgement is none of what was sent after it was asked for

@@ -136,7 +136,7 @@ def failover(record: Record, tries: list[Operation]) -> Row:
         "gone_new_side": sum((one.session or 0) < 4 for one in gone),
         "old_last": (max(old) - FAILS_AT_US) / S if old else None,
         "half_gone": sum(now - books.first[row] != ledger[row] for row, now in books.now.items()),
-        "unknown": sum(one.type == "info" and one.value["ended_us"] < record.end for one in tries),
+        "unknown": sum(one.type == "info" for one in tries),
         "gap": max(b - a for a, b in pairwise(new_side)) / S,
     }
 

@@ -34,7 +34,7 @@ class Setup(NamedTuple):
     part: str
     settings: Plain
     base: Plain
-    seconds: int
+    seconds: float
     nodes: int = 1
 
 
@@ -61,24 +61,28 @@ HOLDER, OTHERS, BLOCKER = 1, (2, 3), 4  # machines
 NONE: Given = {}
 NEVER, FOR_GOOD = "1h", -1
 WATCHED_S = 3120  # as long as the real sessions were
+# A link has one time-out. Where the server sends again it is the server's, which is a jiffy longer
+# (capray/policies/transactions/sockets.py).
+BY_SERVER: Plain = {**LOCAL["link"], "rto_us": 208_000}
 
 
 def _silent(
     cut_s: int, server: Given = NONE, client: Given = NONE, blocked_s: int = 0, **base: Any
 ) -> Setup:
     """It is cut off, and sends COMMIT a second later. With `blocked_s` its second UPDATE runs for
-    so long after the cut: a third client has that row."""
+    so long after the cut: a third client has that row. It was idle until just before."""
 
     def pays(machine: int, at: str, rows: str) -> Plain:
         return {"at": at, "node": machine, "f": "pay", "key": rows, "value": 1}
 
-    requests = [pays(HOLDER, "1s", "a,b"), *(pays(other, "3s", "a,c") for other in OTHERS)]
+    think, wanted = ("3.1s", "4.15s") if blocked_s else ("0s", "3s")
+    requests = [pays(HOLDER, "1s", "a,b"), *(pays(other, wanted, "a,c") for other in OTHERS)]
     cut = {"shape": "unplug", "nodes": [HOLDER], "at_us": SILENT_AT_US, "for_us": max(0, cut_s) * S}
     scenario = {
         "workload": {"rate": 0, "deadline": base.pop("deadline", "1s")},
         "transactions": {"style": "in_place", "think": 0},
         "clients": [
-            {"name": "holder", "settings": {"pause": "4.2s", **client}},
+            {"name": "holder", "settings": {"think": think, "pause": "4.2s", **client}},
             {"name": "other", "count": 2, "settings": {"retry": "refused", "tries": 99}},
             {"name": "blocker", "settings": {"pause_us": SILENT_AT_US + blocked_s * S}},
         ],
@@ -95,21 +99,24 @@ def _keepalives(idle: int, interval: int, prefix: str = "tcp_") -> Plain:
 
 def _slow_commit(cut_s: int, **client: Any) -> Setup:
     """COMMIT is sent a second before the cut, and its disk takes two."""
-    return _silent(cut_s, {}, {"pause": "2.2s", **client}, disk=_constant(2 * S))
+    return _silent(cut_s, {}, {"pause": "2.2s", **client}, disk=_constant(2 * S), link=BY_SERVER)
 
 
 # ---- the link is cut at COMMIT -------------------------------------------------------------------
 TRIES, APART_US = 100, 50_000
 
 
-def _at_commit(there_us: int, back_us: int, pause_us: int = 0) -> Setup:
+def _at_commit(to_cut_us: int, on_us: int, pause_us: int = 0) -> Setup:
     """Each client pays once, and is cut off for 3 s: between 0.15 of a COMMIT's time before that is
-    sent, and as much after its answer. Here a cut takes all that is in flight, so one that is near
-    the server is a link whose way there is the long one."""
-    trip = there_us + back_us
+    sent, and as much after its answer. The cut is `to_cut_us` from the client, the server `on_us`
+    beyond it. Here a cut takes all that is in flight, so each way ends at the cut, and the last
+    answer's way on to the client is a pause. One try in six took four round trips more (17 of 110
+    in the run that was kept), and so was cut that much earlier in its course."""
+    trip, there_us, back_us = 2 * (to_cut_us + on_us), to_cut_us, 2 * on_us
+    pause_us += to_cut_us
     commit = trip + 500 + 150  # with the disk, and a process that wakes
-    # a dial, the startup packet, three statements
-    cut = 2 * back_us + 4 * trip + pause_us + commit * 115 // 100
+    # a dial and the startup packet, three statements
+    cut = 4 * back_us + 3 * (there_us + back_us) + pause_us + commit * 115 // 100
     starts = [S + number * APART_US for number in range(TRIES)]
     how = {"style": "in_place", "think": 0, "jitter_us": commit * 130 // 100, "pause_us": pause_us}
     scenario = {
@@ -131,7 +138,7 @@ def _at_commit(there_us: int, back_us: int, pause_us: int = 0) -> Setup:
             {
                 "shape": "unplug",
                 "nodes": [machine],
-                "at_us": at + cut - there_us + back_us,
+                "at_us": at + cut - 4 * trip * (machine % 6 == 0),
                 "for": "3s",
             }
             for machine, at in enumerate(starts, 1)
@@ -164,7 +171,7 @@ def _forks(commit: str, names: str, standbys: int = 1, quick: bool = False) -> S
         ],
     }
     settings = {"standbys": list(range(1, standbys + 1)), "synchronous_commit": commit}
-    settings["synchronous_standby_names"] = names
+    settings |= {"synchronous_standby_names": names}
     return Setup("fork", settings, scenario, 1 if quick else 4, 1 + standbys)
 
 
@@ -174,7 +181,10 @@ FAILS_AT_US = 2 * S
 
 def _failover(killed: bool = False, cancels: str = "0s", **settings: Any) -> Setup:
     """An operator promotes the standby after 5 s, which took 0.23 s. On that busy machine a
-    transfer took 22 ms: here each of its four statements takes 4. Clients paused for 11.5 ms."""
+    transfer took 22 ms: here each of its four statements takes 4. Clients paused for 11.5 ms.
+    The 5 s began when a kill was over, 0.1 s after clients had met it. In the eight runs that
+    were kept, clients began their last transfers at 24.4 s, and what still waited a second later
+    was ended."""
     timeouts = {"tcp_user_timeout": "2s", "keepalives_idle": "1s", "keepalives_interval": "1s"}
     fault = {"kind": "crash-process", "nodes": [0]} if killed else {"shape": "0|1"}
     sides = [{"name": "new side", "beside": 1}, {"name": "old side", "beside": 0}]
@@ -186,9 +196,11 @@ def _failover(killed: bool = False, cancels: str = "0s", **settings: Any) -> Set
         | {"cancel_after": cancels, **timeouts},
         "clients": [{**side, "count": 4} for side in sides[: 1 if killed else 2]],
         "faults": [{**fault, "at_us": FAILS_AT_US}],
+        "quiet": "1s",
     }
-    settings |= {"standby": 1, "promote_at_us": FAILS_AT_US + 5_230_000, "after_promotion": "alone"}
-    return Setup("failover", settings, {**LOCAL, **scenario}, 27, 2)
+    promoted = FAILS_AT_US + 100_000 * killed + 5_230_000
+    settings |= {"standby": 1, "promote_at_us": promoted, "after_promotion": "alone"}
+    return Setup("failover", settings, {**LOCAL, **scenario}, FAILS_AT_US / S + 24.4, 2)
 
 
 COMMITTED, REPEATABLE, SERIALIZABLE = "read-committed", "repeatable-read", "serializable"
@@ -212,8 +224,8 @@ SETUPS = {
     "cut 300 s": _silent(300),
     "cut for good": _silent(FOR_GOOD),
     "cut for good; keepalives 70 s": _silent(FOR_GOOD, _keepalives(40, 10), {"pause": NEVER}),
-    "cut 20 s; idle 10 s": _silent(20, {IDLE: "10s"}),
-    "cut 60 s; idle 10 s": _silent(60, {IDLE: "10s"}),
+    "cut 20 s; idle 10 s": _silent(20, {IDLE: "10s"}, link=BY_SERVER),
+    "cut 60 s; idle 10 s": _silent(60, {IDLE: "10s"}, link=BY_SERVER),
     "cut 20 s; keepalives 25 s": _silent(20, _keepalives(10, 5)),
     "cut 60 s; keepalives 25 s": _silent(60, _keepalives(10, 5)),
     "cut 60 s; user time-out 10 s": _silent(60, GIVES_UP),
@@ -232,11 +244,11 @@ SETUPS = {
     "cut in COMMIT": _slow_commit(FOR_GOOD),
     "cut in COMMIT; the client's keepalives": _slow_commit(FOR_GOOD, **_keepalives(10, 5, "")),
     "cut 20 s in COMMIT": _slow_commit(20),
-    "near": _at_commit(50, 50),
-    "near, after a pause": _at_commit(50, 50, 100_000),
-    "cut halfway": _at_commit(10_000, 10_000),
-    "cut halfway, after a pause": _at_commit(10_000, 10_000, 100_000),
-    "cut at the server": _at_commit(20_000, 50),
+    "near": _at_commit(25, 25),
+    "near, after a pause": _at_commit(25, 25, 100_000),
+    "cut halfway": _at_commit(5000, 5000),
+    "cut halfway, after a pause": _at_commit(5000, 5000, 100_000),
+    "cut at the server": _at_commit(10_000, 25),
     "asynchronous": _forks("on", ""),
     "synchronous": _forks("on", "*"),
     "synchronous, quick": _forks("on", "*", quick=True),
