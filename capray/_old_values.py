@@ -17,6 +17,15 @@ _POSTGRES: dict[str, object] = {
         "connect_timeout_us",
     ),
 }
+_PACELC: dict[str, object] = {
+    "DURING": (
+        "availability_during_read",
+        "availability_during_write",
+        "availability_worst_node_during",
+        "stale_share_during",
+        "lost_writes",
+    )
+}
 VALUES: dict[str, dict[str, object]] = {
     "capray.choose.answer": {
         "CUT_WISH": "Everybody answered, and one truth: no setting.",
@@ -216,27 +225,11 @@ VALUES: dict[str, dict[str, object]] = {
         "TITLES": {"elections": "Time without a leader", "splits": "Split votes"}
     },
     "capray.studies.members": {"FIRST": 30, "SECOND_STEP": 70, "BETWEEN": " | "},
-    "capray.studies.pacelc": {
-        "DURING": (
-            "availability_during_read",
-            "availability_during_write",
-            "availability_worst_node_during",
-            "stale_share_during",
-            "lost_writes",
-        )
-    },
+    "capray.studies.pacelc": _PACELC,
     "capray.studies.pacelc.page": {
         "HEADS": {"delay": "Latency against delay", "plane": "The PACELC plane"}
     },
-    "capray.studies.pacelc.trials": {
-        "DURING": (
-            "availability_during_read",
-            "availability_during_write",
-            "availability_worst_node_during",
-            "stale_share_during",
-            "lost_writes",
-        )
-    },
+    "capray.studies.pacelc.trials": _PACELC,
     "capray.studies.pacelc_page": {
         "HEADS": {"slopes": "Slopes", "delay": "Latency against delay", "plane": "The PACELC plane"}
     },
