@@ -18,9 +18,10 @@ from capray.look import database_name, policy_name
 from capray.play.incidents import incidents
 from capray.play.stage import Stage, Store
 from capray.policies import load
-from capray.scenario.scenario import from_dict
+from capray.scenario.scenario import Scenario, from_dict
 from capray.scenario.settings import fields_of
 from capray.scenario.story import story_from_dict, variants_of, varied
+from capray.scenario.transactions import PREFIX, applications
 from capray.scenario.workload import Workload
 from capray.scenario.written import read_toml
 
@@ -97,26 +98,22 @@ def stage_of_raw(
 
 def _by_what_differs(stores: list[Store]) -> list[Store]:
     """The stores titled by what tells them apart, where they are one policy's: who has to agree, or
-    the one setting in which they differ."""
+    the one setting in which they or their applications differ."""
     scenarios = [store.story.scenario() for store in stores]
     if len(stores) < 2 or len({one.policy for one in scenarios}) > 1:
         return stores
-    fields = fields_of(type(scenarios[0].policy_settings))
     names = [database_name(one.policy, asdict(one.policy_settings), one.nodes) for one in scenarios]
     if len(set(names)) == len(stores):
         return [replace(store, title=name) for store, name in zip(stores, names)]
-    differ = [
-        name
-        for name in fields
-        if len({str(getattr(one.policy_settings, name)) for one in scenarios}) > 1
-    ]
+    values = [_settings_of(one) for one in scenarios]
+    differ = [name for name in values[0] if len({str(one.get(name)) for one in values}) > 1]
     if len(differ) != 1:
         return stores
     (name,) = differ
     titled = []
-    for store, scenario in zip(stores, scenarios):
-        value = getattr(scenario.policy_settings, name)
-        said = name.removesuffix("_us").replace("_", " ")
+    for store, scenario, own in zip(stores, scenarios, values):
+        value = own.get(name)
+        said = name.removeprefix(PREFIX).removesuffix("_us").replace("_", " ")
         if isinstance(value, bool):
             said = f"with {said}" if value else f"without {said}"
         else:
@@ -124,7 +121,14 @@ def _by_what_differs(stores: list[Store]) -> list[Store]:
             said = f"with {said} {shown}"
         title = f"{policy_name(scenario.policy, scenario.nodes)} {said}"
         titled.append(replace(store, title=title))
-    return titled
+    return titled if len({one.title for one in titled}) == len(stores) else stores
+
+
+def _settings_of(scenario: Scenario) -> dict[str, Any]:
+    """Its policy's, and those of its first application with transactions."""
+    first = [*applications(scenario).values()][:1]
+    own = {PREFIX + name: value for how in first for name, value in asdict(how).items()}
+    return asdict(scenario.policy_settings) | own
 
 
 def _is_log(policy: str) -> bool:
@@ -179,20 +183,22 @@ def _store(name: str, plain: dict[str, Any]) -> Store:
 
 def _set(sides: Sequence[dict[str, Any]], pair: str) -> None:
     """`KEY=VALUE` for every store that has such a setting; `2.KEY=VALUE` for the second alone.
-    Raises InputError where none has."""
+    `transactions.KEY` is the application's. Raises InputError where none has."""
     name, equals, value = pair.partition("=")
+    of_application, name = PREFIX in name, name.replace(PREFIX, "", 1)
     number, dot, rest = name.partition(".")
     if not equals or not name or (dot and not number.isdecimal()):
         raise wrong("--set", pair, "KEY=VALUE, or 2.KEY=VALUE for the second database alone")
     chosen = sides if not dot else sides[int(number) - 1 : int(number)]
     key = (rest if dot else name).replace("-", "_")
-    having = [one for one in chosen if _has(one.get("policy", "zookeeper"), key)]
+    table = "transactions" if of_application else "settings"
+    having = [one for one in chosen if of_application or _has(one.get("policy", "zookeeper"), key)]
     if not having:
         raise wrong(
             "--set", pair, "a setting of a database that is shown; capray policies lists them"
         )
     for one in having:
-        one["settings"] = {**one.get("settings", {}), key: value}
+        one[table] = {**one.get(table, {}), key: value}
 
 
 def _has(policy: str, key: str) -> bool:

@@ -96,3 +96,25 @@ def test_choose_moves_the_level_and_how_the_application_is_written() -> None:
         "serializable",
         "for_update",
     )
+
+
+RENT = {"policy": "rdbms", "nodes": 1, "steps": "1s ann pays 80 from joint to shop"}
+LOCKED = {"locked": {"transactions": {"style": "for_update"}}}
+
+
+def test_columns_are_titled_by_what_their_applications_do_otherwise() -> None:
+    def titles(**more: object) -> list[str]:
+        return [one.title for one in stage_of_raw({**RENT, "variants": LOCKED | more}).stores]
+
+    styles = ("read_then_write", "for_update")
+    assert titles() == [f"A single server with style {style}" for style in styles]
+    strict = titles(strict={"settings": {"isolation": "serializable"}})
+    assert strict == ["A single server", "locked", "strict"]
+
+
+def test_play_sets_what_the_application_does() -> None:
+    given = ["transactions.think=2s", "1.transactions.style=in_place"]
+    stores = stage_of_raw({**RENT, "variants": LOCKED}, settings=given).stores
+    assert [one.story.scenario().transactions for one in stores] == [
+        {"think": "2s", "style": style} for style in ("in_place", "for_update")
+    ]
