@@ -24,7 +24,7 @@ Block = tuple[list[int], int]  # latencies in microseconds, the last first; the 
 # and little more for a long block than for a short one.
 SHORT: Final = 32
 LONG: Final = MOST
-KEPT: Final = 2_000  # blocks, of 4 or 14 KB
+KEPT: Final = 12_000  # short blocks, some 4 KB each: one for each lane of 100 nodes
 
 _1, _DRAW = np.uint64(1), 0x1FFFFF
 
@@ -38,11 +38,14 @@ class Drawer:
         self.low, self.step = levels[:-1], np.diff(levels)
         # by a lane's state, between two outputs, and its floor
         self.drawn: dict[tuple[int, int], Block] = {}
+        self.kept = 0  # as many short blocks would be as large
 
     def draw(self, lanes: list[tuple[int, int]], length: int = SHORT) -> None:
         """Draw the next block, of so many outputs, of lanes that stand at these (state, floor)."""
-        if len(self.drawn) > KEPT:
+        if self.kept > KEPT:
             self.drawn.clear()
+            self.kept = 0
+        self.kept += len(lanes) * length // SHORT
         z = outputs(np.array([[state] for state, _ in lanes], dtype=np.uint64), length)
         times = self._thirds(z)
         bins = times >> 9
