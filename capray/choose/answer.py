@@ -17,9 +17,8 @@ from capray.choose.question import Setting, command, differing, names_of
 from capray.choose.race import Standing
 from capray.choose.sentences import Sentences, values_of
 from capray.choose.trials import Trials
-from capray.look import percent
+from capray.look import listed, percent
 from capray.policies.configuration import configuration
-from capray.report.headline import listed
 
 DASH = "\u2013"
 FEW = 4  # settings: of so few all are shown beside the one that is best

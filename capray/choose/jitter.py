@@ -15,7 +15,7 @@ from capray.choose.findings import Findings
 from capray.choose.question import Question, Setting
 from capray.choose.sentences import Sentences
 from capray.errors import show_us
-from capray.report.headline import listed
+from capray.look import listed
 from capray.scenario.distributions import Constant
 
 PART = 10  # of the longest distance
@@ -25,7 +25,7 @@ MOST = 2  # numbers that are named
 
 def jitter_us(settings: Sequence[Setting]) -> int:
     """The mean of the jitter that is tried; 0 where a link has one of its own, or no distances."""
-    links = [one.scenario.wire for one in settings]
+    links = [one.scenario.link_used for one in settings]
     if not all(
         link.regions and isinstance(link.latency, Constant) and not (link.between or link.by_class)
         for link in links

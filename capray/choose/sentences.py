@@ -14,8 +14,7 @@ from capray.choose.findings import Findings
 from capray.choose.question import Setting, differing
 from capray.choose.wishes import is_dilemma
 from capray.errors import UNITS_US, duration_us
-from capray.look import policy_name
-from capray.report.headline import listed
+from capray.look import listed, policy_name
 
 CUT_WISH = "Everybody answered, and one truth: no setting."
 CUT_WHY = (

@@ -234,8 +234,7 @@ def print_answer(answer: Answer, page: Path | None = None) -> None:
     from rich.text import Text
 
     from capray.choose.answer import DASH
-    from capray.commands.summary import encodes
-    from capray.look import TERMINAL
+    from capray.look import TERMINAL, encodes
 
     console = Console(file=sys.stdout, highlight=False, soft_wrap=True, markup=False)
     bold, faint = TERMINAL["answer"], TERMINAL["faint"]

@@ -9,7 +9,6 @@ What is part of a set-up (which node is the primary) or of the simulation has no
 
 from __future__ import annotations
 
-import re
 from collections.abc import Mapping
 from math import ceil
 
@@ -179,7 +178,6 @@ FILES: dict[str, Files] = {
         "postgresql.conf": SERVER,
     },
 }
-NAME = re.compile(r"(?:sentinel )?([a-z][\w.-]*)[ :=]+(?:mymaster )?'?\{")
 
 
 def configuration(policy: str, settings: Mapping[str, object]) -> dict[str, list[str]]:
@@ -200,12 +198,6 @@ def configuration(policy: str, settings: Mapping[str, object]) -> dict[str, list
         if lines:
             files[file] = list(dict.fromkeys(lines))
     return files
-
-
-def real_name(policy: str, setting: str) -> str:
-    """What the real store calls a setting; its own name where that has none."""
-    forms = (known.get(setting, "") for known in FILES.get(policy, {}).values())
-    return next((found[1] for form in forms if (found := NAME.match(form))), setting)
 
 
 def _typed(value: object) -> str:

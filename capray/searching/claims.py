@@ -278,7 +278,7 @@ def _answers(ended: Ended) -> str:
     if not any(fault.until is None for fault in ended.record.faults) and (said := _silent(ended)):
         return said
     scenario = ended.trial.scenario
-    if (scenario.wire, scenario.storage) != (link_preset("lan"), disk_preset("ssd")):
+    if (scenario.link_used, scenario.storage) != (link_preset("lan"), disk_preset("ssd")):
         return ""  # slow ones may outlast the store's own time-outs
     for op in _undisturbed(scenario, ended.record):
         if unanswered(op) and op.error in (None, "timeout"):

@@ -117,6 +117,12 @@ def _losing(source: str) -> Claim:
     return Claim("none", source, loses=True)
 
 
+LESS = {  # as earlier versions had it
+    "patroni": {"": _losing("Patroni documentation, Replication modes"), "healthy": STRICTEST},
+    "kafka": {"": STRICTEST, "power": _losing("Kafka documentation, Replication")},
+}
+
+
 def _kafka(line: Line, settings: Any, nodes: int) -> Line:
     """Kafka documentation, Replication and Producer Configs. It leaves its log to the page cache:
     what the last replicas in sync lose with their power is gone, and one host may be all of them."""
@@ -289,7 +295,7 @@ class Promises:
     def _locks(self, scenario: Scenario) -> tuple[str, ...]:
         if not self.has_locks or not any(ask.f == "acquire" for ask in scenario.requests):
             return ()
-        usual = (scenario.wire, scenario.storage) == (link_preset("lan"), disk_preset("ssd"))
+        usual = (scenario.link_used, scenario.storage) == (link_preset("lan"), disk_preset("ssd"))
         in_time = usual and IN_TIME.issuperset(fault.kind for fault in scenario.faults)
         return ("one-holder", "fenced") if in_time else ("fenced",)
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from capray.policies import load
-from capray.policies.configuration import FILES, configuration, real_name
+from capray.policies.configuration import FILES, configuration
 
 
 def test_each_line_is_in_its_file_and_its_unit():
@@ -23,11 +23,6 @@ def test_lines_of_one_section_share_its_heading():
         "patroni", {"use_pg_rewind": True, "ttl_us": 20_000_000, "replication_slots": "false"}
     ).values()
     assert lines == ["ttl: 20", "postgresql:", "  use_pg_rewind: true", "  use_slots: false"]
-
-
-def test_a_setting_has_its_real_name_or_keeps_its_own():
-    names = [real_name("redis", one) for one in ("down_after", "min_replicas_to_write", "quorum")]
-    assert names == ["down-after-milliseconds", "min-replicas-to-write", "quorum"]
 
 
 @pytest.mark.parametrize("policy", FILES)
