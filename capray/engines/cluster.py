@@ -174,7 +174,7 @@ class Cluster:
             if name not in free:
                 raise wrong("scenario", name, "the further fields " + ", ".join(free))
         if isinstance(link, dict):
-            link = from_dict({"link": link, "nodes": nodes}).wire
+            link = from_dict({"link": link, "nodes": nodes}).link_used
         if isinstance(disk, dict):
             disk = from_dict({"disk": disk}).storage
         self.scenario = Scenario(

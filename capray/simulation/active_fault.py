@@ -9,7 +9,7 @@ for the event that sets it off, an `ActiveFault` does it, and a `FaultWindow` is
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from capray.replica import NEVER_US
 from capray.replica.streams import Stream
@@ -54,7 +54,7 @@ class ActiveFault:
         self.index = index
         self.fault = fault
         self.window = network.windows[index]
-        self.what: Any = fault.what
+        self.what = fault.what
         self.nodes = network.scenario.nodes
         self.leader = network.leader
         self.struck = tuple(

@@ -44,7 +44,7 @@ class Machine:
         self.stream = Stream(seed, "replica", node)
         self.disk = Disk(sync_times(table(scenario.storage), seed, node))
         self.service_us = scenario.service_us
-        self.kernel_phase = kernel_phase(seed, node, scenario.wire.one_kernel)
+        self.kernel_phase = kernel_phase(seed, node, scenario.link_used.one_kernel)
         # visitors' clocks are right
         self.own_offset_us = (*scenario.clock_offset_us, 0)[
             min(node, len(scenario.clock_offset_us))

@@ -42,7 +42,8 @@ from capray.simulation.wire import Wire
 
 
 class Node(Process):
-    """A node's state in one trial. `queue`: its event heap (engine `local`: all nodes share one)."""
+    """A node's state in one trial. `queue`: its event heap (engine `local`: all nodes share one).
+    Clocks, disk and `busy` are its `Machine`'s, effects its `Process`'s: one object, for speed."""
 
     __slots__ = ("blocking", "deadline_at", "load_us", "requests")
 

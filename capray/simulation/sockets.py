@@ -375,7 +375,7 @@ class Sockets:
         boot = self.boots.get(host, -1)
         if boot < 0:
             network = self.network
-            one_kernel = network.scenario.wire.one_kernel
+            one_kernel = network.scenario.link_used.one_kernel
             boot = self.boots[host] = kernel_phase(self.seed, host, one_kernel)
         return boot
 
