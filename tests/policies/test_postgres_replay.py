@@ -9,7 +9,8 @@ from typing import Any
 import pytest
 
 from capray import Cluster
-from capray.policies.postgres.replay import REPLAY_US
+from capray.policies.postgres.replay import REPLAY_US, waking_us
+from capray.replica import Stream
 
 S = 1_000_000
 
@@ -92,3 +93,9 @@ def test_with_hot_standby_feedback_vacuum_leaves_what_the_query_needs() -> None:
     cluster = conflict(hot_standby_feedback=True)
     assert cluster.write(0, "x", "new").type == "ok"
     assert cluster.advance("20ms").read(1, "x").result == "new"
+
+
+def test_no_process_waits_for_a_processor_where_the_machine_is_not_busy() -> None:
+    stream = Stream(0, "waking")
+    longest = {busy: max(waking_us(stream, busy) for _ in range(500)) for busy in (False, True)}
+    assert longest[False] < 500 and longest[True] > 3000

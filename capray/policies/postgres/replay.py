@@ -15,6 +15,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from capray.policies.postgres.wal import NO_ROW, VACUUM
+from capray.replica import Stream
 
 if TYPE_CHECKING:
     from capray.policies.postgres.server import Server
@@ -30,6 +31,13 @@ MEASURED = """
     4058 4350 9383
 """
 REPLAY_US = tuple(map(int, MEASURED.split()))
+AT_ONCE_US = REPLAY_US[:-5]  # without those that waited for a processor
+
+
+def waking_us(stream: Stream, busy: bool) -> int:
+    """How long it takes until a process that is woken has done its part."""
+    times = REPLAY_US if busy else AT_ONCE_US
+    return times[stream.below(len(times))]
 
 
 class Replay:
@@ -48,8 +56,7 @@ class Replay:
         """More of the log is on disk."""
         if not self.busy and self.applied < self.server.flushed:
             self.busy, self.received_at = True, self.owner.now
-            took = REPLAY_US[self.owner.stream.below(len(REPLAY_US))]
-            self.owner.later(took, self.advance)
+            self.owner.later(waking_us(self.owner.stream, self.settings.busy), self.advance)
 
     def advance(self) -> None:
         """Apply what is there, up to a record that has to wait."""

@@ -26,6 +26,8 @@ class ServerSettings(TransactionSettings, frozen=True):
         (where there is a synchronous one), this server's disk, nothing; manual 20.5.1: on
     standby_reads: whether the standby's own clients read there (hot_standby, manual 20.6.3: on,
         allows it); by choice: no
+    busy: whether a process that wakes now and then waits milliseconds for a processor, to replay
+        the log or to end a COMMIT; as on the measured machine: yes
     query_at: when a long query begins at each standby; microseconds; by choice: 0
     query_for: how long it runs; microseconds, 0: there is none; by choice: none
     vacuum_at: when the primary's VACUUM removes rows that it needs; microseconds, 0: never; by
@@ -63,6 +65,7 @@ class ServerSettings(TransactionSettings, frozen=True):
     standbys: tuple[int, ...] = ()
     synchronous_commit: Literal["on", "remote_apply", "remote_write", "local", "off"] = "on"
     standby_reads: bool = False
+    busy: bool = True
     query_at_us: int = 0
     query_for_us: int = 0
     vacuum_at_us: int = 0

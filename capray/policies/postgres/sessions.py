@@ -19,7 +19,7 @@ from typing import TYPE_CHECKING
 
 from capray.policies.driver import TERMINATED, Cancel, Result
 from capray.policies.postgres.locks import Row, Write
-from capray.policies.postgres.replay import REPLAY_US
+from capray.policies.postgres.replay import REPLAY_US, waking_us
 from capray.policies.postgres.wal import NO_ROW
 from capray.policies.transactions.database import Database
 from capray.policies.transactions.rows import Commit
@@ -73,7 +73,9 @@ class Sessions:
             write.wakes = True
             self.waking.append(write)
             if len(self.waking) == 1:
-                self.owner.later(REPLAY_US[self.owner.stream.below(len(REPLAY_US))], self._go_on)
+                self.owner.later(
+                    waking_us(self.owner.stream, self.server.settings.busy), self._go_on
+                )
 
     def _go_on(self) -> None:
         """Those that wait run one after another, in no order."""
