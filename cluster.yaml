@@ -1,4 +1,4 @@
-# A Ray cluster for capray on machines that one can reach by ssh: `ray up cluster.yaml`, then see docs/cluster.md.
+# A Ray cluster for capray on machines that one can reach by ssh: `ray up cluster.yaml`, then see docs/results.md.
 # For a cloud, only `provider` changes (type: aws, gcp, azure; Ray's documentation has each one's fields).
 cluster_name: capray
 provider:

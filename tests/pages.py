@@ -1,6 +1,7 @@
-"""The code of README and docs: its blocks, as a reader pastes them."""
+"""README and docs: their blocks of code, as a reader pastes them, and the form of their tables."""
 
 import re
+from collections.abc import Iterable, Sequence
 from pathlib import Path
 from typing import NamedTuple
 
@@ -20,3 +21,9 @@ class Block(NamedTuple):
 def blocks(page: Path) -> list[Block]:
     """A page's blocks, in order."""
     return [Block(*found) for found in _BLOCK.findall(page.read_text())]
+
+
+def rows(heading: Sequence[str], body: Iterable[Sequence[str]]) -> str:
+    """A table in Markdown."""
+    first, *others = ["| " + " | ".join(line) + " |\n" for line in (heading, *body)]
+    return "".join((first, "|---" * len(heading) + "|\n", *others))

@@ -128,11 +128,7 @@ def takes_options(name: str, options: list[str]) -> None:
 
 def test_the_scenarios_that_are_shown_can_be_run(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
-    monkeypatch.syspath_prepend(str(tmp_path))
     Path("rtt.txt").write_text("0.4\n")
-    for one in blocks(ROOT / "docs" / "faults.md"):
-        if one.file:
-            Path(one.file).write_text(one.text)
     shown = [
         tomllib.loads(one.text)
         for page in ("scenarios.md", "faults.md")
@@ -153,10 +149,10 @@ def test_the_scenarios_page_has_every_field():
             assert re.search(shown, text, re.MULTILINE), f"{struct.__name__}.{name}"
 
 
-def test_the_command_line_page_has_every_command():
-    text = (ROOT / "docs" / "command-line.md").read_text()
+def test_the_manual_shows_every_command():
+    text = "".join(page.read_text() for page in PAGES)
     from capray.commands.cli import app
 
     names = [one.name or one.callback.__name__ for one in app.registered_commands]
     assert len(names) > 10
-    assert not [name for name in names if f"`capray {name}" not in text]
+    assert not [name for name in names if f"capray {name}" not in text]

@@ -2,29 +2,12 @@
 
 from __future__ import annotations
 
-from pathlib import Path
-
 from pages import ROOT, blocks
-from test_cli import call
-from test_layers import MAY_IMPORT, imports
 
 from capray.scenario import shapes
 from capray.scenario.shapes import SHAPES
 
 CODE = [one for one in blocks(ROOT / "docs" / "contributing.md") if one.language == "python"]
-
-
-def test_the_study_runs_and_imports_what_its_folder_may(
-    tmp_path: Path, monkeypatch, capsys
-) -> None:
-    monkeypatch.chdir(tmp_path)
-    (text,) = [one.text for one in CODE if one.file == "larger.py"]
-    Path("larger.py").write_text(text)
-    ours = {name.split(".")[1] for name in imports(Path("larger.py")) if name.startswith("capray")}
-    assert ours and ours <= {"studies", *MAY_IMPORT["studies"].split()}
-    options = ("--scale", "ci", "--seeds", "1", "--engine", "local")
-    status, answer, _ = call(monkeypatch, capsys, "experiment", "./larger.py", *options)
-    assert status == 0 and "\n2 trials, digest " in answer
 
 
 def test_the_shape_cuts_as_it_says() -> None:

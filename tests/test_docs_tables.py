@@ -1,21 +1,27 @@
-"""Tables of docs/ that stand in the source too: the pages show what the source says.
+"""What stands between `<!-- mark -->` and `<!-- end -->` in docs/ is what capray says today.
 
-`python tests/test_docs_tables.py` writes them and the lesson's pictures anew.
+`python tests/test_docs_tables.py` writes it all anew, and the lesson's pictures. A mark is a
+command, whose output is shown (docs_outputs.py), a table of many trials (docs_measured.py), or one
+of MARKS.
 """
 
 import ast
 import re
-from functools import cache
+import sys
+import textwrap
+from functools import cache, partial
 from inspect import getdoc
 from pathlib import Path
 
 import msgspec
 import pytest
+from docs_measured import MEASURED, seal
+from docs_outputs import incidents, output
+from pages import PAGES, ROOT, rows
 from test_layers import MAY_IMPORT, PACKAGE
 
 from capray.commands.experiment import questions
 from capray.commands.loop import draw_lesson
-from capray.commands.policies import meaning, settings_table, typed
 from capray.errors import show_us
 from capray.measures.measure import DEFINED, definition_of
 from capray.play.cast import stage_of
@@ -29,59 +35,27 @@ from capray.scenario.members import CHANGES
 from capray.scenario.scenario import from_dict
 from capray.scenario.shapes import NAMED, complete, resolve
 from capray.simulation.trial import simulate
+from capray.studies import members
+from capray.studies.answers import grouped
 from capray.studies.real_servers import RUNS, measured_servers
+from capray.studies.study import read
 from capray.sweep.run import measured
 
-ROOT = Path(__file__).parents[1]
 DOCS = ROOT / "docs"
-PAGES = {
-    "docs/measures.md": 5,
-    "docs/measured-servers.md": 1,
-    "docs/design.md": 1,
-    "docs/policies.md": 2,
-    "docs/scenarios.md": 2,
-    "docs/faults.md": 2,
-    "docs/experiments.md": 1,
-}
-# What decides most of what a cut does to a store.
-STORES = {
-    "ZooKeeper 3.8": ("zookeeper", "tick_time", "sync_limit"),
-    "etcd 3.4 to 3.6": ("etcd", "version", "election_timeout", "read_consistency"),
-    "Cassandra 5.0": (
-        "cassandra",
-        "replication_factor",
-        "read_consistency",
-        "write_consistency",
-        "read_request_timeout",
-        "phi_convict_threshold",
-    ),
-    "Redis 7.0, Sentinel": ("redis", "down_after", "quorum"),
-    "PostgreSQL 15": ("postgres", "standby", "synchronous", "promotion"),
-    "Patroni 4.1": ("patroni", "ttl", "synchronous_mode"),
-    "Kafka 4.1": (
-        "kafka",
-        "acks",
-        "min_insync_replicas",
-        "unclean_leader_election_enable",
-    ),
-    "MongoDB 8": ("mongodb", "w", "read_concern", "election_timeout"),
-    "Dynamo, as in its paper": ("dynamo", "n", "w", "sloppy_quorum"),
-    "CRDTs": ("crdt", "type", "gossip_interval"),
-    "two-phase commit": ("write-all", "prepare_timeout"),
-    "Omni-Paxos 0.2.2": ("omnipaxos", "election_timeout"),
-}
-READ_FROM = {"H": "history", "V": "versions", "C": "counters"}
-CONTRIBUTING = DOCS / "contributing.md"
-SHOWN_FILE = re.compile(r"^(<!-- (capray/.*) -->\n```python\n)(?:.*\n)*?```\n", re.MULTILINE)
-BETWEEN = re.compile(r"(<!-- (.+?) -->\n)((?:\|.*\n)*)")
+ANEW = "run: python tests/test_docs_tables.py"
+READ_FROM = {"H": "", "V": "versions", "C": "counters"}
+# a mark, perhaps with a seal, and what stands under it
+BETWEEN = re.compile(r"<!-- ([^\n]+?)(?:: ([0-9a-f]{8}))? -->\n(.*?)<!-- end -->", re.DOTALL)
+MARKED = [(page, *found) for page in PAGES[1:] for found in BETWEEN.findall(page.read_text())]
 
 
 def measures(heading: str) -> str:
     """The definitions under a heading, as the report has them."""
-    return rows(
-        ("measure", "read from", "definition", "source"),
-        [(f"`{one.measure}`", READ_FROM[one.of], one.text, one.source) for one in DEFINED[heading]],
-    )
+    found = []
+    for one in DEFINED[heading]:
+        beside = "; ".join(filter(None, (READ_FROM[one.of], one.source)))
+        found.append((f"`{one.measure}`", f"{one.text} ({beside})" if beside else one.text))
+    return rows(("measure", "definition"), found)
 
 
 def servers() -> str:
@@ -114,9 +88,9 @@ def servers() -> str:
 
 
 def folders() -> str:
-    """What each folder holds, in the order of the data's way, and what it may import."""
+    """What each folder holds, in the order in which they may import."""
     found = []
-    for name, allowed in MAY_IMPORT.items():
+    for name in MAY_IMPORT:
         path = PACKAGE / f"{name}.py"
         is_file = path.exists()
         words = ast.get_docstring(
@@ -124,8 +98,8 @@ def folders() -> str:
         )
         assert words and len(words) > len(name) + 10, f"{name}/__init__.py says nothing"
         first = " ".join(words.split("\n\n")[0].split())
-        found.append((f"`{name}.py`" if is_file else f"`{name}/`", first, allowed or "nothing"))
-    return rows(("folder", "what it holds", "may import"), found)
+        found.append((f"`{name}.py`" if is_file else f"`{name}/`", first))
+    return rows(("folder", "what it holds"), found)
 
 
 def policies() -> str:
@@ -133,15 +107,17 @@ def policies() -> str:
     return rows(("policy", "what it claims"), [(f"`{n}`", load(n).claims) for n in POLICIES])
 
 
-def defaults() -> str:
-    """The settings that matter most under a cut, with their defaults and sources."""
+def order_of_members() -> str:
+    """One of three is dead: what each order comes to, by the committed results."""
+    answers = read(ROOT / "results" / "ci-members").answers
+    of_three = [one for one in answers if (one["servers"], one["dead"]) == (3, 1)]
     found = []
-    for store, (policy, *names) in STORES.items():
-        told = {row["setting"]: row for row in settings_table(load(policy))}
-        for name in names:
-            default = f"`{name} = {typed(told[name]['default'])}`"
-            found.append((store if name == names[0] else "", default, meaning(told[name])))
-    return rows(("store", "default", "meaning and source"), found)
+    for store, group in grouped(of_three, lambda one: one["store"]).items():
+        by_order = {one["order"]: one for one in group}
+        if store.startswith(("etcd", "ZooKeeper")):
+            added, removed = by_order[members.ADD], by_order[members.REMOVE]
+            found.append((store, members.cell(added), members.cell(removed), added["rule"]))
+    return rows(("store", "add first", "remove first", "the rule that decides"), found)
 
 
 def links() -> str:
@@ -195,9 +171,8 @@ def shapes() -> str:
 
 
 def experiments() -> str:
-    """What each experiment asks: the first paragraph of its file."""
-    found = [(f"`{name}`", text.replace("|", "\\|")) for name, text in questions().items()]
-    return rows(("name", "question"), found)
+    """The experiments' names."""
+    return textwrap.fill(", ".join(f"`{name}`" for name in questions()) + ".", 100) + "\n"
 
 
 def said(one: object) -> str:
@@ -222,22 +197,13 @@ def pictures() -> dict[str, str]:
     return four_looks("lesson", lambda *look: draw_lesson(lesson, *look))
 
 
-def rows(heading: tuple[str, ...], body: list[tuple[str, ...]]) -> str:
-    """A table in Markdown."""
-    lines = [heading, ("---",) * len(heading), *body]
-    return "".join("| " + " | ".join(line) + " |\n" for line in lines)
-
-
-def table(mark: str) -> str:
-    """The table that belongs under a page's mark."""
-    return measures(mark) if mark in DEFINED else MARKS[mark]()
-
-
 MARKS = {
+    **{heading: partial(measures, heading) for heading in DEFINED},
     "the table of measured servers": servers,
+    "add or remove first": order_of_members,
+    "incidents": incidents,
     "folders": folders,
     "policies": policies,
-    "defaults": defaults,
     "link presets": links,
     "disk presets": disks,
     "kinds of faults": kinds,
@@ -246,21 +212,43 @@ MARKS = {
 }
 
 
-def marks(page: str) -> list[tuple[str, str]]:
-    """A page's marks, each with the table that stands under it."""
-    return [(mark, there) for _, mark, there in BETWEEN.findall((ROOT / page).read_text())]
+def today(mark: str, page: Path) -> str:
+    """What belongs under a mark that has no seal."""
+    return output(mark, page) if mark.startswith("capray ") else MARKS[mark]()
 
 
-@pytest.mark.parametrize(("page", "count"), PAGES.items())
-def test_a_page_shows_what_the_source_says(page: str, count: int) -> None:
-    assert len(marks(page)) == count
-    for mark, there in marks(page):
-        assert there == table(mark), "run: python tests/test_docs_tables.py"
+def written(page: Path, found: re.Match[str], measure: bool) -> str:
+    """A mark with what belongs under it. A table of many trials stays while its seal holds."""
+    mark, sealed, text = found.groups()
+    if mark not in MEASURED:
+        return f"<!-- {mark} -->\n{today(mark, page)}<!-- end -->"
+    if measure or sealed != seal(mark, text):
+        text = MEASURED[mark].table()
+    return f"<!-- {mark}: {seal(mark, text)} -->\n{text}<!-- end -->"
+
+
+# what `capray choose` prints is held by tests/choose/test_choose.py, which runs it anyway
+HELD = [one for one in MARKED if not one[1].startswith("capray choose")]
+
+
+@pytest.mark.parametrize(("page", "mark", "sealed", "text"), HELD, ids=[one[1] for one in HELD])
+def test_a_page_shows_what_capray_says(page: Path, mark: str, sealed: str, text: str) -> None:
+    if mark in MEASURED:
+        assert sealed == seal(mark, text), ANEW
+    else:
+        assert text == today(mark, page), ANEW
+
+
+def test_every_table_is_shown_and_no_output_is_written_by_hand() -> None:
+    assert {*MARKS, *MEASURED} <= {mark for _, mark, _, _ in MARKED}
+    for page in PAGES[1:]:
+        fences = re.findall(r"^```(.*)", BETWEEN.sub("", page.read_text()), re.MULTILINE)
+        assert not {"", "text"} & set(fences[::2]), f"{page.name}: an output without a mark"
 
 
 def test_the_lessons_pictures_are_those_that_capray_draws() -> None:
     for name, text in pictures().items():
-        assert (DOCS / name).read_text() == text, "run: python tests/test_docs_tables.py"
+        assert (DOCS / name).read_text() == text, ANEW
 
 
 def test_every_column_has_a_definition_that_the_page_shows() -> None:
@@ -274,20 +262,9 @@ def test_every_column_has_a_definition_that_the_page_shows() -> None:
         assert found is not None and f"| `{found.measure}` |" in text, column
 
 
-def with_sources(text: str) -> str:
-    """A page with the files that it shows whole as they are."""
-    return SHOWN_FILE.sub(lambda found: found[1] + (ROOT / found[2]).read_text() + "```\n", text)
-
-
-def test_a_page_shows_a_file_as_it_is() -> None:
-    text = CONTRIBUTING.read_text()
-    assert SHOWN_FILE.search(text) and with_sources(text) == text
-
-
 if __name__ == "__main__":
-    CONTRIBUTING.write_text(with_sources(CONTRIBUTING.read_text()))
-    for name in PAGES:
-        path = ROOT / name
-        path.write_text(BETWEEN.sub(lambda found: found[1] + table(found[2]), path.read_text()))
+    for page in PAGES[1:]:
+        anew = partial(written, page, measure="--measure" in sys.argv)
+        page.write_text(BETWEEN.sub(anew, page.read_text()))
     for name, text in pictures().items():
         (DOCS / name).write_text(text)

@@ -14,17 +14,13 @@ May not know: phases, sides, how replicas came to hold what they hold.
 - Updates that commute (a counter's increments, a set's adds) are merged: of them only a pair of
   which one was lost counts.
 
-lost_writes: ok writes that nobody could read at the end from those who served then, nor anything
-    that had replaced them. Overwritten or deleted is not lost; what only a deposed leader's branch
-    holds is. A lost delete counts only in the bound that a history proves [Jepsen]
-lost_writes_during: those of the lost writes that were due during the faults, by side: over
-    operations_during_minority_write it is their share of all that were asked
-never_visible_writes: ok writes that nobody could ever read, though replicas keep them: ordered
-    before what was there, they were newest on none at any time (a slow clock's, where the last
-    write wins) [capray.measures.acknowledged]
-conflicts: pairs of ok writes of one key, each accepted where the other was not visible, of which
-    the policy kept one (or both, as siblings); updates that commute, of which it keeps both in one
-    state, are none [DeCandia et al. 2007]
+lost_writes: ok writes, but no deletes, that nobody could read at the end, nor what had replaced
+    them [Jepsen]
+lost_writes_during: lost writes that were due during the faults, by side
+never_visible_writes: ok writes kept but never readable: older than what was there, as a slow
+    clock's
+conflicts: pairs of ok writes of one key, neither visible where the other was accepted; one is kept,
+    or both as siblings [DeCandia et al. 2007]
 """
 
 from __future__ import annotations

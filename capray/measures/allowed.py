@@ -4,11 +4,10 @@ May not know: policies, what was answered.
 Source: Gilbert and Lynch 2002 (a node cannot answer for replicas that it cannot reach); the
 consistency levels of Apache Cassandra 5.0, db.ConsistencyLevel.blockFor.
 
-allowed_availability: the highest availability that any protocol could have: of the requests due
-    during the cut, those whose node reaches as many of the key's replicas as the consistency level
-    needs, both ways, or whose deadline came after heal (reads and writes apart)
-    [capray.measures.allowed, after Gilbert & Lynch 2002]
-allowed_worst_node: that share at the node where it is least [capray.measures.allowed]
+allowed_availability: the most that any protocol could answer in the cut: requests whose node
+    reaches enough replicas for the level, both ways, or whose deadline came after heal [after
+    Gilbert & Lynch 2002]
+allowed_worst_node: that share at the node where it is least
 """
 
 from __future__ import annotations

@@ -9,27 +9,21 @@ Final reads are no part of the workload: they are left out of everything here. S
 clients asked while its cluster booted (`boots`): waiting for a first election says nothing of the
 store that then serves. Counts are exact; a share is one division of integers.
 
-availability: operations answered ok before their deadline / operations intended. Intended counts
-    every request the open-loop client was due to make. Final reads are left out, and what was due
-    while the cluster booted (boot). [yield: Fox & Brewer 1999]
-cap_available: true iff every request that a non-failed node received during the fault got a
-    successful response before its deadline [Gilbert & Lynch 2002]
-availability_worst_node: the lowest availability of a node, over what it received while it had not
-    failed [Gilbert & Lynch 2002]
-latency: quantiles (p50, p99) from the intended time to the answer, ok operations only [open loop:
-    Schroeder et al. 2006]
-unanswered_share: operations that were never answered (given up at their deadline, not refused) /
-    operations intended [beside latency]
-operations: operations intended, once the cluster had booted
-boot: from the first request until the store first answered one ok, or until the first fault; reads
-    and writes apart. Only where requests of that time were not served; a store that never serves
-    has no boot. What was due then is no part of availability, unanswered_share, latency and
-    operations, neither before the fault nor over the whole trial
-failover: from the cut to the first ok of an operation invoked after the cut, on the largest side,
-    reads and writes apart; null, and censored, where none came
-gap: the longest time without an ok on the largest side, from the cut to the last request
-recovery_first: from heal until every node has answered an operation invoked after heal
-recovery_last: from heal to the start of the last operation that was not ok
+availability: requests answered ok in time / requests due, final reads left out [yield: Fox & Brewer
+    1999]
+cap_available: whether nodes that had not failed answered all they received during the faults, ok
+    and in time [Gilbert & Lynch 2002]
+availability_worst_node: lowest availability of a node, while it had not failed
+latency: p50 and p99 from when a request was due to its answer, of ok ones [open loop: Schroeder et
+    al. 2006]
+unanswered_share: requests never answered (given up, not refused) / requests due
+operations: requests due
+boot: from the first request to the first ok, at most to the first fault; reads and writes apart.
+    What was due then counts nowhere else here
+failover: from the cut to the first ok of a request made after it, on the largest side
+gap: longest time without an ok on the largest side, from the cut to the last request
+recovery_first: from heal until every node has answered a request made after it
+recovery_last: from heal to the start of the last request not answered ok
 """
 
 from __future__ import annotations

@@ -9,14 +9,11 @@ May not know: libraries, policies.
 - The store's order says which value is older. A read is held against operations that ended before
   it began (Terry et al., "Session guarantees for weakly consistent replicated data", PDIS 1994).
 
-client_availability: share of a group's requests answered in time during the faults, by whichever
-    server
-client_gap: the longest time in which the group's median client had no answer to its reads (writes)
-client_moves: how often another server answered the median client than the time before
-client_monotonic_reads: reads that gave a client an older value than one that it had read, at any
-    server [Terry et al., PDIS 1994]
-client_read_your_writes: reads that gave a client an older value than it had written, at any server
-    [Terry et al., PDIS 1994]
+client_availability: share of requests answered in time during the faults, by any server
+client_gap: the median client's longest time without an answer
+client_moves: how often another server than before answered the median client
+client_monotonic_reads: reads older than what the client had read at any server [Terry et al. 1994]
+client_read_your_writes: reads older than what the client had written at any server
 """
 
 from __future__ import annotations

@@ -3,11 +3,10 @@
 Decides: these measures, from the counters of a record.
 May not know: what a message holds.
 
-messages: messages that nodes sent one another; messages_per_op: for each completed operation;
+messages: how many nodes sent one another; messages_per_op: for each completed request;
     messages_cut: stopped or held up by a cut
-bytes_per_op: bytes of those messages for each completed operation
-fault_touched_nothing: true iff some fault of the trial met no message, timer or record: it tested
-    nothing [capray.measures.measure]
+bytes_per_op: bytes of those messages for each completed request
+fault_touched_nothing: whether some fault met no message, timer or record: it tested nothing
 """
 
 from __future__ import annotations

@@ -14,12 +14,11 @@ its invocation. A replica that is down is left out while it is.
 The curve is sampled every SAMPLE_US (in long trials: as many whole SAMPLE_US as keep it within
 MOST_SAMPLES), so the area is a sum of integers.
 
-divergence_area: the share of (key, pair of live replicas of that key) whose newest versions differ,
-    leaving out writes younger than a grace of 0.2 s, summed over the trial: share x seconds
-divergence_final: that share at the end of the trial
-convergence: from heal until every live replica of a key holds the newest version acknowledged
-    before heal, or one that supersedes it, for all keys; null, and censored, if the trial ends
-    first
+divergence_area: share of live replicas' pairs that differ, but for writes younger than 0.2 s; times
+    seconds
+divergence_final: that share at the end
+convergence: from heal until every live replica has each key's newest write acknowledged before, or
+    a later one
 """
 
 from __future__ import annotations

@@ -6,10 +6,8 @@ May not know: stores, clocks.
 The time T of a write starts between its invocation and its answer.
 A server that lacks an acknowledged write looks like one that dropped it early.
 
-gone_early: the longest time, at least, that a key still had when a read found it gone; null where
-    none was gone early
-there_late: how long after its end, at least, a read found what was written for a while; null
-    likewise
+gone_early: longest time, at least, that a key still had when read as gone
+there_late: how long after its end, at least, a read still found a key
 """
 
 from __future__ import annotations

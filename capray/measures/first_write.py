@@ -1,7 +1,6 @@
 """The time until a store takes writes again once its faults are over.
 
-first_write: from heal to the first ok of a write invoked after heal, at any node; null, and
-    censored, where none came
+first_write: from heal to the first ok of a write made after it, at any node
 """
 
 from __future__ import annotations

@@ -7,30 +7,21 @@ Final reads are left out of the stale reads and of the share's denominator, sinc
 of the workload (with many keys they would drown it). `stale_reads_final` counts the stale ones
 among them: what stayed stale after the quiet period.
 
-linearizable: verdict over the whole history, by key: valid, invalid, or unknown (budget spent). In
-    tables and figures: the share of trials that were valid, with Wilson's interval [Herlihy & Wing
-    1990; Gibbons & Korach 1997]
-stale_reads: ok reads that returned w although an ok write that overwrites w had completed before
-    the read was invoked. A write overwrites w iff it was invoked after w had completed. A delete is
-    a write of nothing; a read that finds nothing counts as of the last delete that it can be of.
-    Gamma and the sessions are null where keys were deleted
-stale_share: stale reads / ok reads. A lower bound: a side that is cut off and writes in vain looks
-    fresh, for each of its reads might be of the newest write
-staleness_max: the largest age of a stale read: its invocation minus the earliest completion of a
-    write that overwrites what it returned; null where no read was stale [Delta-atomicity: Golab et
-    al. 2011]
-versions_behind_max: the largest number of such writes (a lower bound of k - 1 of k-atomicity)
-    [Aiyer et al. 2005]
-gamma: the smallest g such that the history is linearizable with each operation's start g/2 earlier
-    and end g/2 later [Golab et al. 2014]
+linearizable: valid, invalid, or unknown (budget spent) [Herlihy & Wing 1990; Gibbons & Korach 1997]
+stale_reads: ok reads of what an ok write had overwritten before they began. Who finds nothing has
+    read the last delete possible. stale_reads_final: of closing reads
+stale_share: stale reads / ok reads, by the history alone: a lower bound
+staleness_max: largest age of a stale read, since the first write that it missed ended [Delta: Golab
+    et al. 2011]
+versions_behind_max: most writes that one read missed [k-atomicity: Aiyer et al. 2005]
+gamma: least g with which the history is linearizable, each request g/2 longer at both ends. Null,
+    as the violations of sessions, after deletes [Golab et al. 2014]
 read_your_writes_violations: reads that missed an earlier write of their own process [Terry et al.
     1994]
-monotonic_reads_violations: reads older than an earlier read of the same process [Terry et al. 1994]
-monotonic_writes_violations: writes of one process seen against their order [Terry et al. 1994]
-writes_follow_reads_violations: writes seen without what their process had read before them [Terry
-    et al. 1994]
-lost_writes_provable: the lower bound of lost writes and deletes that a history alone proves
-    [Jepsen]
+monotonic_reads_violations: reads older than an earlier one of their process
+monotonic_writes_violations: writes of one process seen against their order
+writes_follow_reads_violations: writes seen without what their process had read before them
+lost_writes_provable: lost writes and deletes that a history alone proves [Jepsen]
 """
 
 from __future__ import annotations

@@ -5,9 +5,7 @@ May not know: links, policies.
 
 A client is in the region of its node; a client outside of every cut is in the first region.
 
-region_latency: quantiles (p50, p99) from the intended time to the answer, for the clients of each
-    region of the link, by its name; ok operations of the whole trial, once the cluster had booted
-    [open loop: Schroeder et al. 2006]
+region_latency: latency of each region's clients, whole trial
 """
 
 from __future__ import annotations

@@ -7,10 +7,10 @@ A node leads from when it announces that it does until it announces something el
 that time only while it and a majority of the nodes, itself counted, reach each other.
 So a node cut off with a minority leads nobody, whatever it believes.
 
-leader_changes: how often a node began to lead after the first that did, the same one again too;
-    null for a policy without leaders [etcd: etcd_server_leader_changes_seen_total]
-no_leader: time, from the first leader on, in which no node led that a majority of the nodes
-    reached, and that reached them; null for a policy without leaders [etcd: etcd_server_has_leader]
+leader_changes: how often a node began to lead, the first time left out, the same one again counted
+    [etcd_server_leader_changes_seen_total]
+no_leader: time, after the first leader, without one that reached a majority and was reached by it
+    [etcd_server_has_leader]
 """
 
 from __future__ import annotations

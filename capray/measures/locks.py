@@ -10,12 +10,10 @@ The answer to an `acquire` is the lock's fencing token (Kleppmann, "How to do di
 2016): a resource that refuses a token lower than the highest it has seen stops the earlier holder
 from the later one's first use on. Where a later holder's token is not higher, it does not.
 
-lock_two_holders: how long, in all, two clients took one lock for their own
-lock_unfenced: pairs of holders at once of whom the later had no higher fencing token [Kleppmann
-    2016]
-lock_next: from the first fault's begin until another client has a lock that one held then; the
-    longest of all locks
-lock_nobody: how long, in all, somebody waited for a lock that nobody took for its own
+lock_two_holders: total time in which two clients took one lock for their own
+lock_unfenced: pairs of holders at once, the later without a higher fencing token [Kleppmann 2016]
+lock_next: from the first fault until another client has a lock held then; the longest
+lock_nobody: total time in which somebody waited for a lock that nobody took for their own
 """
 
 from __future__ import annotations

@@ -11,13 +11,11 @@ in their log in the end. A read is out of date (`stale_reads_ordered` and its li
 been acknowledged before it began, and its reader has still not got it, nor anything behind it. A
 reader is never late before it got a record or asked for an offset: nothing says where it began.
 
-lost_writes_seen: of a log's lost writes those that a reader had been given
-written_twice: records that are in a log more often than they were sent [duplicate:
-    jepsen.tests.kafka]
-lasting_gap: the longest time in which no write to a log lasted, from the first fault on; of several
-    logs the longest
-reader_lag: the longest time from a record's acknowledgement to the start of a read that still
-    missed it; of readers whose place in the log is known [realtime-lag: jepsen.tests.kafka]
+lost_writes_seen: lost records that a reader had been given
+written_twice: records more often in a log than they were sent [duplicate: jepsen.tests.kafka]
+lasting_gap: longest time, from the first fault on, in which no write to one log lasted
+reader_lag: longest time from a record's acknowledgement to a read that still missed it
+    [realtime-lag: jepsen.tests.kafka]
 """
 
 from __future__ import annotations

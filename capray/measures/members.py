@@ -8,14 +8,12 @@ run, and only those beyond it may fail: with 3 of 4 running none may, with 2 of 
 quorum. A voter runs unless it crashed, is paused, ended by itself, or is new and has
 not caught up yet.
 
-spare_members: the fewest further failures that a changing cluster could take at any moment; below
-    0: so many voters were missing to a quorum. Null where no member came or went
+spare_members: fewest further failures a changing cluster could take; below 0, voters missing to a
+    quorum
 no_quorum: time in which too few voters of a changing cluster ran
-newcomer: from when a member was added until it had caught up and counted itself; the longest, where
-    several were. Null, and censored, where one never did
-moved_bytes: of the others' data, to members that lacked them as a whole: snapshots, logs, ranges
-forgotten_writes: lost writes that a member held before its disk was emptied. Null where none was
-    emptied
+newcomer: from a member's addition until it had caught up and counted itself; the longest
+moved_bytes: snapshots, logs and ranges for members that lacked them
+forgotten_writes: lost writes that a member held before its disk was emptied
 """
 
 from __future__ import annotations

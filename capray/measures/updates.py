@@ -9,12 +9,11 @@ clients ask for increments, the last total tells.
 
 A write that is an update has as its `result` what its client had read first; a condition names it.
 
-lost_updates: acknowledged updates that were written over by one whose client had not read them
-    [Berenson et al., SIGMOD 1995 (P4, lost update)]
-increments_twice: by how much the last totals are above all increments that may have happened: a
-    client that tries again adds twice
-conditions_unknown: writes on a condition of which nobody knows whether they took effect
-conditions_applied: those of them that did
+lost_updates: acknowledged updates written over by a client that had not read them [P4: Berenson et
+    al. 1995]
+increments_twice: how far the last totals are above all increments that may have happened
+conditions_unknown: conditional writes that may or may not have taken effect
+conditions_applied: conditional writes without an answer that took effect
 """
 
 from __future__ import annotations

@@ -4,8 +4,7 @@ directory that `report` and `compare` take.
 Decides: how such runs are described, how one becomes a Record, and what a directory of them holds.
 May not know: how anything is measured or drawn.
 
-A description is a TOML file, one table a run (or a folder with an index.json, as
-docs/measured-servers.md has it):
+A description is a TOML file, one table a run:
 
     [[runs]]
     history = "monday.jsonl.gz"          # beside this file; JSON Lines or Jepsen EDN
@@ -16,6 +15,13 @@ docs/measured-servers.md has it):
     shape = "0,1|2,3,4"
     at = "10.0064s"
     for = "10.0272s"
+
+Or it is a folder with each run's operations in NAME.jsonl.gz, and an index.json. Times are seconds
+from the start, servers count from n1, and `replicas` is for keys that do not live on every node:
+
+    {"NAME": {"system": "my store", "variant": "leader_cut", "D": 10.0, "nodes": 5,
+              "t_cut": 10.006, "t_heal": 20.034, "minority": ["n1", "n2"],
+              "majority": ["n3", "n4", "n5"], "replicas": {"x": ["n1", "n2", "n3"]}}}
 
 The histories are copied into the directory, so that it stands alone: `reproduce` measures them
 again. Versions and counters are not known of such a run, so what needs them is null; a fault's
@@ -210,7 +216,7 @@ def _described(source: Path) -> Iterator[tuple[Path, Run]]:
             yield folder / f"{name}.jsonl.gz", run
         return
     if ending(source) != ".toml":
-        accepts = 'a TOML file of [[runs]], or a folder with an index.json (docs/results.md, "Runs of a real store")'
+        accepts = 'a TOML file of [[runs]], or a folder with an index.json (docs/results.md, "In and out")'
         raise wrong("runs", str(source), accepts)
     raw = read_toml(source)
     tables = raw.get("runs")

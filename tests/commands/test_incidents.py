@@ -34,14 +34,12 @@ def test_it_comes_as_expected(file: Path, variant: str) -> None:
     assert not told.failed(), told.complaint()
 
 
-def test_each_names_its_source_first_and_stands_in_the_table_with_its_command() -> None:
+def test_each_names_its_source_first_and_stands_in_the_table_by_its_name() -> None:
     page = (ROOT / "docs/incidents.md").read_text()
     assert len(FILES) >= 24
     for file in FILES:
         source = re.match(r'source = ".*(https://[^ "]+)"\n', file.read_text())
         assert source, file.name
-        assert source[1] in page and f"capray run experiments/incidents/{file.name}" in page, (
-            file.name
-        )
-    rows = set(re.findall(r"experiments/incidents/([^ `]+)", page))
-    assert rows == {file.name for file in FILES}
+        assert f"[`{file.stem}`]({source[1]})" in page, file.name
+    rows = set(re.findall(r"^\| \[`([^`]+)`", page, re.MULTILINE))
+    assert rows == {file.stem for file in FILES}

@@ -1,4 +1,4 @@
-"""Add first or remove first: the cells that people meet most, and what docs/members.md shows of them."""
+"""Add first or remove first: the cells that people meet most, and what docs/faults.md shows of them."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from capray.studies.answers import Answer
 from capray.studies.members import ADD, CASES, REMOVE, answers, cell, page, row_of
 from capray.sweep.grid import points, scenario_of
 
-DOCS = Path(__file__).parents[2] / "docs" / "members.md"
+DOCS = Path(__file__).parents[2] / "docs" / "faults.md"
 OF_THREE = CASES[0]
 
 

@@ -1,4 +1,4 @@
-"""The table of docs/kafka.md: a real Kafka's medians beside the simulated trials of a results directory.
+"""A wide table: a real Kafka's medians beside the simulated trials of a results directory.
 
 Decides: its rows and its columns.  May not know: how trials are run.
 
