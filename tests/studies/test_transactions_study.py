@@ -69,6 +69,7 @@ def test_a_commit_that_waits_at_the_old_primary_to_the_end_is_unknown() -> None:
     [
         ("on call; read committed", "nobody", 5),
         ("cut halfway", "retry_waits", 0),  # the server's last answer is never confirmed
+        ("synchronous, quick", "missed", 0.2),
         *[
             ("read, write; serializable, scans", "refused", 5),
             ("read, write; read committed", "lost_updates", 60),

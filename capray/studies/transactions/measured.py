@@ -122,34 +122,21 @@ def _medians(table: str) -> dict[str, dict[str, str]]:
 MEDIANS = {name: row for table in TABLES.split("\n\n") for name, row in _medians(table).items()}
 # Where 16 trials differ: the measure, its settings, and why.
 DIFFERENCES = """
-deadlocks | read, write; read committed: the real runs had 0.4 to 10. Two meet only between their
-  two UPDATEs, which a process that waits for a processor draws out; here none does
-waited_ms | read, write; read committed | in place; read committed | FOR UPDATE; 100 accounts:
-  milliseconds of a busy machine, and the seconds of its deadlocks spread over all
-done | read, write; serializable, scans: one point; the three real runs had 23 to 24
-client_hears | cut 20 s; idle 10 s | cut 20 s in COMMIT: the server sends its answer again, after
-  time-outs that were probably a few milliseconds longer than the client's. Here both ends have the
-  same
-others_go_on | cut in a statement | cut in a statement; keepalives 11 s: the server tries fifteen
-  times, after time-outs that were probably a few milliseconds longer than the client's. Here both
-  ends have the same
-others_go_on | cut 60 s; idle 10 s: the real cut came 3.2 s after the last statement, give or take
-  0.1 s; the lock was held for 10.0 s in both
-others_go_on | killed: 0.05 s: killing a process on a busy machine
-retry_waits | cut halfway, after a pause: Linux confirms an answer after 0.04 to 0.2 s, here always
-  after 0.04 s. Where the pause of 0.1 s was too short for that, the real server found out by
-  sending it again
-forks | asynchronous | synchronous, quick | remote_apply | remote_apply, quick: they depend on how
-  long processes wait for a processor. Here that is one measured distribution, of a machine that was
-  busy half of the time: too much for a quick one. The real runs of a busy one spread from 0.4 to
-  8.7
-missed | asynchronous | synchronous | synchronous, quick | ANY 1 of 2 | ANY 2 of 2: one replay in 25
-  waits 4 ms for a processor here, while readers go on; on the one real machine they probably waited
-  with it
-old_last | failover, asynchronous; idle 2 s: the old primary confirms until its clients stop, which
-  the real ones did a little earlier
-gap | failover, asynchronous; killed: 0.1 s on a busy machine
-unknown | failover, synchronous: chance among four clients: the three real runs had 2 to 3
+waited_ms | read, write; read committed: a deadlock costs everybody a second. The real runs had 1 to
+  12, and waits of 3 to 52 ms; without them it is 0.6 ms. Two meet only between their two UPDATEs,
+  which a process that waits for a processor draws out; here none does
+waited_ms | FOR UPDATE; 100 accounts: there any statement of 3 ms or more counted as a wait. In the
+  run that was kept, 0.13 ms of 0.71 are of transfers whose rows nobody else had
+done | FOR UPDATE; read committed: one point, of 400 to 900 transfers: the real runs had 66 to 68
+others_go_on | cut 60 s; idle 10 s: the real cut came 3.26 s after the last statement, here 3.2 s;
+  the lock was held for 10.0 s in both
+others_go_on | killed: 0.05 s, counted from before the process was killed; here that takes no time
+paid_twice | near: one point, of 87 COMMITs: the real runs had 86 to 92
+forks | asynchronous | remote_apply: they depend on how long processes wait for a processor. Here
+  that is one distribution, measured on another day. The real runs spread from 0.4 to 8.7
+missed | asynchronous | synchronous | ANY 1 of 2 | ANY 2 of 2: one replay in 25 waits 4 ms for a
+  processor here, while readers go on. On the one real machine all waited together: no client had an
+  answer for 3 ms or more during 12 to 41 % of the time, here during 1 %
 """
 WHY = {
     (setting, where.partition(" | ")[0]): why

@@ -171,7 +171,7 @@ def _forks(commit: str, names: str, standbys: int = 1, quick: bool = False) -> S
         ],
     }
     settings = {"standbys": list(range(1, standbys + 1)), "synchronous_commit": commit}
-    settings |= {"synchronous_standby_names": names}
+    settings |= {"synchronous_standby_names": names, "busy": not quick}
     return Setup("fork", settings, scenario, 1 if quick else 4, 1 + standbys)
 
 
@@ -184,7 +184,7 @@ def _failover(killed: bool = False, cancels: str = "0s", **settings: Any) -> Set
     transfer took 22 ms: here each of its four statements takes 4. Clients paused for 11.5 ms.
     The 5 s began when a kill was over, 0.1 s after clients had met it. In the eight runs that
     were kept, clients began their last transfers at 24.4 s, and what still waited a second later
-    was ended."""
+    was ended, as here."""
     timeouts = {"tcp_user_timeout": "2s", "keepalives_idle": "1s", "keepalives_interval": "1s"}
     fault = {"kind": "crash-process", "nodes": [0]} if killed else {"shape": "0|1"}
     sides = [{"name": "new side", "beside": 1}, {"name": "old side", "beside": 0}]
@@ -196,7 +196,6 @@ def _failover(killed: bool = False, cancels: str = "0s", **settings: Any) -> Set
         | {"cancel_after": cancels, **timeouts},
         "clients": [{**side, "count": 4} for side in sides[: 1 if killed else 2]],
         "faults": [{**fault, "at_us": FAILS_AT_US}],
-        "quiet": "1s",
     }
     promoted = FAILS_AT_US + 100_000 * killed + 5_230_000
     settings |= {"standby": 1, "promote_at_us": promoted, "after_promotion": "alone"}
