@@ -54,7 +54,7 @@ class Machine:
         self.true_clock = not (self.offset_us or self.drift_ppm)
         self.replica: Replica = self._boot()
         self.generation = 0  # of the process: a crash ends all that was under way
-        # it is no member (an outsider, docs/design.md): it has no process, and no clients
+        # it is no member (an outsider): it has no process, and no clients
         self.away = node in scenario.outsiders
         self.fresh = ""  # its disk is empty, and it has not booted since: by `join` or `wipe`
         # a crash is under way, even if it met no process; not so where a process has ended by itself

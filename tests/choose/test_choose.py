@@ -1,18 +1,13 @@
-"""`capray choose` from its command line to the plain run that shows a line.
-
-`PYTHONPATH=tests:tests/commands python tests/choose/test_choose.py` writes today's answers into
-docs/choosing.md.
-"""
+"""`capray choose` from its command line to the plain run that shows a line."""
 
 from __future__ import annotations
 
 import json
-import re
+import os
 import shlex
-import subprocess
-import sys
 
 import pytest
+from docs_outputs import with_output
 from pages import ROOT
 from test_cli import call
 
@@ -122,32 +117,40 @@ def test_what_cannot_be_asked_is_one_line(words, said, monkeypatch, capsys):
     assert status == 2 and said in err and not out and err.count("\n") == 1
 
 
-SHOWN = re.compile(
-    r"(```sh\n(capray choose [^\n]*)\n```\n\n<!-- answer -->\n```\n)(.*?)```", re.DOTALL
-)
-ANSWERS = [found[1:] for found in SHOWN.findall(PAGE.read_text())]
 PAUSED = "capray choose redis --nodes 3 --rate 8 --fear pause=3s --move down_after=500ms,2s,5s"
 
 
-def _as_shown(out: str) -> str:
-    return "".join(line for line in out.splitlines(True) if not line.startswith("  capray run "))
+def test_the_page_shows_what_is_answered(answer, capsys):
+    print_answer(answer)
+    shown = f"<!-- {PAUSED} -->\n{with_output(PAUSED, capsys.readouterr().out)}<!-- end -->"
+    assert shown in PAGE.read_text(), "run: python tests/test_docs_tables.py"
+    assert PAGE.read_text().count("<!-- capray choose") == 1, "another is held by no test"
 
 
-@pytest.mark.parametrize(("asked", "shown"), ANSWERS, ids=[one.split()[2] for one, _ in ANSWERS])
-def test_the_page_shows_what_is_answered(asked, shown, request, monkeypatch, capsys):
-    if asked == PAUSED:  # which has run already
-        print_answer(request.getfixturevalue("answer"))
-        out = capsys.readouterr().out
-    else:
-        _, out, _ = call(monkeypatch, capsys, *shlex.split(asked)[1:])
-    assert len(ANSWERS) == PAGE.read_text().count("<!-- answer -->") > 2
-    assert _as_shown(out) == shown, "see this file's first lines"
-
-
-if __name__ == "__main__":
-
-    def _today(found: re.Match[str]) -> str:
-        words = [sys.executable, "-m", *shlex.split(found[2])]
-        return f"{found[1]}{_as_shown(subprocess.check_output(words, text=True))}```"
-
-    PAGE.write_text(SHOWN.sub(_today, PAGE.read_text()))
+@pytest.mark.skipif(not os.environ.get("CAPRAY_FULL"), reason="two more races: CAPRAY_FULL=1")
+@pytest.mark.parametrize(
+    ("asked", "said"),
+    [
+        (
+            (
+                "cassandra --nodes 6 --link wan-3dc --rate 1 --fear region-cut=15s --move "
+                "'write_consistency read_consistency=LOCAL_QUORUM LOCAL_QUORUM,QUORUM QUORUM'"
+            ),
+            (
+                "Write and read at LOCAL_QUORUM: then Cassandra answers everybody. Or write and read "
+                "at QUORUM: then it tells one truth. No setting does both."
+            ),
+        ),
+        (
+            "etcd --move nodes=3,4,5 --rate 1 --fear two-crashes=10s",
+            (
+                "Take 5 machines: then etcd answers everybody at each machine that is up. Or take 3 "
+                "machines: then it needs only 3. No setting does both. 4 machines are no better than 3."
+            ),
+        ),
+    ],
+    ids=["regions", "sizes"],
+)
+def test_it_advises_on_regions_and_on_sizes(asked, said, monkeypatch, capsys):
+    _, out, _ = call(monkeypatch, capsys, "choose", *shlex.split(asked))
+    assert said in " ".join(out.split())
