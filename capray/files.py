@@ -1,6 +1,6 @@
 """The one way to write a file: whole, or not at all.
 
-The content goes into a file beside it, which then takes its name. So a full disk, a kill or a
+The text goes into a file beside it, which then takes its name. So a full disk, a kill or a
 power cut leaves what was there, and a reader never sees a part.
 """
 
@@ -17,9 +17,9 @@ from capray.errors import InputError, wrong
 DISK_FAILED = {errno.ENOSPC, errno.EDQUOT, errno.EFBIG, errno.EIO}  # no fault of the file's name
 
 
-def replace_file(path: str | Path, content: str | bytes) -> None:
+def replace_file(path: str | Path, text: str | bytes) -> None:
     """Write text (as UTF-8) or bytes. Raises an OSError that names `path`."""
-    data = content.encode() if isinstance(content, str) else content
+    data = text.encode() if isinstance(text, str) else text
     try:
         if _is_a_stream(Path(path)):
             Path(path).write_bytes(data)
@@ -29,10 +29,10 @@ def replace_file(path: str | Path, content: str | bytes) -> None:
         raise OSError(error.errno, error.strerror, str(path)) from None
 
 
-def write_file(field: str, path: str | Path, content: str | bytes) -> None:
+def write_file(field: str, path: str | Path, text: str | bytes) -> None:
     """Write a file that a user named by `field`. Raises InputError."""
     try:
-        replace_file(path, content)
+        replace_file(path, text)
     except OSError as error:
         raise not_written(field, error) from None
 

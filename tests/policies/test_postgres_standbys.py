@@ -13,6 +13,8 @@ from capray.policies.postgres.replica import Postgres, PostgresSettings
 from capray.policies.postgres.standby_names import Names, parse
 from capray.replica.streams import Stream
 from capray.replica.testing import FakeLink
+from capray.scenario.story import story_from_dict
+from capray.simulation.trial import simulate
 
 
 def cluster(names: str, **settings: Any) -> FakeLink:
@@ -155,3 +157,13 @@ def test_the_others_follow_the_standby_that_an_operator_has_promoted() -> None:
     link.heal()
     link.run_for(70 * S)
     assert link.roles[0] == "follower" and link.values("x") == ["new"] * 3
+
+
+def test_a_standby_streams_again_after_a_paused_primary_has_answered_it_too_late() -> None:
+    """The answer opens anew the connection that the standby had closed."""
+    times = {"ttl": "20s", "loop_wait": "2s", "retry_timeout": "3s"}
+    steps = "1s cut isolate-leader for 26s\n29s write x = 1 at B\n30s pause leader for 33s\n"
+    settings = {**times, "use_pg_rewind": True, "synchronous_mode": True}
+    told = {"policy": "patroni", "nodes": 3, "steps": steps + "93s read x at A"}
+    record = simulate(story_from_dict({**told, "settings": settings}).scenario(), 3)
+    assert {version.node for version in record.versions if version.value == 1} == {0, 1, 2}

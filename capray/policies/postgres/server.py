@@ -30,7 +30,7 @@ from capray.policies.driver import (
 from capray.policies.postgres import wal
 from capray.policies.postgres.advisory import Advisory
 from capray.policies.postgres.locks import Write
-from capray.policies.postgres.receiver import STREAMS, Receiver
+from capray.policies.postgres.receiver import IDLE, STREAMS, Receiver
 from capray.policies.postgres.replay import Replay
 from capray.policies.postgres.senders import Senders
 from capray.policies.postgres.server_settings import ServerSettings
@@ -291,6 +291,8 @@ class Server:
     def _on_wal(self, src: int, message: Wal) -> None:
         log = self.log
         self.receiver.heard = self.owner.now
+        if self.receiver.state == IDLE:  # a late answer has opened anew what the standby had closed
+            self.owner.close_named(src, self.receiver.name)
         if message.timeline < log.timeline or self.receiver.state != STREAMS:
             return
         if message.first > log.lsn + 1:
