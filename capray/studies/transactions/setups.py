@@ -170,7 +170,7 @@ def _forks(commit: str, names: str, standbys: int = 1, quick: bool = False) -> S
             {"name": "at the standby", "knows": [1], **reads},
         ],
     }
-    settings = {"standbys": list(range(1, standbys + 1)), "synchronous_commit": commit}
+    settings: Plain = {"standbys": list(range(1, standbys + 1)), "synchronous_commit": commit}
     settings |= {"synchronous_standby_names": names, "busy": not quick}
     return Setup("fork", settings, scenario, 1 if quick else 4, 1 + standbys)
 
