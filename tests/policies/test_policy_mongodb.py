@@ -331,6 +331,17 @@ def test_a_causal_session_waits_for_its_own_write(causal, value):
     assert read(link, 0).result == value
 
 
+@pytest.mark.parametrize(("concern", "seen"), [("local", [2, 1]), ("majority", [1, 1])])
+def test_under_a_cut_a_causal_session_goes_backwards_unless_it_reads_a_majoritys(concern, seen):
+    """Jepsen, MongoDB 3.6.4."""
+    steps = (
+        "1s write x = 1 at A\n2s cut A|B,C\n3s write x = 2 at A\n4s ann reads x\n40s ann reads x"
+    )
+    session = {"causal_consistency": True, "read_concern": concern}
+    ops, _ = told(steps, clients=[{"name": "ann", "settings": session}])
+    assert [op.result for op in ops[2:]] == seen
+
+
 @pytest.mark.parametrize(("staleness", "values"), [("0s", {1, 2}), ("90s", {2})])
 def test_a_secondary_that_is_too_far_behind_is_not_read(staleness, values):
     settings = {"read_preference": "secondary", "max_staleness": staleness}
