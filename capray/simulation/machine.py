@@ -171,6 +171,7 @@ class Machine:
         self.replica = self._boot()
         self.replica.now = self.clock(t)
         if self.disk.forgot:
+            self.disk.forgot = False
             self.replica.effects.append(_back(forgot=True))
         if self.fresh:
             wiped, self.fresh = self.fresh == "wipe", ""
@@ -235,7 +236,7 @@ class Disk:
         self.times = times
         self.journal: list[Any] = []
         self.synced = 0
-        self.forgot = False  # whether the crash took records, or none was ever written
+        self.forgot = False  # since the last boot: a crash took records, or none was written
         self.filled: list[int] = []  # by which faults it is full
         self.busy = 0  # until when a sync is under way
         self.next = 0  # when the sync after that is complete (0: none is wanted)
@@ -273,7 +274,7 @@ class Disk:
         lost = len(self.journal) - self.synced if host else 0
         if host:
             del self.journal[self.synced :]
-        self.forgot = lost > 0 or not self.journal
+        self.forgot = self.forgot or lost > 0 or not self.journal
         return lost
 
     def erase(self) -> None:
