@@ -4,7 +4,7 @@ import pytest
 
 from capray.errors import InputError
 from capray.measures.measure import measure
-from capray.policies.mongodb.messages import FIRST, NOT_PRIMARY, AskVote
+from capray.policies.mongodb.messages import FIRST, NOT_PRIMARY, AskVote, Greeting
 from capray.policies.mongodb.replica import MongoDB
 from capray.replica.testing import FakeLink
 from capray.scenario.scenario import from_dict
@@ -409,6 +409,13 @@ def test_a_driver_that_reaches_two_primaries_takes_the_later_one():
     ops, record = told(steps + "18s ann writes x = 1\n19s expect A leads", **fields)
     assert ops[-1].type == "ok" and ops[-1].node > 1
     assert [role for _, node, role in record.roles if node == 0] == ["leader"]
+
+
+def test_a_primary_of_an_earlier_election_does_not_win_a_driver_back():
+    topology = running().replica(2).driver.topology
+    for node, term in ((1, 2), (0, 1)):
+        topology.hear(topology.monitors[node], Greeting("", 0, "primary", term, 0, 0))
+    assert topology.choose("primary") == 1
 
 
 def test_who_names_a_secondary_may_read_there_but_not_write():
