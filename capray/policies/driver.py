@@ -47,7 +47,7 @@ from capray.policies.queries import Result as Result
 from capray.policies.queries import Select as Select
 from capray.policies.queries import Startup as Startup
 from capray.policies.queries import Update as Update
-from capray.replica import LONG_AGO_US, Doing, Replica, Request
+from capray.replica import LONG_AGO_US, NEVER_US, Doing, Replica, Request
 from capray.replica.doing import called
 from capray.replica.soundness import takes_name
 
@@ -107,13 +107,16 @@ class Alarm(Generic[T]):
         ring: Callable[[], None],
         waiting: Mapping[int, T],
         due_of: Callable[[T], int],
+        soonest_of: Callable[[T], int] = lambda asked: LONG_AGO_US,
     ) -> None:
         """`ring` is called then; `waiting`: the queries, by request; `due_of`: when one's time is
-        up, by `Replica.elapsed`."""
+        up, by `Replica.elapsed`; `soonest_of`: before when it is up neither for this one nor for any
+        behind it, so that those need no look."""
         self.owner = owner
         self.ring = ring
         self.waiting = waiting
         self.due_of = due_of
+        self.soonest_of = soonest_of
         self.due = 0  # when it rings; 0: not set
 
     def watch(self, asked: T) -> None:
@@ -122,13 +125,24 @@ class Alarm(Generic[T]):
 
     def overdue(self) -> list[T]:
         """The queries whose time is up, once the alarm has rung."""
-        self.due, now, due_of = 0, self.owner.elapsed, self.due_of
-        return [asked for asked in self.waiting.values() if due_of(asked) <= now]
+        self.due, now, late = 0, self.owner.elapsed, []
+        for asked in self.waiting.values():
+            if self.due_of(asked) <= now:
+                late.append(asked)
+            elif self.soonest_of(asked) > now:
+                break
+        return late
 
     def watch_the_rest(self) -> None:
         """Set the alarm again for the queries that are left."""
+        first = NEVER_US
+        for asked in self.waiting.values():
+            if (due := self.due_of(asked)) < first:
+                first = due
+            elif self.soonest_of(asked) >= first:
+                break
         if self.waiting:
-            self._set(min(map(self.due_of, self.waiting.values())))
+            self._set(first)
 
     def _set(self, due: int) -> None:
         if not self.due or due < self.due:
@@ -159,8 +173,12 @@ class Pool:
         policy: Any = type(owner)
         self.has_names = takes_name(policy, "on_disconnected")
         self.pending: dict[int, PendingQuery] = {}
-        self.alarm = Alarm(owner, self.on_timer, self.pending, attrgetter("due"))
+        self.least_us = min(query_timeout_us, connect_timeout_us)  # that any query has
+        self.alarm = Alarm(owner, self.on_timer, self.pending, attrgetter("due"), self._soonest)
         self.heard = LONG_AGO_US
+
+    def _soonest(self, pending: PendingQuery) -> int:
+        return pending.at + self.least_us
 
     def lost_at_boot(self) -> None:
         """The process was started again: no connection is open."""
@@ -174,7 +192,7 @@ class Pool:
     def _begin(self, request: Request, server: int, once_us: int) -> None:
         """`once_us`: how long one person waits, with a connection of her own; 0: it is the pool's."""
         owner, number = self.owner, request.id
-        now = owner.elapsed
+        now = owner.now - owner.clock_set_us  # `elapsed`, at a fraction of its cost
         found = self._take_idle(server) if self.idle and not once_us else None
         name = self._new_name(server) if found is None else found
         if request.f == "read":
@@ -185,7 +203,7 @@ class Pool:
             pending = PendingQuery(query, server, now, False, 0, now + self.connect_timeout_us)
             owner.send_named(server, name, Startup(number, name))
             if once_us:
-                pending.until = now + once_us
+                pending.until, self.least_us = now + once_us, LONG_AGO_US  # hers may be any
                 self._time_host(pending)
         else:
             pending = PendingQuery(query, server, now, True, 0, now + self.query_timeout_us)
@@ -202,8 +220,8 @@ class Pool:
     def _take_idle(self, server: int) -> str | None:
         """The name of an idle connection: "" if it can be, which costs least to simulate."""
         idle = self.idle
-        if (server, "") in idle:
-            idle.remove((server, ""))
+        if (usual := (server, "")) in idle:
+            idle.remove(usual)
             return ""
         for one in reversed(idle):
             if one[0] == server:
@@ -232,7 +250,7 @@ class Pool:
         self._forget(server, name)
 
     def _forget(self, server: int, name: str) -> None:
-        while (server, name) in self.idle:
+        while self.idle and (server, name) in self.idle:
             self.idle.remove((server, name))
         self.open[server] = self.open.get(server, 0) & ~self.bits[name]
 
@@ -252,7 +270,7 @@ class Pool:
         if pending is None or not pending.sent or pending.server != src:
             return
         del self.pending[result.id]
-        self.heard = owner.elapsed
+        self.heard = owner.now - owner.clock_set_us
         if result.outcome == "ok" and (not pending.until or src == owner.node):
             self.idle.append((src, pending.query.connection))
         else:
@@ -366,7 +384,7 @@ class Driver(Pool):
             pending.silent = True
             self._refused(pending, UNREACHED)
             return
-        super()._time_out(pending)
+        Pool._time_out(self, pending)
         if pending.sent:
             name = self._new_name(pending.server)
             self.owner.send_named(pending.server, name, Cancel(pending.query.id, name))

@@ -13,15 +13,16 @@ from bisect import bisect_right
 from collections.abc import Iterator
 from copy import copy
 from functools import lru_cache
-from itertools import accumulate, tee
+from itertools import accumulate, chain, islice, tee
 from typing import Any
 
 from capray.errors import wrong
 from capray.record.record import Operation
 from capray.replica.clocks import NEVER_US
-from capray.replica.streams import Stream
+from capray.replica.streams import ALONE, IN_BLOCKS, Stream
 from capray.scenario.distributions import Exponential, table
 from capray.scenario.workload import OF_LOGS, Workload, zipf_thresholds
+from capray.simulation.draws import requests_ahead
 
 OUTCOMES = ("ok", "fail", "info")
 
@@ -169,7 +170,7 @@ class Client:
     def unfinished(self, now: int) -> list[Operation]:
         """The operations still open, as a history that ends `now` shows them: a write is `info`, a
         read `fail`. They stay open."""
-        return [_end(copy(one), now, "info", None, "timeout") for one in self.open.values()]
+        return [_end(copy(one), now, "info", "timeout") for one in self.open.values()]
 
     def lose(self, now: int, error: str) -> None:
         """The connection to the store is gone with every operation under way."""
@@ -183,8 +184,11 @@ class Client:
         if operation is None:
             self.late_answers += 1
             return False
-        _end(operation, now, outcome, result, error)
-        if operation.type != "info":
+        if outcome == "ok":  # most are
+            operation.type, operation.error = "ok", error
+            operation.result, operation.complete = result, now
+            self.free.append(operation.process)
+        elif _end(operation, now, outcome, error).type != "info":
             self.free.append(operation.process)
         if self.delete_ppm and operation.f == "read" and isinstance(operation.result, list):
             self.seen[str(operation.key)] = operation.result
@@ -192,17 +196,15 @@ class Client:
         return True
 
 
-def _end(operation: Operation, now: int, outcome: str, result: Any, error: str | None) -> Operation:
-    """Write down what became of an operation. A read, or a poll, of unknown outcome changed nothing:
-    it is `fail`."""
+def _end(operation: Operation, now: int, outcome: str, error: str | None) -> Operation:
+    """Write down that an operation has no result. A read, or a poll, of unknown outcome changed
+    nothing: it is `fail`."""
     if outcome == "info" and operation.f in ("read", "poll"):
         outcome = "fail"
     elif outcome not in OUTCOMES:
         raise wrong("reply", outcome, "the outcome ok, fail or info")
     operation.type = outcome  # type: ignore[assignment]
     operation.error = error
-    if outcome == "ok":
-        operation.result = result
     if outcome != "info":
         operation.complete = now
     return operation
@@ -220,7 +222,12 @@ Script = tuple[int, Iterator[tuple[str, str, Any, int]]]
 @lru_cache(maxsize=128)
 def _usual_script(workload: Workload, node: int, nodes: int, seed: int) -> Script:
     client = Client(workload, node, nodes, seed)
-    return client.first(), tee(client.requests(), 1)[0]
+    first, requests = client.first(), client.requests()
+    unusual = client.zipf or client.update_ppm or workload.increments or workload.ttl_us
+    if IN_BLOCKS and client.gaps is not None and not unusual:
+        singly = islice(requests, ALONE // 2 - 1)  # two outputs each, and the first gap
+        requests = chain(singly, chain.from_iterable(requests_ahead(client, client.gaps)))
+    return first, tee(requests, 1)[0]
 
 
 def script_of(client: Client, seed: int) -> Script:

@@ -1,21 +1,25 @@
-"""Latencies drawn ahead: many draws of one lane at once, by numpy, the same integers as one by one.
+"""Latencies, disks' times and requests drawn ahead: many at once, by numpy, the same as one by one.
 
-Decides: nothing; it is lane.py's rule for one draw (SplitMix64, three draws an output, the tail's
-draw of its own), applied to a run of outputs.
+Decides: nothing; the rules for one draw (`Lane.draw`, `Table.drawn`, `Client.next_request`) are applied
+to a run of outputs.
 Trials that share a seed meet the same noise on the same link, whatever their policy and faults: what
 was drawn for one of them is kept for the others of this process.
 """
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from functools import lru_cache
-from typing import Final
+from typing import TYPE_CHECKING, Any, Final
 
 import numpy as np
 import numpy.typing as npt
 
-from capray.replica.streams import MOST, Outputs, advanced, outputs
+from capray.replica.streams import MOST, Outputs, Stream, advanced, outputs
 from capray.scenario.tables import TAIL_BIN, Table
+
+if TYPE_CHECKING:
+    from capray.simulation.client import Client
 
 Integers = npt.NDArray[np.int64]
 Block = tuple[list[int], int]  # latencies in microseconds, the last first; the state behind them
@@ -23,7 +27,7 @@ Block = tuple[list[int], int]  # latencies in microseconds, the last first; the 
 # Outputs of a block, three draws each. A call of numpy's costs as much as fifty draws one by one,
 # and little more for a long block than for a short one.
 SHORT: Final = 32
-LONG: Final = MOST
+LONG: Final = 128
 KEPT: Final = 12_000  # short blocks, some 4 KB each: one for each lane of 100 nodes
 
 _1, _DRAW = np.uint64(1), 0x1FFFFF
@@ -39,6 +43,17 @@ class Drawer:
         # by a lane's state, between two outputs, and its floor
         self.drawn: dict[tuple[int, int], Block] = {}
         self.kept = 0  # as many short blocks would be as large
+
+    def times(self, z: Outputs) -> list[int]:
+        """The time that each of these outputs names, as a whole."""
+        bins = (z >> np.uint64(52)).view(np.int64)
+        part = (z >> np.uint64(20)).view(np.int64) & 0xFFFFFFFF
+        step = self.step.take(bins)
+        times: list[int] = (self.low.take(bins) + (step * part >> 32)).tolist()
+        # one by one: the tail, and where the product has overflowed
+        for at in np.flatnonzero((bins >= TAIL_BIN) | (step >> 31 > 0)).tolist():
+            times[at] = self.table.drawn(int(z[at]))
+        return times
 
     def draw(self, lanes: list[tuple[int, int]], length: int = SHORT) -> None:
         """Draw the next block, of so many outputs, of lanes that stand at these (state, floor)."""
@@ -116,3 +131,36 @@ class Drawer:
 def drawer_of(table: Table) -> Drawer:
     """The process's drawer for a table."""
     return Drawer(table)
+
+
+def _blocks_of(stream: Stream) -> Iterator[Outputs]:
+    """The further outputs of a stream that has given its first ones one by one."""
+    state, length = stream.state, MOST // 4
+    while True:
+        yield outputs(state, length)
+        state, length = advanced(state, length), MOST
+
+
+def times_ahead(table: Table, stream: Stream) -> Iterator[list[int]]:
+    """The further times that a stream draws from a table, block after block."""
+    for z in _blocks_of(stream):
+        yield drawer_of(table).times(z)
+
+
+def requests_ahead(client: Client, gaps: Table) -> Iterator[Iterator[tuple[str, str, Any, int]]]:
+    """The further requests of a client that only reads and writes, block after block."""
+    names = client.names
+    for z in _blocks_of(client.stream):
+        asks = z[::2]
+        low, high = (asks & np.uint64(0xFFFFFFFF)).view(np.int64), asks >> np.uint64(32)
+        keys = (low * client.keys >> 32).tolist()
+        writes = high.view(np.int64) * 1_000_000 >> 32 >= client.read_ppm
+        before = client.writes + np.cumsum(writes) - 1
+        values = ((1 + client.node + client.nodes * before) * writes).tolist()  # 0: a read
+        client.writes = int(before[-1]) + 1
+        yield zip(
+            ["write" if value else "read" for value in values],
+            [names[key] for key in keys],
+            [value or None for value in values],
+            [gap or 1 for gap in drawer_of(gaps).times(z[1::2])],
+        )

@@ -15,15 +15,16 @@ from __future__ import annotations
 from collections.abc import Iterator
 from copy import copy
 from functools import lru_cache
-from itertools import tee
+from itertools import chain, islice, tee
 from typing import Any
 
 from capray.replica.replica import VERSION, Replica
-from capray.replica.streams import Stream
+from capray.replica.streams import ALONE, IN_BLOCKS, Stream
 from capray.replica.tcp import kernel_phase
 from capray.scenario.distributions import table
 from capray.scenario.scenario import Scenario
 from capray.scenario.tables import Table
+from capray.simulation.draws import times_ahead
 from capray.simulation.events import Entry
 from capray.simulation.peers import Peers
 
@@ -65,7 +66,7 @@ class Machine:
         self.stash: list[Entry] = []
         self.tcp = scenario.transport == "tcp"
         strangers = range(scenario.hosts) if self.away else scenario.outsiders
-        self.peers = Peers(set(strangers) - {node} if self.tcp else set())
+        self.peers = Peers(scenario.hosts, set(strangers) - {node} if self.tcp else set())
         self.timers: dict[Any, int] = {}
         self.busy = 0  # until when a message is being served
         self.slow = 1
@@ -217,8 +218,11 @@ def _draws(times: Table, stream: Stream) -> Iterator[int]:
 
 @lru_cache(maxsize=128)
 def _drawn_times(times: Table, seed: int, node: int) -> Iterator[int]:
-    # an iterator of `tee` can be copied: so each trial reads them from the first
-    return tee(_draws(times, Stream(seed, "disk", node)), 1)[0]
+    stream = Stream(seed, "disk", node)
+    drawn = _draws(times, stream)
+    if IN_BLOCKS and not times.constant:
+        drawn = chain(islice(drawn, ALONE), chain.from_iterable(times_ahead(times, stream)))
+    return tee(drawn, 1)[0]  # which can be copied: so each trial reads them from the first
 
 
 def sync_times(times: Table, seed: int, node: int) -> Iterator[int]:
@@ -264,7 +268,7 @@ class Disk:
 
     def completed(self, t: int, records: int) -> None:
         """At `t`, the first `records` of the journal are synced."""
-        if records > self.synced:  # noqa: PLR1730 (`max` costs five times as much)
+        if records > self.synced:
             self.synced = records
 
     def crash(self, host: bool) -> int:

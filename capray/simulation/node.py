@@ -11,11 +11,13 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any, Final, cast
 
+from msgspec.structs import replace
+
 from capray.clients.library import Library
 from capray.replica.members import Change
 from capray.replica.messages import Notice, Request
 from capray.replica.replica import Replica
-from capray.replica.soundness import tell_of_connection
+from capray.replica.soundness import takes_name
 from capray.scenario.scenario import Scenario
 from capray.simulation.client import Client, script_of
 from capray.simulation.events import (
@@ -45,7 +47,7 @@ class Node(Process):
     """A node's state in one trial. `queue`: its event heap (engine `local`: all nodes share one).
     Clocks, disk and `busy` are its `Machine`'s, effects its `Process`'s: one object, for speed."""
 
-    __slots__ = ("blocking", "deadline_at", "load_us", "requests")
+    __slots__ = ("blocking", "deadline_at", "ends_by_name", "load_us", "opens_by_name", "requests")
 
     def __init__(
         self, scenario: Scenario, node: int, seed: int, queue: list[Entry], wire: Wire
@@ -58,6 +60,9 @@ class Node(Process):
         super().__init__(scenario, node, seed, queue, wire, client)
         if isinstance(client, VisitingClient):
             client.library = cast(Library, self.replica)
+        policy: Any = type(self.replica)
+        self.opens_by_name = takes_name(policy, "on_connected")
+        self.ends_by_name = takes_name(policy, "on_disconnected")
         self.blocking = scenario.workload.arrivals == "blocking"
         self.load_us = scenario.load_us
         self.deadline_at = 0  # when the next deadline event is due (0: none)
@@ -100,17 +105,27 @@ class Node(Process):
         replica = self.replica
         replica.now = t if self.true_clock else self.clock(t)
         if kind < 0:
-            news: Notice = event[5]
-            ended, stands = self.peers.hear(src, kind, news)
-            if ended:
-                tell_of_connection(replica.on_disconnected, src, news.name)
-            if stands:
-                tell_of_connection(replica.on_connected, src, news.name)
+            self.hear(t, src, kind, event[5])
         elif self.peers.takes(src, kind):
             replica.on_message(src, event[5])
+            if replica.effects:
+                self.carry_out(t, replica.effects)
         else:
             self._ignore("closed")
-            return
+
+    def hear(self, t: int, peer: int, kind: int, news: Notice) -> None:
+        """Hand the replica news of a connection, if it is news to this node."""
+        ended, stands = self.peers.hear(peer, kind, news)
+        replica = self.replica
+        told: Any = replica  # its handlers may take a name
+        if ended and self.ends_by_name:
+            told.on_disconnected(peer, news.name)
+        elif ended:
+            replica.on_disconnected(peer)
+        if stands and self.opens_by_name:
+            told.on_connected(peer, news.name)
+        elif stands:
+            replica.on_connected(peer)
         if replica.effects:
             self.carry_out(t, replica.effects)
 
@@ -181,9 +196,11 @@ class Node(Process):
         what: int = event[5]
         if what == ARRIVAL:
             f, key, value, gap = next(self.requests)
-            if not (self.away or (self.blocking and self.client.open)):
-                level = self.client.level() if self.client.levels else ""
-                self._begin(t, f, key, value, False, level)
+            client = self.client
+            if self.plain and self.deadline_at and not (self.blocking or client.levels):
+                self._hand_over(t, client.begin(t, f, key, value, False))  # `_begin`, as most are
+            elif not (self.away or (self.blocking and client.open)):
+                self._begin(t, f, key, value, False, client.level() if client.levels else "")
             if (after := t + gap) < self.load_us:
                 self.counter += 2
                 push(self.queue, (after, self.id, REQUEST, self.id, self.counter, ARRIVAL))
@@ -217,26 +234,30 @@ class Node(Process):
 
     def _ask(self, t: int, request: int, may_wait: bool = False) -> None:
         """A request meets the node as it is: down, paused, ready, or busy, so that it `may_wait`."""
-        client, replica = self.client, self.replica
         if not self.up:
             if self.host_up or not self.clients_outside:  # else nobody answers, the deadline will
                 why = "connection refused" if self.host_up else "host down"
-                client.finish(t, request, "fail", None, why)
+                self.client.finish(t, request, "fail", None, why)
         elif self.paused:
             self._hold((t, self.id, REQUEST, self.id, 0, BEGUN, request))
         elif may_wait and not self.plain and self._serving(t):
             self._serve(t, (t, self.id, REQUEST, self.id, 0, BEGUN, request))
-        elif request in client.open:  # and was not given up before the node came to it
-            replica.now = t if self.true_clock else self.clock(t)
-            one = client.open[request]
-            key: Any = one.key
-            left = (one.deadline or 0) - t
-            level, to, once = client.wishes.pop(request, ("", -1, False))
-            replica.on_request(
-                Request(request, one.f, key, one.value, one.process, left, level, to, once)
-            )
-            if replica.effects:
-                self.carry_out(t, replica.effects)
+        elif request in self.client.open:  # and was not given up before the node came to it
+            self._hand_over(t, request)
+
+    def _hand_over(self, t: int, request: int) -> None:
+        """The replica is asked."""
+        client, replica = self.client, self.replica
+        replica.now = t if self.true_clock else self.clock(t)
+        one = client.open[request]
+        key: Any = one.key
+        asked = Request(request, one.f, key, one.value, one.process, (one.deadline or 0) - t)
+        if client.wishes and request in client.wishes:
+            level, to, once = client.wishes.pop(request)
+            asked = replace(asked, level=level, to=to, once=once)
+        replica.on_request(asked)
+        if replica.effects:
+            self.carry_out(t, replica.effects)
 
     def call(self, t: int, f: str, key: str, value: Any) -> int:
         """Ask by hand, now (the interactive cluster).  Returns the request's id."""

@@ -8,6 +8,8 @@ epoch) and how often a node hung up: news that bears another count is of an earl
 
 from __future__ import annotations
 
+from typing import Final
+
 from capray.replica.messages import Notice
 from capray.simulation.events import (
     CLIENT_LANE,
@@ -22,6 +24,7 @@ from capray.simulation.events import (
 )
 
 Which = tuple[int, int]  # a connection: the peer, and the number of its name
+NONE_NAMED: Final[dict[int, int]] = {}  # one for all peers, since most never have any
 
 
 class Peers:
@@ -29,10 +32,10 @@ class Peers:
 
     __slots__ = ("closed", "ended", "epochs", "hung_up", "named")
 
-    def __init__(self, closed: set[int]) -> None:
+    def __init__(self, hosts: int, closed: set[int]) -> None:
         self.closed = closed  # the peers with which the connection without a name is not open
         self.epochs: dict[int, int] = {}  # of those without a name, by peer
-        self.named: dict[Which, int] = {}  # the epochs of the open ones with a name
+        self.named = [NONE_NAMED] * hosts  # those of the open ones with a name, by peer and number
         self.hung_up: dict[Which, int] = {}  # how often this node closed each
         # those that ended during a pause: until the process hears of it, what it sends there is lost
         self.ended: set[Which] = set()
@@ -41,7 +44,7 @@ class Peers:
         """Whether a message is handed over: its connection is open, or it needs none."""
         if kind < NAMED:
             return kind >= CLIENT_LANE or src not in self.closed
-        return (src, kind & SPECIAL) in self.named or bool(kind & (CLIENT_LANE | ORPHANED))
+        return kind & SPECIAL in self.named[src] or bool(kind & (CLIENT_LANE | ORPHANED))
 
     def hear(self, peer: int, kind: int, news: Notice) -> tuple[bool, bool]:
         """Take news of a connection. Returns whether one has ended, and whether a new one stands: both
@@ -53,15 +56,17 @@ class Peers:
         if hung_up >= 0 and hung_up != self.hung_up.get(which, 0):
             return False, False  # the answer to a dial that this node has given up since
         if number:
-            known = self.named.get(which, -1)
+            known = self.named[peer].get(number, -1)
         else:
             known = -1 if peer in self.closed else self.epochs.get(peer, 0)
         if kind == CONNECTED:
-            if number:
-                self.named[which] = epoch
-            else:
+            if not number:
                 self.closed.discard(peer)
                 self.epochs[peer] = epoch
+            elif self.named[peer] is NONE_NAMED:
+                self.named[peer] = {number: epoch}
+            else:
+                self.named[peer][number] = epoch
             return known >= 0, True
         ends = known == epoch or (kind == REFUSED and known < epoch)
         if ends:
@@ -81,18 +86,18 @@ class Peers:
 
     def _forget(self, peer: int, number: int) -> None:
         if number:
-            self.named.pop((peer, number), None)
+            self.named[peer].pop(number, None)
         else:
             self.closed.add(peer)
 
     def lose(self, peers: set[int]) -> None:
         """The process is gone: the next one takes no connection for open."""
-        self.closed, self.named, self.ended = peers, {}, set()
+        self.closed, self.named, self.ended = peers, [NONE_NAMED] * len(self.named), set()
 
     def wake(self, waiting: list[Entry]) -> None:
         """A pause ends: note the open connections that have ended meanwhile."""
         self.ended = {
             (peer, number)
             for peer, number in ended_in(waiting)
-            if ((peer, number) in self.named if number else peer not in self.closed)
+            if (number in self.named[peer] if number else peer not in self.closed)
         }

@@ -57,8 +57,8 @@ class Process(Machine):
     """What a node's machine runs, and what it has said so far."""
 
     __slots__ = (
-        *("client", "clients_outside", "counter", "facts", "members", "queue", "versions", "wire"),
-        "wrapped",
+        *("client", "clients_outside", "counter", "facts", "members", "numbers", "queue"),
+        *("versions", "wire", "wrapped"),
     )
 
     def __init__(
@@ -79,6 +79,7 @@ class Process(Machine):
         # else `call_synced` is left out: it is dear to hand arguments on
         self.wrapped = type(self.replica).call_synced is not Replica.call_synced
         self.facts: dict[type[Message], tuple[int, int]] = {}
+        self.numbers: dict[str, int] = {}  # `number_of` each name that it has sent on
         self.counter = 0  # of events and messages; even, so that a datagram's double has the next
         self.versions: list[Version] = []
         self.members: list[MemberEvent] = []
@@ -104,8 +105,8 @@ class Process(Machine):
                     continue
                 kind, size = self.facts.get(type(message)) or self._facts(message)
                 if tag == SEND_ON and self.tcp:
-                    number = number_of(effect[3])
-                    if (to, number) not in peers.named and not answers_client(kind):
+                    number = self.numbers.get(effect[3]) or self._number_of(effect[3])
+                    if number not in peers.named[to] and not answers_client(kind):
                         self.wire.connect(t, me, to, effect[3])
                     kind += number
                 self.wire.post(
@@ -130,6 +131,8 @@ class Process(Machine):
                 self._when_synced(t, effect[1], effect[2])
             elif tag == SEND_ALL:
                 self._send_all(t, effect[1], effect[2])
+            elif tag == CLOSE:
+                self._close(t, effect[1], effect[2] if len(effect) > 2 else "")
             else:
                 self._carry_out_other(t, effect)
                 if tag == EXIT:
@@ -157,6 +160,10 @@ class Process(Machine):
             self.facts[what] = facts
         return facts
 
+    def _number_of(self, name: str) -> int:
+        number = self.numbers[name] = number_of(name)
+        return number
+
     def _set_timer(self, t: int, name: Any, delay: int) -> None:
         if self.drift_ppm:
             delay = true_delay(t, delay, self.drift_ppm)
@@ -172,8 +179,6 @@ class Process(Machine):
         tag: int = effect[0]
         if tag == CANCEL_TIMER:
             self.timers.pop(effect[1], None)
-        elif tag == CLOSE:
-            self._close(t, effect[1], effect[2] if len(effect) > 2 else "")
         elif tag == SYNCED:
             self._call_synced(effect[1], effect[2])
         elif tag == ROLE:

@@ -37,7 +37,7 @@ from capray.simulation.events import (
     answers_client,
     push,
 )
-from capray.simulation.lane import Lane, arriving
+from capray.simulation.lane import Lane
 
 if TYPE_CHECKING:
     from capray.simulation.transport import Transport
@@ -255,18 +255,17 @@ class Sockets:
         if connection is not None and not connection.up[1 - side]:
             for message in waiting:
                 if self._outlives(message, lane):
-                    due = t + lane.delay(message.kind)
-                    orphan = message._replace(due=due, kind=message.kind | ORPHANED)
-                    network.deliver(orphan, lane)
+                    orphan = message._replace(kind=message.kind | ORPHANED)
+                    network.deliver(orphan, lane, t + lane.delay(message.kind))
                 else:
                     network.drop(message, "closed")
             if connection.up[side]:
                 self._reset(connection, side, t + lane.delay())
         else:
             for message in waiting:
-                if message.kind != DISCONNECTED:
-                    due = t + lane.delay(max(message.kind, 0))
-                    network.deliver(arriving(message, due), lane)
+                kind = message.kind
+                if kind != DISCONNECTED:
+                    network.deliver(message, lane, t + lane.delay(kind if kind > 0 else 0))
                 elif connection is not None and connection.epoch == message.body.epoch:
                     self._part(connection, 1 - side, t + lane.delay())
 
@@ -350,8 +349,7 @@ class Sockets:
         message: Delivery = orphan.message
         lane = self.network.lane_between(orphan.src, orphan.dst)
         newest, lane.last = lane.last, 0
-        due = t + lane.delay()
-        self.network.deliver(message._replace(due=due, kind=message.kind | ORPHANED), lane)
+        self.network.deliver(message._replace(kind=message.kind | ORPHANED), lane, t + lane.delay())
         lane.last = max(lane.last, newest)
 
     def _abandoned_at(self, lane: Lane) -> int:
@@ -390,7 +388,8 @@ class Sockets:
             connection.dialing[side] = t
             self._attempt(connection, side, t)
             if connection.dialing[side] == t:  # a cut, or a dead host, has stopped its SYN
-                self.network.touch(self.network.culprit(*connection.ends(side)), "delayed")
+                network, lane = self.network, connection.lanes[side]
+                network.touch(network.culprit(lane.src, lane.dst), "delayed")
 
     def _attempt(self, connection: Connection, side: int, t: int) -> None:
         """One try of a dial. Into a cut it is lost (the next try follows heal); a host without the
@@ -399,15 +398,17 @@ class Sockets:
         forth, back = connection.lanes[side], connection.lanes[other]
         if network.apart(forth.src, forth.dst):
             return
-        arrives, hung_up = max(t + forth.delay(), forth.last), connection.hung_up[side]
+        arrives, hung_up = t + forth.delay(), connection.hung_up[side]
+        arrives = arrives if arrives > forth.last else forth.last
         if network.down >> forth.dst & 1:
             forth.last = arrives
             self.abandon(connection, side)
             refused = self._notify(connection, back, arrives + back.delay(), REFUSED, hung_up)
             connection.learns[side] = refused  # what is sent until then is lost, and dials no more
             return
-        self.let_go(t, forth)
-        self.let_go(t, back)
+        if forth.stuck or back.stuck or forth.unacked or back.unacked:
+            self.let_go(t, forth)
+            self.let_go(t, back)
         was_up = connection.up[other]
         connection.epoch += 1
         connection.died = [False, False]
@@ -428,8 +429,7 @@ class Sockets:
         """What waited for a dial goes out."""
         lane, waiting = connection.lanes[side], connection.pending[side]
         for message in waiting:
-            due = connection.ready[side] + lane.delay(message.kind)
-            self.network.deliver(arriving(message, due), lane)
+            self.network.deliver(message, lane, connection.ready[side] + lane.delay(message.kind))
         waiting.clear()
 
     def _notify(

@@ -1,17 +1,21 @@
-"""Latencies drawn ahead are the latencies drawn one by one."""
+"""What is drawn ahead is what is drawn one by one."""
 
 from __future__ import annotations
 
+from itertools import islice
 from random import Random
 
 import pytest
 
-from capray.replica.streams import COMPILED
-from capray.scenario.distributions import Constant, Exponential, Pareto
+from capray.replica.streams import COMPILED, Stream
+from capray.scenario.distributions import Constant, Exponential, Pareto, table
 from capray.scenario.links import Link
 from capray.scenario.scenario import Scenario
+from capray.scenario.workload import Workload
 from capray.simulation import draws
+from capray.simulation.client import Client, script_of
 from capray.simulation.draws import drawer_of
+from capray.simulation.machine import sync_times
 from capray.simulation.network import Network
 
 
@@ -55,6 +59,31 @@ def test_drawn_ahead_or_one_by_one_a_lane_has_the_same_latencies(link: Link) -> 
     for seed in range(12):
         for interruptions in (0.0, 0.004):
             assert drawn(link, seed, True, interruptions) == drawn(link, seed, False, interruptions)
+
+
+@pytest.mark.parametrize(
+    "workload",
+    [
+        Workload(rate=20),
+        Workload(rate=2e6, keys=1000, read_share=0.9),  # gaps that round to nothing
+        Workload(rate=1e-6, read_share=0),  # gaps whose products overflow 64 bits
+        Workload(rate=20, key_distribution="zipfian"),
+        Workload(rate=20, update_share=0.5),
+        Workload(rate=20, increments=True),
+        Workload(rate=20, ttl_us=5),
+    ],
+)
+def test_drawn_ahead_or_one_by_one_a_client_asks_the_same(workload: Workload) -> None:
+    first, requests = script_of(Client(workload, 2, 5, 7), 7)
+    singly = Client(workload, 2, 5, 7)
+    assert first == singly.first()
+    assert list(islice(requests, 1500)) == list(islice(singly.requests(), 1500))
+
+
+def test_drawn_ahead_or_one_by_one_a_disk_takes_the_same_times() -> None:
+    times, stream = table(Pareto(300, 1.1)), Stream(7, "disk", 2)
+    singly = [times.draw(stream.bits()) for _ in range(3000)]
+    assert list(islice(sync_times(times, 7, 2), 3000)) == singly
 
 
 def test_links_with_a_latency_for_each_class_of_message_draw_one_by_one() -> None:

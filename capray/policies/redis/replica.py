@@ -111,7 +111,7 @@ class Redis(Replica):
             InfoReply: sentinel.on_info,
             Subscribe: self._on_subscribe,
             Publish: self._on_publish,
-            Hello: sentinel.on_hello,
+            Hello: self._on_hello,
             IsMasterDown: sentinel.on_is_master_down,
             IsMasterDownReply: sentinel.on_is_master_down_reply,
         }
@@ -177,8 +177,6 @@ class Redis(Replica):
         answer(self, request)
 
     def on_message(self, src: int, message: Any) -> None:
-        if type(message) is Hello:
-            self.members.meet(message.sender)
         self.handlers[type(message)](src, message)
 
     def on_connected(self, peer: int, name: str = "") -> None:
@@ -215,15 +213,20 @@ class Redis(Replica):
         else:
             send(*answer)
 
+    def _answer(self, src: int, connection: str, result: Result) -> None:
+        if self.settings.appendonly == "always":
+            self.tell_client(self.send_named, src, connection, result)
+        else:
+            self.send_named(src, connection, result)
+
     def _on_select(self, src: int, message: Select) -> None:
-        value = self.server.read(message.key)
-        result = Result(message.id, "ok", value)
-        self.tell_client(self.send_named, src, message.connection, result)
+        result = Result(message.id, "ok", self.server.read(message.key))
+        self._answer(src, message.connection, result)
 
     def _on_update(self, src: int, message: Update) -> None:
         error = self.server.write(message.key, message.value)
         result = Result(message.id, "ok" if error is None else "fail", None, error)
-        self.tell_client(self.send_named, src, message.connection, result)
+        self._answer(src, message.connection, result)
 
     def _on_startup(self, src: int, message: Startup) -> None:
         self.send_named(src, message.connection, Ready(message.id))
@@ -231,6 +234,10 @@ class Redis(Replica):
     def _on_ping(self, src: int, message: Ping) -> None:
         what = SENTINEL if message.sentinel else COMMANDS
         self.tell_sentinel(src, what, Pong(message.sentinel, self.now - self.published_at))
+
+    def _on_hello(self, src: int, message: Hello) -> None:
+        self.members.meet(message.sender)
+        self.sentinel.on_hello(src, message)
 
     def _on_info(self, src: int, message: Info) -> None:
         server = self.server

@@ -225,23 +225,25 @@ class Watched(msgspec.Struct, eq=False):
         if self.s_down and not self.act_ping:
             return now
         patience = settings.down_after_us
-        period = min(PING_PERIOD_US, patience)
+        period = patience if patience < PING_PERIOD_US else PING_PERIOD_US
         due = self.last_publish + PUBLISH_PERIOD_US
-        due = _sooner(due, self.last_pong + period, self.last_ping + period // 2)
+        if (pinged := self.last_pong + period) < due:
+            due = _sooner(due, pinged, self.last_ping + period // 2)
         if self.subscription is not None:
-            due = _sooner(due, self.info_at + info_period_us, self.info_asked + PING_PERIOD_US)
-            silent_at = self.published_at + SUBSCRIBER_SILENCE_US
-            due = _sooner(due, self.subscription.conn_time + MIN_RECONNECT_US, silent_at)
+            if (informed := self.info_at + info_period_us) < due:
+                due = _sooner(due, informed, self.info_asked + PING_PERIOD_US)
+            if (silent := self.published_at + SUBSCRIBER_SILENCE_US) < due:
+                due = _sooner(due, silent, self.subscription.conn_time + MIN_RECONNECT_US)
         if self.act_ping:
-            half = self.act_ping + patience // 2
-            due = _sooner(due, self.commands.conn_time + MIN_RECONNECT_US, half)
+            if (half := self.act_ping + patience // 2) < due:
+                due = _sooner(due, half, self.commands.conn_time + MIN_RECONNECT_US)
             if not self.s_down and self.act_ping + patience < due:
                 return self.act_ping + patience
         return due
 
 
 def _sooner(due: int, one: int, other: int) -> int:
-    """`due`, or when two other times have both come, if that is sooner."""
-    if one >= due or other >= due:
+    """When `one`, which is before `due`, and `other` have both come; `due` if that is sooner."""
+    if other >= due:
         return due
-    return max(one, other)
+    return one if one > other else other
