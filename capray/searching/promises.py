@@ -216,12 +216,11 @@ BY_SETTINGS: dict[str, Callable[[Line, Any, int], Line]] = {
 
 def _one_timeline_twice(ended: Ended) -> bool:
     """Whether two promotions got one timeline's number: a standby that has not heard of the first
-    numbers its own alike. PostgreSQL then has nothing to tell the branches apart by."""
-    servers = [getattr(node.replica, "replica", node.replica) for node in ended.trial.nodes]
-    timelines: list[int] = [
-        one.instance.log.timeline for one in servers if hasattr(one, "instance")
-    ]
-    return sum(role == "leader" for *_, role in ended.record.roles or ()) > max(timelines)
+    numbers its own alike. Patroni rewinds nobody who is on the primary's timeline, or below its
+    fork (postgresql/rewind.py, _check_timeline_and_lsn)."""
+    journals = [node.disk.journal for node in ended.trial.nodes]
+    begun = [record[1] for journal in journals for record in journal if record[0] == "promoted"]
+    return len(set(begun)) < len(begun)
 
 
 # a policy and a claim -> whether a trial took a course in which the real store breaks it, too

@@ -6,8 +6,11 @@ from typing import Any
 
 import pytest
 
+from capray.play.incidents import file_of
 from capray.policies.abd.replica import Abd
 from capray.replica.testing import Broken, withstands
+from capray.scenario.story import read_story
+from capray.searching.examine import complaint_of
 
 
 class NeverSyncs(Abd):
@@ -67,3 +70,23 @@ def test_a_mistake_is_noticed(policy: Any, faults: str, claim: str, complaint: s
     with pytest.raises(Broken, match=complaint) as broken:
         withstands(policy, [claim], faults=[faults], schedules=60, disk="disk")
     assert len(broken.value.find.scenario["faults"]) <= 2
+
+
+@pytest.mark.parametrize(
+    ("incident", "claim", "complaint", "mended"),
+    [
+        ("zookeeper-lock-until-told", "one-holder", "two hold the lock seat at once", "suspended"),
+        ("lock-holder-stands-still", "fenced", "the later has no higher token", "etcd"),
+        ("money-from-nothing", "keeps-the-money", "hold 80 more than at first", "in_place"),
+        ("money-two-orders", "isolated", "not repeatable-read: long fork", "one_server"),
+        ("money-gone-in-a-failover", "keeps-acknowledged", "were confirmed: 1", "synchronous"),
+    ],
+)
+def test_an_incident_breaks_its_claim_and_what_mends_it_keeps_it(
+    incident: str, claim: str, complaint: str, mended: str
+) -> None:
+    def said(variant: str) -> str:
+        story = read_story(file_of(incident), variant)
+        return complaint_of(story.scenario(), story.seed or 0, claim)
+
+    assert complaint in said("") and not said(mended)

@@ -5,7 +5,9 @@ from __future__ import annotations
 import pytest
 
 from capray.policies import load
+from capray.scenario.story import story_from_dict
 from capray.searching.draw import read
+from capray.searching.examine import complaint_of
 from capray.searching.promises import Promises
 
 FAULTS = {
@@ -50,3 +52,31 @@ def test_claims_go_by_the_settings(case: str) -> None:
     assert [
         one if one in made else f"!{one}" for one in (it.lstrip("!") for it in claims)
     ] == claims
+
+
+def patroni_says(steps: str, rewinds: bool) -> tuple[str, str]:
+    """Two servers that write apart: what `converges` says if it is named, and if it is promised."""
+    times = {"ttl": "20s", "loop_wait": "2s", "retry_timeout": "3s"}
+    settings = {**times, "use_pg_rewind": rewinds, "standbys": [1], "etcd": [2, 3, 4]}
+    steps += """
+        1.5s  cut A-B for 60s
+        10s   write x = 1 at A
+        11s   crash A for 60s
+        50s   write y = 2 at B
+        100s  read x at A"""
+    story = story_from_dict({"policy": "patroni", "nodes": 5, "settings": settings, "steps": steps})
+    asked = story.scenario(), 0, "converges"
+    return complaint_of(*asked), complaint_of(*asked, Promises(load("patroni"), settings))
+
+
+def test_patroni_is_excused_where_two_promotions_get_one_timelines_number() -> None:
+    """rewind.py, _check_timeline_and_lsn: `local_timeline == primary_timeline` needs no rewind. After
+    its restart A is promoted to timeline 2, and so is B, which has not heard of that."""
+    named, promised = patroni_says("1s crash A for 1s", rewinds=True)
+    assert "of x there is 1 on node 0, nothing on node 1" in named and not promised
+
+
+def test_patroni_is_excused_from_nothing_else() -> None:
+    assert patroni_says("", rewinds=True) == ("", "")
+    named, promised = patroni_says("", rewinds=False)
+    assert "replicas never agree" in named and promised == named
