@@ -24,21 +24,43 @@ from capray.simulation.events import (
 )
 
 Which = tuple[int, int]  # a connection: the peer, and the number of its name
-NONE_NAMED: Final[dict[int, int]] = {}  # one for all peers, since most never have any
+
+
+class End:
+    """A node's end of the connections that it has with a peer under one name."""
+
+    __slots__ = ("epoch", "hung_up", "number")
+
+    def __init__(self, number: int, epoch: int) -> None:
+        self.number = number  # of the name
+        self.epoch = epoch  # of the one that is open; -1: none is
+        self.hung_up = 0  # how often this node closed one
+
+
+# one each for all peers, since most never have any
+NO_ENDS: Final[dict[str, End]] = {}
+NONE_NAMED: Final[set[int]] = set()
 
 
 class Peers:
     """One node's ends of its TCP connections."""
 
-    __slots__ = ("closed", "ended", "epochs", "hung_up", "named")
+    __slots__ = ("closed", "ended", "ends", "named")
 
     def __init__(self, hosts: int, closed: set[int]) -> None:
+        self.ends = [NO_ENDS] * hosts  # by peer and name, once anything has happened to one
+        # what a message needs to know of them
         self.closed = closed  # the peers with which the connection without a name is not open
-        self.epochs: dict[int, int] = {}  # of those without a name, by peer
-        self.named = [NONE_NAMED] * hosts  # those of the open ones with a name, by peer and number
-        self.hung_up: dict[Which, int] = {}  # how often this node closed each
+        self.named = [NONE_NAMED] * hosts  # by peer, the numbers of the open ones with a name
         # those that ended during a pause: until the process hears of it, what it sends there is lost
         self.ended: set[Which] = set()
+
+    def _new_end(self, peer: int, name: str) -> End:
+        if self.ends[peer] is NO_ENDS:
+            self.ends[peer], self.named[peer] = {}, set()
+        is_open = not name and peer not in self.closed
+        end = self.ends[peer][name] = End(number_of(name), 0 if is_open else -1)
+        return end
 
     def takes(self, src: int, kind: int) -> bool:
         """Whether a message is handed over: its connection is open, or it needs none."""
@@ -49,50 +71,48 @@ class Peers:
     def hear(self, peer: int, kind: int, news: Notice) -> tuple[bool, bool]:
         """Take news of a connection. Returns whether one has ended, and whether a new one stands: both
         where the old one was half-open."""
-        number, epoch, hung_up = number_of(news.name), news.epoch, news.hung_up
-        which = peer, number
+        end = self.ends[peer].get(news.name) or self._new_end(peer, news.name)
         if self.ended:
-            self.ended.discard(which)
-        if hung_up >= 0 and hung_up != self.hung_up.get(which, 0):
+            self.ended.discard((peer, end.number))
+        hung_up, known = news.hung_up, end.epoch
+        if hung_up >= 0 and hung_up != end.hung_up:
             return False, False  # the answer to a dial that this node has given up since
-        if number:
-            known = self.named[peer].get(number, -1)
-        else:
-            known = -1 if peer in self.closed else self.epochs.get(peer, 0)
         if kind == CONNECTED:
-            if not number:
-                self.closed.discard(peer)
-                self.epochs[peer] = epoch
-            elif self.named[peer] is NONE_NAMED:
-                self.named[peer] = {number: epoch}
+            end.epoch = news.epoch
+            if end.number:
+                self.named[peer].add(end.number)
             else:
-                self.named[peer][number] = epoch
+                self.closed.discard(peer)
             return known >= 0, True
-        ends = known == epoch or (kind == REFUSED and known < epoch)
+        ends = known == news.epoch or (kind == REFUSED and known < news.epoch)
         if ends:
-            self._forget(peer, number)
+            self._forget(peer, end)
         return ends, False
 
     def close(self, peer: int, name: str) -> bool:
         """This node closes its end. False where a new connection stands in its place, of which the
         process does not know yet."""
-        number = number_of(name)
-        which = peer, number
-        self._forget(peer, number)
-        if which in self.ended:
+        end = self.ends[peer].get(name) or self._new_end(peer, name)
+        if end.epoch >= 0:
+            self._forget(peer, end)
+        if self.ended and (peer, end.number) in self.ended:
             return False
-        self.hung_up[which] = self.hung_up.get(which, 0) + 1
+        end.hung_up += 1
         return True
 
-    def _forget(self, peer: int, number: int) -> None:
-        if number:
-            self.named[peer].pop(number, None)
+    def _forget(self, peer: int, end: End) -> None:
+        end.epoch = -1
+        if end.number:
+            self.named[peer].discard(end.number)
         else:
             self.closed.add(peer)
 
     def lose(self, peers: set[int]) -> None:
         """The process is gone: the next one takes no connection for open."""
-        self.closed, self.named, self.ended = peers, [NONE_NAMED] * len(self.named), set()
+        self.closed, self.ended = peers, set()
+        for peer in peers:
+            for end in self.ends[peer].values():
+                self._forget(peer, end)
 
     def wake(self, waiting: list[Entry]) -> None:
         """A pause ends: note the open connections that have ended meanwhile."""

@@ -77,8 +77,9 @@ class Sockets:
     def changing(self, a: int, b: int, name: str = "") -> Connection:
         """The connection of two nodes, which is about to become something else than open."""
         connection = self._known(a, b, name)
-        for lane in connection.lanes:
-            lane.connection, lane.clear = connection, False
+        forth, back = connection.lanes
+        forth.connection = back.connection = connection
+        forth.clear = back.clear = False
         return connection
 
     def names_of(self, node: int) -> list[tuple[int, str]]:
@@ -92,7 +93,8 @@ class Sockets:
         """A node dials a peer. Nothing happens where it takes the connection for open."""
         connection, side = self._known(src, dst, name), 1 if src > dst else 0
         closed = not connection.up[side] and t >= connection.learns[side]
-        if closed and not self.network.down >> src & 1:  # it may die at the same instant
+        dies = self.network.down >> src & 1  # at the same instant
+        if closed and not dies and connection.dialing[side] < 0:
             self._dial(connection, side, t)
 
     def close(self, t: int, connection: Connection, side: int) -> None:
@@ -107,9 +109,10 @@ class Sockets:
         network, forth, back = self.network, connection.lanes[side], connection.lanes[1 - side]
         src, dst = forth.src, forth.dst
         tells = not network.unreachable[src] >> dst & 1
-        self.let_go(t, forth)
-        if tells or not connection.up[1 - side]:  # else the peer goes on trying, and may give up
-            self.let_go(t, back)
+        if forth.stuck or back.stuck or forth.unacked or back.unacked:
+            self.let_go(t, forth)
+            if tells or not connection.up[1 - side]:  # else the peer goes on trying, and may give up
+                self.let_go(t, back)
         connection.dialing[side] = -1  # `let_go` may have begun it again
         if connection.up[1 - side]:
             if tells:
@@ -134,7 +137,8 @@ class Sockets:
             return -1
         if not connection.up[side]:
             connection.pending[side].append(message)
-            self._dial(connection, side, t)
+            if connection.dialing[side] < 0:
+                self._dial(connection, side, t)
             return -1
         if not connection.up[1 - side]:
             if network.apart(lane.src, lane.dst) or (lane.stuck and not self.is_own(message, lane)):
@@ -309,10 +313,10 @@ class Sockets:
     def abandon(self, connection: Connection, side: int) -> None:
         """A side dials no more; what it wanted to send then is lost."""
         connection.dialing[side] = -1
-        pending = connection.pending[side]
-        for message in pending:
-            self.network.drop(message, "closed")
-        pending.clear()
+        if pending := connection.pending[side]:
+            for message in pending:
+                self.network.drop(message, "closed")
+            pending.clear()
 
     def _outlives(self, message: Delivery, lane: Lane) -> bool:
         """Whether a message goes on after its connection is closed: a client's does, but not what
@@ -384,12 +388,11 @@ class Sockets:
 
     # ---- dials, resets, and the news of them -----------------------------------------------------
     def _dial(self, connection: Connection, side: int, t: int) -> None:
-        if connection.dialing[side] < 0:
-            connection.dialing[side] = t
-            self._attempt(connection, side, t)
-            if connection.dialing[side] == t:  # a cut, or a dead host, has stopped its SYN
-                network, lane = self.network, connection.lanes[side]
-                network.touch(network.culprit(lane.src, lane.dst), "delayed")
+        connection.dialing[side] = t
+        self._attempt(connection, side, t)
+        if connection.dialing[side] == t:  # a cut, or a dead host, has stopped its SYN
+            network, lane = self.network, connection.lanes[side]
+            network.touch(network.culprit(lane.src, lane.dst), "delayed")
 
     def _attempt(self, connection: Connection, side: int, t: int) -> None:
         """One try of a dial. Into a cut it is lost (the next try follows heal); a host without the

@@ -75,8 +75,9 @@ class Instance(Server):
         return self.state == PRIMARY or self.process == STOPPING
 
     def on_disk(self, timeline: int, lsn: int) -> None:
-        super().on_disk(timeline, lsn)
-        self.look_whether_stopped()
+        Server.on_disk(self, timeline, lsn)
+        if self.process:
+            self.look_whether_stopped()
 
     def look_whether_stopped(self) -> None:
         """A server that is being stopped is down when its last checkpoint is on its own disk and on

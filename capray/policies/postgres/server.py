@@ -289,13 +289,13 @@ class Server:
             self.receiver.report()
 
     def _on_wal(self, src: int, message: Wal) -> None:
-        log = self.log
+        log, had = self.log, len(self.log.entries)
         self.receiver.heard = self.owner.now
         if self.receiver.state == IDLE:  # a late answer has opened anew what the standby had closed
             self.owner.close_named(src, self.receiver.name)
         if message.timeline < log.timeline or self.receiver.state != STREAMS:
             return
-        if message.first > log.lsn + 1:
+        if message.first > had + 1:
             self.receiver.dial()  # a record was lost on the way
             return
         if not log.agrees(message):  # "record with incorrect prev-link"
@@ -305,7 +305,8 @@ class Server:
             log.rewind(message.timeline, message.forks, self.replay.applied)
             forks = (message.forks, self.upstream)
             self.owner.persist(("follows", message.timeline, forks), sync=False)
-        fresh = message.records[log.lsn + 1 - message.first :]
+            had = log.lsn
+        fresh = message.records[had + 1 - message.first :]
         log.entries.extend(fresh)
         if fresh:
             # written, not flushed yet: walreceiver.c, "Let the primary know that we received some
@@ -313,7 +314,7 @@ class Server:
             self.receiver.report()
         for entry in fresh:
             self.owner.persist(("wal", log.timeline, entry), sync=entry is fresh[-1])
-        self.owner.when_synced(self.on_disk, log.timeline, log.lsn)
+        self.owner.when_synced(self.on_disk, log.timeline, had + len(fresh))
         if self.is_new:
             self.is_new = False
             self.owner.caught_up()

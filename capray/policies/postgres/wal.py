@@ -113,6 +113,8 @@ class Log:
         first, records = message.first, message.records
         if message.before is not None and message.before != self.entries[first - 2]:
             return False
+        if first > len(self.entries):  # all are new
+            return True
         shared = min(self.lsn + 1 - first, len(records))
         return self.entries[first - 1 : first - 1 + shared] == records[:shared]
 
