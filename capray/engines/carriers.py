@@ -10,12 +10,13 @@ May not know: what they say.
 
 from __future__ import annotations
 
+import os
 import shutil
 import socket
 import struct
 import tempfile
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Any, Final
 
@@ -102,8 +103,17 @@ class Line:
         self.end.close()
 
 
+def _wake_without_pushing() -> None:
+    """A thread that is sent something no longer takes the processor from its sender, who has more to
+    send: on two cores that saves an eighth of the time. Only Linux has this."""
+    with suppress(AttributeError, OSError):
+        if os.sched_getscheduler(0) == os.SCHED_OTHER:
+            os.sched_setscheduler(0, os.SCHED_BATCH, os.sched_param(0))
+
+
 def line_to(path: str) -> Line:
     """A line to who listens at `path`."""
+    _wake_without_pushing()
     with socket.socket(socket.AF_UNIX) as end:
         end.connect(path)
         return Line(end.dup())
@@ -116,6 +126,7 @@ class UnixSockets(Calls):
     def __init__(self, hosts: list[Any]) -> None:
         """Join them.  Raises HostsDied."""
         super().__init__(hosts)
+        _wake_without_pushing()
         self.at_once = AT_ONCE
         self.serving: list[Any] = []
         self.lines: list[Line] = []

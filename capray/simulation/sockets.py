@@ -111,7 +111,9 @@ class Sockets:
         tells = not network.unreachable[src] >> dst & 1
         if forth.stuck or back.stuck or forth.unacked or back.unacked:
             self.let_go(t, forth)
-            if tells or not connection.up[1 - side]:  # else the peer goes on trying, and may give up
+            if (
+                tells or not connection.up[1 - side]
+            ):  # else the peer goes on trying, and may give up
                 self.let_go(t, back)
         connection.dialing[side] = -1  # `let_go` may have begun it again
         if connection.up[1 - side]:

@@ -3,6 +3,7 @@ where a machine is too busy to start Ray (test_actors.py has the real ones)."""
 
 from __future__ import annotations
 
+import os
 from collections.abc import Callable, Iterator
 from concurrent.futures import FIRST_COMPLETED, Future, ThreadPoolExecutor, wait
 from types import SimpleNamespace
@@ -136,4 +137,18 @@ def test_large_orders_and_reports_pass_each_other(
     for host, order in enumerate(orders):
         lines.ask(host, order)
     assert [lines.answer(0), lines.answer(1)] == orders
+    lines.close()
+
+
+@pytest.mark.skipif(not hasattr(os, "SCHED_BATCH"), reason="only Linux has it")
+def test_an_actor_that_is_woken_lets_its_sender_go_on(
+    threads: Threads, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    if os.sched_getscheduler(0) not in (os.SCHED_OTHER, os.SCHED_BATCH):
+        pytest.skip("somebody has chosen how this process is scheduled")
+    os.sched_setscheduler(0, os.SCHED_OTHER, os.sched_param(0))
+    monkeypatch.setattr(node_actors, "served", lambda *_: bytes([os.sched_getscheduler(0)]))
+    lines = carriers.UnixSockets([threads.remote(node_actors.NodeActor).remote()])
+    lines.ask(0, b"?")
+    assert lines.answer(0)[0] == os.sched_getscheduler(0) == os.SCHED_BATCH
     lines.close()
