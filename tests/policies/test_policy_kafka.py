@@ -11,12 +11,15 @@ from typing import Any
 import pytest
 
 from capray.measures.phases import is_ok
+from capray.policies.kafka.connections import Connections
 from capray.policies.kafka.elections import Rules, change
 from capray.policies.kafka.log import FENCED_PRODUCER, OUT_OF_ORDER, Batch, Log
+from capray.policies.kafka.messages import Answer, AskVersions
 from capray.policies.kafka.metadata import NOBODY, Epochs, Partition
 from capray.policies.kafka.replica import Kafka
 from capray.policies.kafka.settings import KafkaSettings
 from capray.record.record import Record
+from capray.replica import Stream
 from capray.replica.testing import FakeLink, withstands
 from capray.scenario.scenario import from_dict
 from capray.simulation.trial import simulate
@@ -357,6 +360,25 @@ def test_a_follower_may_wait_for_no_longer_than_its_leader_does(name: str) -> No
         True
     ]
     assert not KafkaSettings(replica_fetch_wait_max_us=S, **{name: S}).problems(3)
+
+
+def test_a_late_answer_to_an_earlier_process_is_taken_for_none_of_its_successors() -> None:
+    """An answer goes by the socket of its question, and that died with the process."""
+
+    def asking(now: int, heard: list[Any]) -> tuple[Connections, Answer]:
+        owner = Kafka(0, 3, KafkaSettings(), Stream(0, "replica", 0))
+        owner.now = now
+        thread = Connections(owner, "producer", lambda: None, 30 * S)
+        thread.ask(1, heard.append, AskVersions)
+        return thread, Answer("producer", owner.effects[0][2].number, "")
+
+    heard: list[Any] = []
+    _, late = asking(1 * S, [])
+    successor, own = asking(9 * S, heard)
+    successor.answered(1, late)
+    assert not heard
+    successor.answered(1, own)
+    assert heard == [own]
 
 
 def keeps_what_it_acknowledged(record: Record) -> None:

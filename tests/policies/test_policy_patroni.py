@@ -53,6 +53,14 @@ def etcd_leader(cluster: Cluster) -> int:
     return leads[0]
 
 
+def test_a_new_process_gives_its_calls_no_number_that_an_earlier_one_gave() -> None:
+    """etcd may answer a call after seconds, and by then on the connection of the next process."""
+    it = cluster()
+    before = replica(it, 1).agent.client.number
+    it.crash(1).advance("1s").restart(1).advance("15s")
+    assert replica(it, 1).agent.client.watch > before > 0
+
+
 # ---- the primary is cut off ----------------------------------------------------------------------
 def test_a_primary_without_etcd_steps_down_after_its_next_turn_and_retry_timeout() -> None:
     """_run_cycle, update_lock, _handle_dcs_error: "demoting self because DCS is not accessible and I

@@ -208,6 +208,20 @@ def test_a_reader_still_knows_its_leader_when_its_read_is_confirmed() -> None:
     assert member.raft.lead == 1 and not member.reads.first_round
 
 
+def test_an_answer_to_an_earlier_process_confirms_no_read() -> None:
+    """pkg/idutil: a request's id has the time at which its process began."""
+    member = alone()
+    member.now = 5 * S
+    member.on_restart([])
+    member.on_message(1, Append(1, 0, 0, entries(1), 1))
+    member.reads.read(7, "x")
+    sent(member)
+    member.on_message(1, ReadIndexResponse(1, 40, 1))
+    assert member.reads.first_round
+    member.on_message(1, ReadIndexResponse(1, member.reads.round, 1))
+    assert not member.reads.first_round
+
+
 def test_who_asks_for_votes_meanwhile_takes_no_read_index() -> None:
     """raft.go, stepCandidate knows no MsgReadIndexResp: one that comes late, of the term that a
     pre-candidate is still in, is dropped."""

@@ -235,14 +235,15 @@ class Connections:
     def ask(self, node: int, then: Then, kind: type[Question], *about: Any) -> None:
         """Ask what `kind` and its fields say, and tell `then` the answer."""
         self.awake = self.owner.elapsed
-        (self.links.get(node) or self.link(node)).asked[self.number + 1] = Asked(self.awake, then)
         self.tell(node, kind, *about)
+        (self.links.get(node) or self.link(node)).asked[self.number] = Asked(self.awake, then)
         if not self.watched:
             self._watch()
 
     def tell(self, node: int, kind: type[Question], *about: Any) -> None:
         """Ask what nobody answers."""
-        self.number += 1
+        # by the clock: a late answer to an earlier thread or process is not taken for this one's
+        self.number = max(self.number + 1, self.awake)
         message = kind(self.channel, self.number, *about)
         if node == self.owner.node:
             self.owner.send(node, message)

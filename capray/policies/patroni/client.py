@@ -77,13 +77,17 @@ class Client:
         self.lease = lease
         self.renewed_at = LONG_AGO_US
 
+    def _next_number(self) -> int:
+        """By the clock: a late answer to an earlier process is not taken for this one's."""
+        self.number = max(self.number + 1, self.owner.elapsed)
+        return self.number
+
     # ---- the copy of all keys --------------------------------------------------------------------
     def start_watch(self, member: int) -> None:
         """Watch this member from now on (set_base_uri, _restart_watcher)."""
         self.owner.hang_up(self.base, WATCH)
         self.base, self.ready = member, False
-        self.number += 1
-        self.watch = self.number
+        self.watch = self._next_number()
         self.owner.ask(member, Watch(self.watch))
 
     def changed(self, src: int, message: Changed) -> None:
@@ -141,8 +145,7 @@ class Client:
                 for _ in range(tries):
                     # a silent host is given up when half of the time is over (Timeout(connect=...))
                     patience = each if member == self.owner.node else max(SECOND_US, each // 2)
-                    self.number += 1
-                    number = self.number
+                    number = self._next_number()
                     self.owner.ask(member, ask(number))
                     answer = yield Wait(("call", number), patience)
                     if answer is not None:
