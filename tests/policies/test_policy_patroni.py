@@ -61,6 +61,19 @@ def test_a_new_process_gives_its_calls_no_number_that_an_earlier_one_gave() -> N
     assert replica(it, 1).agent.client.watch > before > 0
 
 
+@pytest.mark.parametrize("node", [0, 2])
+def test_no_pool_keeps_a_connection_with_a_server_that_was_stopped(node: int) -> None:
+    """PostgreSQL 15 manual, 19.5: a shutdown ends every session. So the next query gets a new
+    connection, and that finds the new primary."""
+    it = cluster()
+    assert it.write(node, "x", "on a connection that stays").type == "ok"
+    idle = replica(it, node).driver.idle
+    idle[:] = [(0, "")]  # as an application's pool has it
+    it.pause(0).advance("40s").resume(0).advance("20s")
+    assert primaries(it) in ([1], [2]) and not idle
+    assert it.read(node, "x").result == "on a connection that stays"
+
+
 # ---- the primary is cut off ----------------------------------------------------------------------
 def test_a_primary_without_etcd_steps_down_after_its_next_turn_and_retry_timeout() -> None:
     """_run_cycle, update_lock, _handle_dcs_error: "demoting self because DCS is not accessible and I

@@ -23,6 +23,7 @@ from capray.policies.postgres.wal import (
     log_for,
 )
 from capray.replica import CLOSE, SEND, SEND_ON, SET_TIMER, VERSION
+from capray.replica.replica import WHEN_SYNCED
 from capray.replica.streams import Stream
 from capray.replica.testing import FakeLink
 
@@ -126,6 +127,21 @@ def test_a_rewind_keeps_what_both_logs_share(timeline: int, kept: int) -> None:
         (f"k{i}", i, (1, i)) for i in range(kept + 1, 9)
     ]
     assert sorted(log.rows) == [f"k{i}" for i in range(1, kept + 1)]
+
+
+@pytest.mark.parametrize(("on_disk", "told"), [(True, VERSION), (False, WHEN_SYNCED)])
+def test_a_commit_that_a_stop_shows_overtakes_no_news_that_waits_for_the_disk(
+    on_disk: bool, told: int
+) -> None:
+    """Else the record has an older value of a row after the newer one, and keeps both."""
+    primary = server(0, synchronous=True)
+    primary.on_message(1, Update(1, "x", "waits for the standby"))
+    if on_disk:
+        primary.server.on_disk(1, 1)
+    primary.effects.clear()
+    primary.server.sessions.show_up_to(1)
+    assert [effect[0] for effect in primary.effects] == [told]
+    assert primary.peek("x") == "waits for the standby"
 
 
 def test_what_was_never_visible_is_not_told_as_dropped() -> None:

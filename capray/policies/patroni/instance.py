@@ -54,7 +54,7 @@ class Instance(Server):
         if self.process:
             return
         self.was_primary = self.state == PRIMARY
-        self.sessions.terminate()
+        self.end_sessions()
         for client in self.clients:
             self.owner.close(client)
         self.clients.clear()

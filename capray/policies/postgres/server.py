@@ -9,7 +9,7 @@ May not know: who watches over it (repmgr.py; capray/policies/patroni), which co
 - Its parts are sessions (queries and commits), senders (its standbys), receiver (the server that it
   follows) and replay.
 
-Simplified: LSNs count records; a rewind takes no time.
+Simplified: LSNs count records; a rewind takes no time, and idle connections outlive it.
 """
 
 from __future__ import annotations
@@ -49,6 +49,7 @@ from capray.policies.postgres.wal import (
     log_for,
 )
 from capray.replica import Message, Replica, Request, messages_in
+from capray.replica.soundness import tell_of_connection
 
 PRIMARY, STANDBY, PROMOTING = "leader", "follower", "promoting"
 READ_WRITE = "read-write"  # a request's level: its client wants a primary (target_session_attrs)
@@ -73,6 +74,8 @@ class Server:
         self.flushed = 0  # up to where that is on disk
         self.is_empty = False  # it has no data, and does not run
         self.is_new = False  # its data are a copy, and nothing has come since
+        # the connections that pools may keep with it, by node and name; some are closed since
+        self.pooled: dict[tuple[int, str], None] = {}
         self.senders = Senders(self)
         self.sessions = Sessions(self)
         self.advisory = Advisory(owner)
@@ -106,6 +109,8 @@ class Server:
         first = self.settings.server
         leads = self.owner.node == first
         self.state, self.upstream = (PRIMARY, -1) if leads else (STANDBY, first)
+        if leads:
+            self.pooled = {(node, ""): None for node in range(self.owner.nodes)}
 
     def begin(self) -> None:
         """Take up the role."""
@@ -242,14 +247,28 @@ class Server:
         else:
             owner.reply(request.id, "fail", None, READ_ONLY)
 
+    def end_sessions(self) -> None:
+        """The server stops: every session ends, idle ones too, and its connection is closed."""
+        self.sessions.terminate()
+        owner, pooled, self.pooled = self.owner, self.pooled, {}
+        for node, name in pooled:
+            if node == owner.node:
+                owner.later(0, self._tell_own_pool, name)  # after the last answers
+            else:
+                owner.close_named(node, name)
+
+    def _tell_own_pool(self, name: str) -> None:
+        tell_of_connection(self.owner.on_disconnected, self.owner.node, name)
+
     def hung_up(self, client: int) -> None:
         """The connection with a client on another machine is closed: its session ends."""
         self.advisory.left(client)
         self.sessions.end_transaction(client)
 
     def _on_startup(self, src: int, message: Startup) -> None:
-        ready = Ready(message.id, self.state != PRIMARY)
-        self.owner.send_named(src, message.connection, ready)
+        if serves := self.state == PRIMARY:
+            self.pooled[src, message.connection] = None
+        self.owner.send_named(src, message.connection, Ready(message.id, not serves))
 
     def _on_query(self, src: int, message: Select | Update) -> None:
         """A client of a node reads or writes: both want the primary."""

@@ -248,9 +248,14 @@ class Sessions:
         self.database.terminate()
 
     def show_up_to(self, lsn: int) -> None:
-        """Make commits visible that waited for a standby."""
+        """Make commits visible that waited for a standby. While the disk writes, the record is told
+        once that is done: news of earlier commits may wait for it."""
         for each in sorted(waiting for waiting in self.commits if waiting <= lsn):
-            self.show(each)
+            _, key, value = self.log.entries[each - 1]
+            if key != NO_ROW and self.server.flushed < self.log.lsn:
+                self.owner.when_synced(self.owner.applied, key, value, *self.log.show(each))
+            else:
+                self.show(each)
         self.commits.clear()
 
     def show(self, lsn: int) -> None:
