@@ -1,6 +1,6 @@
 """The manual's tables that take hundreds of trials, most of them beside real servers.
 
-They take some ten minutes, so no quick test makes them again. Each has a seal in its mark instead,
+They take some twenty minutes, so no quick test makes them again. Each has a seal in its mark instead,
 of its text, of the real numbers, and of what its experiment's first trial gives. A table is
 measured anew where its seal is broken, or with `python tests/test_docs_tables.py --measure`.
 """
@@ -11,8 +11,9 @@ from hashlib import sha256
 from pathlib import Path
 from typing import Any, NamedTuple
 
-import msgspec
 from pages import ROOT, rows
+from policies.test_etcd_members import gaps, trial
+from policies.test_postgres_replay import reads_after_commits
 
 from capray.commands.experiment import parse_request
 from capray.errors import InputError
@@ -21,6 +22,7 @@ from capray.scenario.scenario import from_dict
 from capray.simulation.trial import simulate
 from capray.studies.answers import Answer, grouped
 from capray.studies.kafka_cuts import measured as kafka
+from capray.studies.measured_servers import measured_servers
 from capray.studies.mongodb import measured as mongodb
 from capray.studies.mongodb.study import answer_table
 from capray.studies.postgres_failover import measured as patroni
@@ -33,13 +35,18 @@ from capray.sweep.run import run_sweep
 # name -> the words of `capray experiment`, and the real numbers that it is held against
 EXPERIMENTS = {
     "failover": ("postgres_failover --cut 120s --real not --seeds 16", []),
+    "five": ("real_servers", measured_servers()),
     "patroni": ("postgres_failover --real alone --seeds 16", [one.ranges for one in patroni.REAL]),
     "kafka": ("kafka_cuts", [one.ranges for one in kafka.REAL]),
     "mongodb": ("mongodb", mongodb.REAL),
     "transactions": ("transactions", transactions.MEDIANS),
 }
+# shown beside all that are not met
+OF_CASSANDRA = {
+    ("cassandra_rf5_quorum", one) for one in ("av_dur_maj_r", "rec_first_ok_w", "p50_w")
+}
 KAFKA_FAULTS = ("follower_60", "kill_10", "leader_30", "unplug_30", "links_60")
-# of 54 settings, which take far longer, only these are run; each with the measure that is shown
+# the settings that are shown, each with one measure
 TRANSACTIONS = {
     "read, write; read committed": "lost_updates",
     "read, write; repeatable read": "refused",
@@ -62,16 +69,32 @@ CLIENTS = (
     ("zookeeper", "leader unplugged for 30 s", UNPLUGGED, None, "18.5–20.1"),
     ("zookeeper", "leader killed", {"kind": "crash-process", "for": "10s"}, None, "0.7–0.9"),
 )
+# the level, what it waits for, the percent of reads that a real standby answered stale
+COMMITS = (
+    ("off", "nothing: a crash takes up to 0.6 s of writes", None),
+    ("local", "the primary's disk", 64),
+    ("remote_write", "the standby's memory", 43),
+    ("on", "its disk", 6),
+    ("remote_apply", "its replay", 0),
+)
+D_STARTS = 15
+ONE_DEAD = f"1s crash D; 6s crash C; 9s add D; {D_STARTS}s restart D"
+NOT_STARTED = f"1s crash D; 6s add D; 9s crash C; {D_STARTS}s restart D"
+REMOVED = f"1s crash D; 6s crash C; 9s remove C; 10s add D; {D_STARTS}s restart D"
+# what is done, its steps and settings, real seconds without a write after the newcomer's start
+MEMBERS = (
+    ('one dead, `member add`: "unhealthy cluster"', ONE_DEAD, {}, "0"),
+    ("the same, unchecked", ONE_DEAD, {"strict_reconfig_check": False}, "0.8–3.6"),
+    ("one dead, removed, one added", REMOVED, {}, "0"),
+    ("one added and not started, one dies", NOT_STARTED, {}, "1.1–1.5"),
+    ("the same as a learner", NOT_STARTED, {"new_members": "learner"}, "0"),
+)
 
 
 def asked(name: str) -> tuple[Study, Sweep]:
     """An experiment, and its sweep."""
     experiment, *words = EXPERIMENTS[name][0].split()
     study, sweep, _ = parse_request(experiment, words)
-    if name == "transactions":
-        variants = tuple(one for one in sweep.variants if one.label in TRANSACTIONS)
-        grids = tuple(one for one in sweep.grids if one.labels[0] in TRANSACTIONS)
-        sweep = msgspec.structs.replace(sweep, variants=variants, grids=grids)
     return study, sweep
 
 
@@ -124,6 +147,26 @@ def failover() -> str:
     return by_place(answers("failover"), lambda one: one["system"], "set-up", heads)
 
 
+def beside_five() -> str:
+    """How many medians of the five stores are met, and those that are not."""
+    found = answers("five")
+    body = [
+        (
+            one["system"],
+            one["variant"],
+            f"`{one.measure}`",
+            f"{one.published:.3g}; {one.simulated:.3g}",
+        )
+        for one in found
+        if one.within is False or (one["system"], one.measure) in OF_CASSANDRA
+    ]
+    judged = [one.within for one in found if one.within is not None]
+    count = (
+        f"Of {len(judged)} real medians, {sum(judged)} are met. The others, and three of Cassandra:"
+    )
+    return f"{count}\n\n{rows(('store', 'cut', 'measure', 'real; simulated'), body)}"
+
+
 def beside_patroni() -> str:
     """Each measured setting of Patroni."""
     heads = {"promoted": "new primary", "gap_majority": "without a write", "lost": "writes lost"}
@@ -160,9 +203,39 @@ def mongodb_settings() -> str:
 
 def beside_transactions() -> str:
     """One measure each of a few settings."""
-    shown = [one for one in answers("transactions") if TRANSACTIONS[one.place] == one.measure]
+    shown = [one for one in answers("transactions") if TRANSACTIONS.get(one.place) == one.measure]
     body = [(one.place, transactions.MEASURES[one.measure], cell(one)) for one in shown]
-    return rows(("setting", "measure", "real; trials"), body)
+    yes_or_no = ("others_refused", "is_done")
+    figures = (one for one in answers("transactions") if one.measure not in yes_or_no)
+    plain = [one.within for one in figures if one.published]
+    count = f"Of the {len(plain)} that are neither 0 nor a yes or no, {sum(map(bool, plain))} do.\n"
+    return (
+        counted(lambda: rows(("setting", "measure", "real; trials"), body), "transactions") + count
+    )
+
+
+def commits() -> str:
+    """What each level of `synchronous_commit` waits for, and what that buys."""
+    body = []
+    for level, waits, real in COMMITS:
+        stale, took = reads_after_commits(level, 1200)
+        shown = "" if level == "off" else f"{real}; {100 * stale:.0f}"
+        body.append((f"`{level}`", waits, shown, f"{span(took / 1000)} ms"))
+    return rows(("`synchronous_commit`", "waits for", "% stale: real; here", "median"), body)
+
+
+def silent(steps: str, settings: dict[str, Any], seed: int) -> float:
+    """For how long after D's start nobody's write is answered; 0 where service had gone on."""
+    record = trial(*steps.split("; "), seed=seed, **settings)
+    return max([0.0, *(end - D_STARTS for begin, end in gaps(record) if begin < D_STARTS < end)])
+
+
+def beside_members() -> str:
+    """etcd's members, as they come and go."""
+    body = []
+    for what, steps, settings, real in MEMBERS:
+        body.append((what, real, span(*(silent(steps, settings, seed) for seed in range(16)))))
+    return rows(("steps", "real", "trials"), body)
 
 
 def met(policy: str, fault: dict[str, Any], side: str | None, seed: int) -> float:
@@ -193,11 +266,19 @@ def counted(table: Callable[[], str], name: str) -> str:
     return f"{table()}\n{count}\n"
 
 
+# tables of no experiment -> their real numbers, and their first trial
+NO_EXPERIMENT: dict[str, Callable[[], object]] = {
+    "clients": lambda: f"{CLIENTS}{met('etcd', CUT, None, 0)}",
+    "commits": lambda: (COMMITS, reads_after_commits("on", 20)),
+    "members": lambda: (MEMBERS, silent(NOT_STARTED, {}, 0)),
+}
+
+
 @cache
 def witness(name: str) -> str:
     """An experiment's real numbers, and what its first trial measures but for counts of work."""
-    if name == "clients":
-        return f"{CLIENTS}{met('etcd', CUT, None, 0)}"
+    if name in NO_EXPERIMENT:
+        return str(NO_EXPERIMENT[name]())
     study, sweep = asked(name)
     scenario = scenario_of(sweep, next(iter(points(sweep))), 0)
     row = study.row_of(scenario, simulate(scenario, 0))
@@ -215,7 +296,10 @@ class Measured(NamedTuple):
 MEASURED = {
     "what a failover costs": Measured("failover", failover),
     "MongoDB's settings": Measured("mongodb", mongodb_settings),
+    "beside five stores": Measured("five", beside_five),
     "beside real clients": Measured("clients", beside_clients),
+    "what a commit waits for": Measured("commits", commits),
+    "beside real members": Measured("members", beside_members),
     "beside real transactions": Measured("transactions", beside_transactions),
     "beside Patroni": Measured("patroni", partial(counted, beside_patroni, "patroni")),
     "beside Kafka": Measured("kafka", partial(counted, beside_kafka, "kafka")),
