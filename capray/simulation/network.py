@@ -28,6 +28,7 @@ from capray.simulation.events import (
     DISCONNECTED,
     FAULT,
     ORPHANED,
+    REFUSED,
     Delivery,
     Entry,
     push,
@@ -200,6 +201,8 @@ class Network(Transport):
         """A message in flight meets a cut.  Returns whether it goes on."""
         if message.kind < 0 and self.cut_mode not in ("tcp", "hold"):
             return True  # nothing is sent again there: so news that is on its way gets through
+        if message.kind == REFUSED:
+            return True  # no connection could send it again, and its dial would never end
         if message.kind == DISCONNECTED:
             self.sockets.half_open(message)
         self.stop(message, self.lane_under(message))

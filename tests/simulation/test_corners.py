@@ -211,6 +211,20 @@ def test_a_dial_is_refused_once_also_where_a_message_waits_for_it() -> None:
     assert [what for _, what, *_ in link.replica(0).heard] == ["disconnected"]
 
 
+def test_a_dial_ends_though_a_cut_meets_its_refusal() -> None:
+    link = FakeLink(Caller, nodes=2, latency_us=100 * MS)
+    link.crash(1)
+    link.run_for(S)
+    link.replica(0).heard.clear()
+    act(link, 0, 1, "connect_named", "own")
+    link.run_for(150 * MS)
+    link.cut("0|1", "tcp")
+    link.run_for(3 * S)
+    link.heal()
+    link.run_for(60 * S)
+    assert [what for _, what, *_ in link.replica(0).heard] == ["disconnected"]
+
+
 def test_a_connection_that_closes_is_looked_at_though_another_was_odd_before() -> None:
     """What is sent to a peer that has closed its end dials anew, and arrives."""
     run = trial(Leaver, nodes=3)
