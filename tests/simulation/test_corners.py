@@ -218,7 +218,7 @@ def test_a_dial_ends_though_a_cut_meets_its_refusal() -> None:
     link.replica(0).heard.clear()
     act(link, 0, 1, "connect_named", "own")
     link.run_for(150 * MS)
-    link.cut("0|1", "tcp")
+    link.cut("0|1")
     link.run_for(3 * S)
     link.heal()
     link.run_for(60 * S)
