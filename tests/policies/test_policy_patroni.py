@@ -74,6 +74,18 @@ def test_no_pool_keeps_a_connection_with_a_server_that_was_stopped(node: int) ->
     assert it.read(node, "x").result == "on a connection that stays"
 
 
+def test_a_watch_whose_member_dies_goes_on_at_the_first_that_runs() -> None:
+    """KVCache._build_cache: when the watch ends the copy is not ready, and is made anew. Else a
+    standby, which writes nothing, would never hear of another leader."""
+    it = Cluster("patroni", 7, standbys=(1,), etcd=(2, 3, 4, 5, 6)).advance("5s")
+    client = replica(it, 1).agent.client
+    assert client.base == 2
+    it.crash(3).crash(2).advance("100ms")
+    assert (client.base, client.ready) == (4, True)
+    it.crash(0).advance("60s")
+    assert replica(it, 1).instance.state == "leader"
+
+
 # ---- the primary is cut off ----------------------------------------------------------------------
 def test_a_primary_without_etcd_steps_down_after_its_next_turn_and_retry_timeout() -> None:
     """_run_cycle, update_lock, _handle_dcs_error: "demoting self because DCS is not accessible and I

@@ -72,6 +72,7 @@ class Client:
         self.number = 0
         self.watch = 0  # the number of the present one
         self.ready = False
+        self.refusals = 0  # of members, since the copy was last made
         self.term = 0  # the newest that a member has told (4.1.5)
         self.cells: dict[str, Cell] = {}
         self.lease = lease
@@ -90,6 +91,13 @@ class Client:
         self.watch = self._next_number()
         self.owner.ask(member, Watch(self.watch))
 
+    def watch_ended(self, member: int) -> None:
+        """The watch's connection is reset, or refused: the copy is made anew at the next member
+        (KVCache._build_cache). Once all have refused, `load` goes on trying."""
+        if member == self.base and self.refusals < len(self.etcd):
+            self.refusals += 1
+            self.start_watch(self._after(member))
+
     def changed(self, src: int, message: Changed) -> None:
         """A watched member tells what is new. 4.1.5 leaves one alone whose Raft term is older than
         one that it has seen (_check_cluster_raft_term)."""
@@ -106,7 +114,7 @@ class Client:
                 self.cells.pop(key, None)
             else:
                 self.cells[key] = Cell(value, revision, lease)
-        self.ready = True
+        self.ready, self.refusals = True, 0
         self.threads.tell("copy")
         for key, *_ in message.changes:
             if self.value(key) != (before[key].value if key in before else None):
