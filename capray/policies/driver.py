@@ -384,7 +384,7 @@ class Driver(Pool):
             pending.silent = True
             self._refused(pending, UNREACHED)
             return
-        Pool._time_out(self, pending)
+        super()._time_out(pending)
         if pending.sent:
             name = self._new_name(pending.server)
             self.owner.send_named(pending.server, name, Cancel(pending.query.id, name))

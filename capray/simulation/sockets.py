@@ -93,8 +93,7 @@ class Sockets:
         """A node dials a peer. Nothing happens where it takes the connection for open."""
         connection, side = self._known(src, dst, name), 1 if src > dst else 0
         closed = not connection.up[side] and t >= connection.learns[side]
-        dies = self.network.down >> src & 1  # at the same instant
-        if closed and not dies and connection.dialing[side] < 0:
+        if closed and not self.network.down >> src & 1:  # it may die at the same instant
             self._dial(connection, side, t)
 
     def close(self, t: int, connection: Connection, side: int) -> None:
@@ -109,12 +108,9 @@ class Sockets:
         network, forth, back = self.network, connection.lanes[side], connection.lanes[1 - side]
         src, dst = forth.src, forth.dst
         tells = not network.unreachable[src] >> dst & 1
-        if forth.stuck or back.stuck or forth.unacked or back.unacked:
-            self.let_go(t, forth)
-            if (
-                tells or not connection.up[1 - side]
-            ):  # else the peer goes on trying, and may give up
-                self.let_go(t, back)
+        self.let_go(t, forth)
+        if tells or not connection.up[1 - side]:  # else the peer goes on trying, and may give up
+            self.let_go(t, back)
         connection.dialing[side] = -1  # `let_go` may have begun it again
         if connection.up[1 - side]:
             if tells:
@@ -139,8 +135,7 @@ class Sockets:
             return -1
         if not connection.up[side]:
             connection.pending[side].append(message)
-            if connection.dialing[side] < 0:
-                self._dial(connection, side, t)
+            self._dial(connection, side, t)
             return -1
         if not connection.up[1 - side]:
             if network.apart(lane.src, lane.dst) or (lane.stuck and not self.is_own(message, lane)):
@@ -390,6 +385,8 @@ class Sockets:
 
     # ---- dials, resets, and the news of them -----------------------------------------------------
     def _dial(self, connection: Connection, side: int, t: int) -> None:
+        if connection.dialing[side] >= 0:
+            return
         connection.dialing[side] = t
         self._attempt(connection, side, t)
         if connection.dialing[side] == t:  # a cut, or a dead host, has stopped its SYN
@@ -411,9 +408,8 @@ class Sockets:
             refused = self._notify(connection, back, arrives + back.delay(), REFUSED, hung_up)
             connection.learns[side] = refused  # what is sent until then is lost, and dials no more
             return
-        if forth.stuck or back.stuck or forth.unacked or back.unacked:
-            self.let_go(t, forth)
-            self.let_go(t, back)
+        self.let_go(t, forth)
+        self.let_go(t, back)
         was_up = connection.up[other]
         connection.epoch += 1
         connection.died = [False, False]

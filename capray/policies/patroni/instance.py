@@ -75,9 +75,8 @@ class Instance(Server):
         return self.state == PRIMARY or self.process == STOPPING
 
     def on_disk(self, timeline: int, lsn: int) -> None:
-        Server.on_disk(self, timeline, lsn)
-        if self.process:
-            self.look_whether_stopped()
+        super().on_disk(timeline, lsn)
+        self.look_whether_stopped()
 
     def look_whether_stopped(self) -> None:
         """A server that is being stopped is down when its last checkpoint is on its own disk and on

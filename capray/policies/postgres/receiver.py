@@ -87,9 +87,8 @@ class Receiver:
         """Standby status update; with `reply` the primary is to answer."""
         if self.state == STREAMS:
             server, log = self.server, self.log
-            flushed, applied = server.flushed, server.replay.applied
-            status = Status(log.timeline, len(log.entries), flushed, applied, reply)
-            self.owner.send_named(self.primary, self.name, status)
+            have = log.lsn, server.flushed, server.replay.applied
+            self._tell(Status(log.timeline, *have, reply))
 
     def _tell(self, message: Message) -> None:
         self.owner.send_named(self.primary, self.name, message)

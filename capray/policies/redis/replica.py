@@ -213,20 +213,14 @@ class Redis(Replica):
         else:
             send(*answer)
 
-    def _answer(self, src: int, connection: str, result: Result) -> None:
-        if self.settings.appendonly == "always":
-            self.tell_client(self.send_named, src, connection, result)
-        else:
-            self.send_named(src, connection, result)
-
     def _on_select(self, src: int, message: Select) -> None:
         result = Result(message.id, "ok", self.server.read(message.key))
-        self._answer(src, message.connection, result)
+        self.tell_client(self.send_named, src, message.connection, result)
 
     def _on_update(self, src: int, message: Update) -> None:
         error = self.server.write(message.key, message.value)
         result = Result(message.id, "ok" if error is None else "fail", None, error)
-        self._answer(src, message.connection, result)
+        self.tell_client(self.send_named, src, message.connection, result)
 
     def _on_startup(self, src: int, message: Startup) -> None:
         self.send_named(src, message.connection, Ready(message.id))

@@ -67,7 +67,6 @@ class Server:
     def __init__(self, owner: Replica, settings: RedisSettings) -> None:
         self.owner = owner
         self.settings = settings
-        self.names = [of(REPLICATION, node) for node in range(owner.nodes)]  # of replicas' links
         self.master = NOBODY if owner.node == settings.primary else settings.primary
         self.lineage: Lineage = ((1, 1),)
         self.base = 0  # the offset before the log's first entry
@@ -194,12 +193,10 @@ class Server:
 
     def _announce(self, entry: Entry, before: Entry | None) -> None:
         """Tell the record what a key holds now, and what it held."""
-        value = entry.value
-        if before is not None and type(value) is int and type(was := before.value) is int:
-            self.owner.applied(entry.key, value, entry[:3], (was,))  # a number is what was written
-        else:
-            held = () if before is None else (written(before.value),)
-            self.owner.applied(entry.key, written(value), entry.order, held)
+        value, was = entry.value, None if before is None else before.value
+        if type(value) is not int or type(was) is not int:  # a number is what was written
+            value, was = written(value), written(was)
+        self.owner.applied(entry.key, value, entry.order, () if before is None else (was,))
 
     def _append(self, entry: Entry) -> None:
         self.log.append(entry)
@@ -209,17 +206,17 @@ class Server:
 
     def _feed(self, entries: list[Entry]) -> None:
         if self.replicas:
-            message, owner = Feed(entries), self.owner
+            message = Feed(entries)
             for node, replica in self.replicas.items():
                 if replica.online:
-                    owner.send_named(node, self.names[node], message)
+                    self.owner.send_named(node, of(REPLICATION, node), message)
 
     def _stream(self, node: int, message: Message) -> None:
         """To a replica, on the connection that it has dialled."""
-        self.owner.send_named(node, self.names[node], message)
+        self.owner.send_named(node, of(REPLICATION, node), message)
 
     def _to_master(self, message: Message) -> None:
-        self.owner.send_named(self.master, self.names[self.owner.node], message)
+        self.owner.send_named(self.master, of(REPLICATION, self.owner.node), message)
 
     # ---- the primary's side ----------------------------------------------------------------------
     def on_psync(self, src: int, message: Psync) -> None:
