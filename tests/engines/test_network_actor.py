@@ -150,5 +150,6 @@ def test_an_actor_that_is_woken_lets_its_sender_go_on(
     monkeypatch.setattr(node_actors, "served", lambda *_: bytes([os.sched_getscheduler(0)]))
     lines = carriers.UnixSockets([threads.remote(node_actors.NodeActor).remote()])
     lines.ask(0, b"?")
-    assert lines.answer(0)[0] == os.sched_getscheduler(0) == os.SCHED_BATCH
+    theirs = lines.answer(0)[0]
     lines.close()
+    assert theirs == os.sched_getscheduler(0) == os.SCHED_BATCH

@@ -51,8 +51,9 @@ def drawn(
         Link(floor_us=200, latency=Exponential(75)),
         Link(latency=Pareto(1, 1.1)),
         Link(latency=Constant(0)),
+        Link(floor_us=200, latency=Exponential(500_000)),  # a bin is wider than a microsecond
     ],
-    ids=["lan", "no floor", "nothing"],
+    ids=["lan", "no floor", "nothing", "slow"],
 )
 def test_drawn_ahead_or_one_by_one_a_lane_has_the_same_latencies(link: Link) -> None:
     # blocks of these end in every way: some with a draw whose tail would lie outside
@@ -77,7 +78,7 @@ def test_drawn_ahead_or_one_by_one_a_client_asks_the_same(workload: Workload) ->
     first, requests = script_of(Client(workload, 2, 5, 7), 7)
     singly = Client(workload, 2, 5, 7)
     assert first == singly.first()
-    assert list(islice(requests, 1500)) == list(islice(singly.requests(), 1500))
+    assert list(islice(requests, 20_000)) == list(islice(singly.requests(), 20_000))
 
 
 def test_drawn_ahead_or_one_by_one_a_disk_takes_the_same_times() -> None:
