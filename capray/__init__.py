@@ -19,30 +19,30 @@ report, studies, play, commands.
 
 from typing import TYPE_CHECKING, Any
 
-from capray import _old_names as _old_names
+from capray._compat import imports as _imports  # noqa: F401 (installs the old import paths)
 
 # for editors and type checkers; when a program runs, a name is fetched as it is asked for
 if TYPE_CHECKING:
     from capray.checkers.check import check as check
     from capray.commands.report import draw as draw
     from capray.commands.report import save_figures as save_figures
-    from capray.engines.cluster import Cluster as Cluster
+    from capray.engines.interactive_cluster import Cluster as Cluster
     from capray.errors import InputError as InputError
     from capray.measures.measure import measure as measure
     from capray.record.history import read_history as read_history
     from capray.record.history import write_history as write_history
     from capray.record.record import Operation as Operation
     from capray.record.record import Record as Record
-    from capray.report.figures.spacetime import spacetime as spacetime
-    from capray.report.figures.trial import timeline as timeline
+    from capray.report.figures.interactive.spacetime import spacetime as spacetime
+    from capray.report.figures.interactive.timeline import timeline as timeline
     from capray.scenario.scenario import Scenario as Scenario
-    from capray.searching.session import search as search
+    from capray.searching.api import search as search
     from capray.simulation.trial import simulate as simulate
-    from capray.studies.answers import Answer as Answer
-    from capray.studies.answers import answer_from as answer_from
-    from capray.studies.page import Page as Page
-    from capray.studies.page import Part as Part
-    from capray.studies.study import Study as Study
+    from capray.studies.framework.answers import Answer as Answer
+    from capray.studies.framework.answers import answer_from as answer_from
+    from capray.studies.framework.page import Page as Page
+    from capray.studies.framework.page import Part as Part
+    from capray.studies.framework.study import Study as Study
     from capray.sweep.grid import Grid as Grid
     from capray.sweep.grid import Sweep as Sweep
     from capray.sweep.grid import Variant as Variant
@@ -51,30 +51,30 @@ if TYPE_CHECKING:
     from capray.sweep.run import run_sweep as run_sweep
 
 _FACE = {
-    "Answer": "studies.answers",
-    "Cluster": "engines.cluster",
+    "Answer": "studies.framework.answers",
+    "Cluster": "engines.interactive_cluster",
     "Grid": "sweep.grid",
     "InputError": "errors",
     "Operation": "record.record",
-    "Page": "studies.page",
-    "Part": "studies.page",
+    "Page": "studies.framework.page",
+    "Part": "studies.framework.page",
     "Record": "record.record",
     "Results": "sweep.results",
     "Scenario": "scenario.scenario",
-    "Study": "studies.study",
+    "Study": "studies.framework.study",
     "Sweep": "sweep.grid",
     "Variant": "sweep.grid",
-    "answer_from": "studies.answers",
+    "answer_from": "studies.framework.answers",
     "check": "checkers.check",
     "draw": "commands.report",
     "measure": "measures.measure",
     "read_history": "record.history",
     "run_sweep": "sweep.run",
-    "search": "searching.session",
+    "search": "searching.api",
     "save_figures": "commands.report",
     "simulate": "simulation.trial",
-    "spacetime": "report.figures.spacetime",
-    "timeline": "report.figures.trial",
+    "spacetime": "report.figures.interactive.spacetime",
+    "timeline": "report.figures.interactive.timeline",
     "write_history": "record.history",
     "__version__": "sweep.results:VERSION",
 }

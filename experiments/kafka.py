@@ -1,4 +1,4 @@
-"""capray/studies/kafka.py says what this asks, and takes its options."""
+"""capray/studies/kafka_unclean_election.py says what this asks, and takes its options."""
 
 from capray.commands.experiment import start
 

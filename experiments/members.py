@@ -1,4 +1,4 @@
-"""capray/studies/members.py says what this asks, and takes its options."""
+"""capray/studies/replace_member.py says what this asks, and takes its options."""
 
 from capray.commands.experiment import start
 

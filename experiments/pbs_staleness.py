@@ -23,9 +23,9 @@ from pathlib import Path
 
 import msgspec
 
-from capray.commands.script import main, name_for, parser
+from capray.commands.support.script_runner import main, name_for, parser
 from capray.commands.sweep import Progress, command_line
-from capray.studies.answers import say
+from capray.studies.framework.answers import say
 from capray.studies.pbs.page import draw
 from capray.studies.pbs.study import all_answers, options, published, run_study, study_of
 

@@ -3,18 +3,18 @@
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
-from chromium import driven
-from pages import ROOT, blocks
+from support.chromium import driven
+from support.doc_pages import ROOT, blocks
 
 from capray.commands.experiment import parse_request
-from capray.play.cast import stage_of
-from capray.play.page import page
-from capray.play.story_page import story_page
-from capray.play.told import telling_of
-from capray.report.figures.svg import four_looks
-from capray.report.titled import alone
-from capray.studies.kafka import drawn as messages
-from capray.studies.study import read
+from capray.play.films.build_stage import stage_of
+from capray.play.player_page import page
+from capray.play.site.story_page import story_page
+from capray.play.site.story_presentation import telling_of
+from capray.report.figures.static.canvas import four_looks
+from capray.report.pages.figure_html import alone
+from capray.studies.framework.study import read
+from capray.studies.kafka_unclean_election import drawn as messages
 from capray.sweep.run import run_sweep
 
 DOCS = ROOT / "docs"

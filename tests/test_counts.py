@@ -13,10 +13,10 @@ import pytest
 
 import capray
 from capray.policies import POLICIES
-from capray.replica.streams import COMPILED
+from capray.replica.random_streams import COMPILED
 from capray.scenario.scenario import from_dict
-from capray.simulation.sockets import Sockets
-from capray.simulation.transport import Transport
+from capray.simulation.net.sockets import Sockets
+from capray.simulation.net.transport import Transport
 from capray.simulation.trial import simulate
 
 STORED = Path(__file__).with_name("counts.txt")

@@ -16,7 +16,7 @@ from io import StringIO
 from pathlib import Path
 
 import pytest
-from pages import PAGES, ROOT, blocks
+from support.doc_pages import PAGES, ROOT, blocks
 from test_cli import call
 
 from capray.scenario.links import Link
@@ -102,7 +102,7 @@ def test_capray_takes_what_a_page_asks(page, folder, monkeypatch, capsys):
     for work in WORK:
         monkeypatch.setattr(f"capray.commands.{work}", lambda *_, **__: 0)
     monkeypatch.setattr("capray.commands.report.save_figures", lambda *_, **__: [])
-    monkeypatch.setattr("capray.studies.speed.bench.run_bench", lambda *_: None)
+    monkeypatch.setattr("capray.benchmarks.bench.run_bench", lambda *_: None)
     monkeypatch.setattr("capray.commands.experiment.run_experiment", takes_options)
     for path, program, *arguments in calls(page, folder, "bash"):
         if path:

@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from pages import ROOT, blocks
+from support.doc_pages import ROOT, blocks
 
-from capray.scenario import shapes
-from capray.scenario.shapes import SHAPES
+from capray.scenario import partition_shapes as shapes
+from capray.scenario.partition_shapes import SHAPES
 
 CODE = [one for one in blocks(ROOT / "docs" / "contributing.md") if one.language == "python"]
 

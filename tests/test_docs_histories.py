@@ -8,11 +8,11 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from operations import operation
-from pages import ROOT, blocks
+from support.doc_pages import ROOT, blocks
+from support.operations import operation
 
 from capray.checkers.check import CONSISTENCIES
-from capray.checkers.models import MODELS
+from capray.checkers.specs.builtin import MODELS
 from capray.commands.check import check
 
 PAGE = ROOT / "docs" / "histories.md"
@@ -43,7 +43,7 @@ def _words(names: str) -> list[str]:
 
 
 def test_the_page_s_own_model_judges() -> None:
-    from capray.checkers.linearizable import linearizable
+    from capray.checkers.linearizability.check import linearizable
 
     hers: dict[str, Any] = {}
     (code,) = [one.text for one in blocks(PAGE) if one.language == "python"]

@@ -5,7 +5,7 @@ import subprocess
 import sys
 from pathlib import Path
 
-from pages import ROOT, blocks
+from support.doc_pages import ROOT, blocks
 
 import capray
 

@@ -15,30 +15,30 @@ from pathlib import Path
 
 import msgspec
 import pytest
-from docs_measured import MEASURED, seal
-from docs_outputs import incidents, output
-from pages import PAGES, ROOT, rows
+from support.doc_pages import PAGES, ROOT, rows
+from support.docs_measured import MEASURED, seal
+from support.docs_outputs import incidents, output
 from test_layers import MAY_IMPORT, PACKAGE
 
 from capray.commands.experiment import questions
-from capray.commands.loop import draw_lesson
+from capray.commands.maintenance.lesson_svg import draw_lesson
 from capray.errors import show_us
 from capray.measures.measure import DEFINED, definition_of
-from capray.play.cast import stage_of
+from capray.play.films.build_stage import stage_of
 from capray.policies import POLICIES, load
-from capray.report.figures.svg import four_looks
-from capray.scenario.distributions import AnyDistribution
-from capray.scenario.distributions import table as table_of
+from capray.report.figures.static.canvas import four_looks
 from capray.scenario.fault_kinds import KINDS
+from capray.scenario.latency.distributions import AnyDistribution
+from capray.scenario.latency.distributions import table as table_of
 from capray.scenario.links import DISKS, PRESETS
-from capray.scenario.members import CHANGES
+from capray.scenario.membership_changes import CHANGES
+from capray.scenario.partition_shapes import NAMED, complete, resolve
 from capray.scenario.scenario import from_dict
-from capray.scenario.shapes import NAMED, complete, resolve
 from capray.simulation.trial import simulate
-from capray.studies import members
-from capray.studies.answers import grouped
+from capray.studies import replace_member as members
+from capray.studies.framework.answers import grouped
+from capray.studies.framework.study import read
 from capray.studies.real_servers import RUNS, measured_servers
-from capray.studies.study import read
 from capray.sweep.run import measured
 
 DOCS = ROOT / "docs"

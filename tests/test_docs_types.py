@@ -7,7 +7,7 @@ import sys
 import tomllib
 
 import pytest
-from pages import PAGES, ROOT, blocks
+from support.doc_pages import PAGES, ROOT, blocks
 
 with (ROOT / "pyproject.toml").open("rb") as _settings:
     UNTYPED = tomllib.load(_settings)["tool"]["mypy"]["overrides"][0]["module"]

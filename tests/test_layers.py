@@ -11,37 +11,39 @@ PACKAGE = Path(__file__).parents[1] / "capray"
 # every import, in functions and under TYPE_CHECKING too.
 MAY_IMPORT = {
     "errors": "",
-    "text": "errors",
-    "files": "errors",
-    "look": "",
-    "record": "errors text files",
+    "text_files": "errors",
+    "atomic_write": "errors",
+    "theme": "",
+    "plain_tables": "",
+    "record": "errors text_files atomic_write",
     "replica": "errors record",
     "policies": "errors replica",
     "clients": "errors replica policies",
-    "scenario": "errors text files replica policies clients",
+    "scenario": "errors text_files atomic_write replica policies clients",
     "simulation": "errors record replica clients scenario",
     "engines": "errors record scenario simulation",
     "checkers": "errors record",
     "measures": "errors record checkers",
-    "sweep": "errors text files record replica scenario simulation engines measures",
-    "report": "errors files look record checkers measures sweep",
-    "studies": "errors text files look record replica scenario simulation engines checkers measures sweep report",
-    "why": "errors files look record replica scenario simulation measures sweep report",
-    "searching": "errors files record replica policies scenario simulation engines checkers measures sweep report studies",
-    "play": "errors files look record replica policies scenario simulation engines checkers measures",
-    "choose": "errors files look record policies scenario engines measures sweep report play",
-    "browser": "errors text files look record replica policies scenario engines measures searching play",
-    "commands": "errors text files look record replica policies scenario engines checkers measures sweep report studies why searching play choose browser",
+    "sweep": "errors text_files atomic_write record replica scenario simulation engines measures",
+    "report": "errors atomic_write theme record checkers measures sweep",
+    "studies": "errors plain_tables text_files atomic_write theme record replica scenario simulation engines checkers measures sweep report",
+    "benchmarks": "errors atomic_write record replica scenario simulation engines checkers sweep report studies",
+    "why": "errors atomic_write theme record replica scenario simulation measures sweep report",
+    "searching": "errors atomic_write record replica policies scenario simulation engines checkers measures sweep report studies",
+    "play": "errors atomic_write theme record replica policies scenario simulation engines checkers measures",
+    "choose": "errors atomic_write theme record policies scenario engines measures sweep report play",
+    "browser": "errors text_files atomic_write theme record replica policies scenario engines measures searching play",
+    "commands": "errors text_files atomic_write theme record replica policies scenario engines checkers measures sweep report studies benchmarks why searching play choose browser",
 }
 # They offer what the folders hold, whichever it is.
-FACES = {"__init__", "__main__", "_old_names", "_old_values"}
-USE_RAY = ("engines/", "studies/speed/baselines.py", "studies/pbs/study.py")
+FACES = {"__init__", "__main__", "_compat"}
+USE_RAY = ("engines/", "benchmarks/baselines.py", "studies/pbs/study.py")
 
 FILES = sorted(PACKAGE.rglob("*.py"))
 
 
 def folder(path: Path) -> str:
-    """`capray/policies/ring.py` -> `policies`, `capray/errors.py` -> `errors`."""
+    """`capray/policies/common/ring.py` -> `policies`, `capray/errors.py` -> `errors`."""
     return path.relative_to(PACKAGE).parts[0].removesuffix(".py")
 
 
@@ -79,7 +81,7 @@ def test_a_file_imports_only_what_its_folder_may():
     wrong = []
     for path in FILES:
         mine = folder(path)
-        may = {"_old_names", mine, *MAY_IMPORT.get(mine, "").split()}
+        may = {"_compat", mine, *MAY_IMPORT.get(mine, "").split()}
         for module in imports(path) if mine not in FACES else ():
             parts = module.split(".")
             if parts[0] == "capray" and parts[1] not in may:

@@ -15,7 +15,7 @@ from capray.replica import Message, Replica
 from capray.replica.testing import FakeLink
 from capray.scenario.scenario import from_dict
 from capray.simulation.trial import simulate
-from capray.simulation.windows import simulate_in_windows
+from capray.simulation.windowed import simulate_in_windows
 
 HERE = Path(__file__).parent
 
@@ -46,7 +46,7 @@ def test_every_block_of_the_guide_runs(policy, monkeypatch, capsys, tmp_path):
     monkeypatch.chdir(tmp_path)
     # half of the time, and tested elsewhere: the page, and the one that is drawn meanwhile
     monkeypatch.setattr("capray.commands.report.draw", lambda directory, *_: directory)
-    monkeypatch.setattr("capray.commands.live.WAIT_S", 600)
+    monkeypatch.setattr("capray.commands.support.live_page.WAIT_S", 600)
     for language, name, text in BLOCKS:
         if name:
             Path(name).write_text(text)

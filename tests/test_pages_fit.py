@@ -7,22 +7,22 @@ from collections.abc import Callable, Iterator
 from pathlib import Path
 
 import pytest
-from chromium import CHROMIUM, Browser, driven
+from support.chromium import CHROMIUM, Browser, driven
 
-from capray.look import DARK, LIGHT
-from capray.play.cast import stage_of
-from capray.play.clicks import clicks, story
-from capray.play.gallery import Measured, incident_card, index_page
-from capray.play.incident_page import incident_page
-from capray.play.incidents import file_of
-from capray.play.page import page
-from capray.play.story_page import story_page
-from capray.play.told import telling_of
-from capray.report.figures.dots import draw_cut
-from capray.report.figures.svg import PAGE
-from capray.report.headline import headline
-from capray.report.report import shown_cut, write_report
+from capray.play.films.build_stage import stage_of
+from capray.play.player_page import page
+from capray.play.site.front_demo import clicks, story
+from capray.play.site.gallery import Measured, incident_card, index_page
+from capray.play.site.incident_page import incident_page
+from capray.play.site.incidents import file_of
+from capray.play.site.story_page import story_page
+from capray.play.site.story_presentation import telling_of
+from capray.report.figures.static.canvas import PAGE
+from capray.report.figures.static.headline_dots import draw_cut
+from capray.report.pages.sweep_page import shown_cut, write_report
+from capray.report.prose.headline import headline
 from capray.sweep.results import Results
+from capray.theme import DARK, LIGHT
 
 pytestmark = pytest.mark.skipif(CHROMIUM is None, reason="no Chromium on this machine")
 ROOT = Path(__file__).parents[1]

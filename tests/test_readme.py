@@ -13,13 +13,13 @@ import sys
 from functools import cache
 from pathlib import Path
 
-from pages import ROOT, blocks
+from support.doc_pages import ROOT, blocks
 
-from capray.report.cut import BOTH, NONE_DID, Cut
-from capray.report.figures.dots import draw_cut
-from capray.report.figures.svg import four_looks
-from capray.report.headline import headline
-from capray.report.report import shown_cut
+from capray.report.figures.static.canvas import four_looks
+from capray.report.figures.static.headline_dots import draw_cut
+from capray.report.pages.sweep_page import shown_cut
+from capray.report.partition_summary import BOTH, NONE_DID, Cut
+from capray.report.prose.headline import headline
 from capray.studies.partition_sweep import ENOUGH, main_job
 from capray.sweep.grid import points, scenario_of
 from capray.sweep.results import Results

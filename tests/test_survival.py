@@ -2,7 +2,7 @@
 digest of an undisturbed one whatever is killed.
 
 A long check: processes are killed at random moments (node actors, network actors, task workers, the
-driver, by SIGKILL and by Ctrl-C), and whole machines. tests/engines/test_actors.py kills one of each
+driver, by SIGKILL and by Ctrl-C), and whole machines. tests/engines/actors/test_actors.py kills one of each
 actor in every run of the suite. Starting the cluster takes most of the time, so one serves the module.
 
     CAPRAY_FULL=1 python -m pytest -n 0 -s tests/test_survival.py
@@ -185,7 +185,10 @@ def test_a_trial_that_takes_its_process_with_it_fails_alone_and_says_how_to_repl
     sweep = msgspec.structs.replace(
         SWEEP,
         seeds=2,
-        variants=(SWEEP.variants[0], Variant(label="deadly", policy="failing_policy:Deadly")),
+        variants=(
+            SWEEP.variants[0],
+            Variant(label="deadly", policy="support.failing_policy:Deadly"),
+        ),
     )
     for engine in ("actors", "tasks"):
         with pytest.raises(Failed, match="2 of 4 trials failed"):

@@ -15,12 +15,12 @@ from urllib.parse import urlencode
 
 import msgspec
 
-from capray import look
-from capray.browser.engine import LICENCES
-from capray.browser.exercise import OURS, Exercise, folders_in, read_exercise
-from capray.play.cast import MOST_NODES, stage_of, stage_of_raw
-from capray.play.incidents import chapters
-from capray.play.page import page
+from capray import theme as look
+from capray.browser.course.exercise import OURS, Exercise, folders_in, read_exercise
+from capray.browser.packaging.engine_bundle import LICENCES
+from capray.play.films.build_stage import MOST_NODES, stage_of, stage_of_raw
+from capray.play.player_page import page
+from capray.play.site.incidents import chapters
 from capray.policies import POLICIES
 
 WEB = Path(__file__).parent / "web"

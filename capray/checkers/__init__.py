@@ -10,14 +10,14 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 
-from capray.checkers.causal import CAUSAL, causal
-from capray.checkers.contract import Model
-from capray.checkers.linearizable import DEFAULT_BUDGET, linearizable
-from capray.checkers.models import MODELS, model_named
-from capray.checkers.sequential import sequential
-from capray.checkers.sessions import GUARANTEES, sessions_verdicts
+from capray.checkers.linearizability.check import DEFAULT_BUDGET, linearizable
+from capray.checkers.specs.base import Model
+from capray.checkers.specs.builtin import MODELS, model_named
 from capray.checkers.transactions import LEVELS, isolation
 from capray.checkers.verdict import Evidence, Verdict
+from capray.checkers.weak.causal import CAUSAL, causal
+from capray.checkers.weak.sequential import sequential
+from capray.checkers.weak.sessions import GUARANTEES, sessions_verdicts
 from capray.record.record import Operation
 
 Checker = Callable[[Sequence[Operation], Model, Any, int], Verdict]

@@ -12,18 +12,18 @@ from typing import Any
 from msgspec.structs import replace
 
 from capray.checkers import CHECKERS, DEFAULT_BUDGET
-from capray.checkers.answers import telling, understood
-from capray.checkers.contract import REGISTERS, Model, unsearched
-from capray.checkers.evidence import explain
-from capray.checkers.kinds import infer_model
-from capray.checkers.ladder import Ladder, ladder, strongest
-from capray.checkers.models import model_named
-from capray.checkers.sequential import sequential, ties_in_a_process
+from capray.checkers.consistency_levels import Ladder, ladder, strongest
+from capray.checkers.linearizability.evidence import explain
+from capray.checkers.specs.base import REGISTERS, Model, unsearched
+from capray.checkers.specs.builtin import model_named
+from capray.checkers.specs.infer import infer_model
+from capray.checkers.specs.update_results import telling, understood
 from capray.checkers.transactions import LEVELS, isolation
-from capray.checkers.values import canonical
+from capray.checkers.value_equality import canonical
 from capray.checkers.verdict import PROGRAM_ORDER, Verdict
+from capray.checkers.weak.sequential import sequential, ties_in_a_process
 from capray.errors import wrong
-from capray.record.foreign.functions import in_words_of, usual_words
+from capray.record.importers.operation_aliases import in_words_of, usual_words
 from capray.record.record import Operation
 
 LADDER = "ladder"

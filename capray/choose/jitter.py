@@ -11,12 +11,12 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from capray.choose.findings import Findings
+from capray.choose.prose import Sentences
 from capray.choose.question import Question, Setting
-from capray.choose.sentences import Sentences
+from capray.choose.ranking import Findings
 from capray.errors import show_us
-from capray.look import listed
-from capray.scenario.distributions import Constant
+from capray.scenario.latency.distributions import Constant
+from capray.theme import listed
 
 PART = 10  # of the longest distance
 MILLISECOND_US = 1_000

@@ -9,15 +9,15 @@ from __future__ import annotations
 
 from html import escape
 
-from capray.choose.answer import Answer, ToCopy
-from capray.choose.counts import LOST, OLD, OLD_WHILE_CUT, Row, is_cut
+from capray.choose.criteria import LOST, OLD, OLD_WHILE_CUT, Row, is_cut
+from capray.choose.recommendation import Answer, ToCopy
 from capray.choose.trials import Trials
 from capray.errors import show_us
-from capray.look import bound
-from capray.play.story_page import static_page
-from capray.report.cut import Cut, Store, cut_at
-from capray.report.figures.choice import Column, Settings, draw_choice
-from capray.report.figures.svg import PAGE, for_any_window
+from capray.play.site.story_page import static_page
+from capray.report.figures.static.canvas import PAGE, for_any_window
+from capray.report.figures.static.settings_grid import Column, Settings, draw_choice
+from capray.report.partition_summary import Cut, Store, cut_at
+from capray.theme import bound
 
 WRONG = {count.head for count in (LOST, OLD, OLD_WHILE_CUT)}
 SIDES = "answered"  # columns whose numbers stand beside the dots

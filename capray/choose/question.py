@@ -15,15 +15,15 @@ from itertools import product
 from types import MappingProxyType
 from typing import Any, NamedTuple
 
-from capray.choose.fears import Fear, feared, usual_fears
-from capray.choose.money import usual_with
-from capray.choose.wishes import Wish
-from capray.choose.years import refuse_some
+from capray.choose.constraints import Wish
+from capray.choose.fault_profiles import Fear, feared, usual_fears
+from capray.choose.transaction_criteria import usual_with
+from capray.choose.yearly_cost import refuse_some
 from capray.errors import InputError, Note, wrong
-from capray.look import policy_name
 from capray.policies import load
 from capray.scenario.scenario import Scenario, from_dict
 from capray.scenario.transactions import with_settings
+from capray.theme import policy_name
 
 Raw = dict[str, Any]  # a scenario as plain data
 Moves = Mapping[str, tuple[str, ...]]  # settings that go together -> their values

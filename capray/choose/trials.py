@@ -15,19 +15,19 @@ from functools import cached_property
 from itertools import combinations
 from typing import Any
 
-from capray.choose.advice import safest_first
-from capray.choose.counts import MACHINES, Count, Row, counts_of
-from capray.choose.money import money_counts, with_money
+from capray.choose.criteria import MACHINES, Count, Row, counts_of
+from capray.choose.elimination_race import Standing, race
 from capray.choose.question import Question, Setting, command
-from capray.choose.race import Standing, race
-from capray.choose.years import with_year
+from capray.choose.safe_settings import safest_first
+from capray.choose.transaction_criteria import money_counts, with_money
+from capray.choose.yearly_cost import with_year
 from capray.engines.engine import Engine
-from capray.engines.jobs import Ending, Job, attempt, tune
+from capray.engines.trial_jobs import Ending, Job, attempt, tune
 from capray.errors import Failed, Failure
 from capray.measures.measure import measure
 from capray.record.record import Record
 from capray.scenario.scenario import Scenario
-from capray.sweep.differences import worse
+from capray.sweep.compare import worse
 from capray.sweep.stats import Summary, summarize
 
 # trials done, of how many so far, messages, the newest row

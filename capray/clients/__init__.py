@@ -8,9 +8,9 @@ from __future__ import annotations
 
 from functools import lru_cache
 
-from capray.clients.library import Library
+from capray.clients.base import Library
 from capray.errors import wrong
-from capray.replica.own_module import import_own
+from capray.replica.user_modules import import_own
 
 LIBRARIES = {
     "balancer": "capray.clients.balancer:Balancer",
@@ -52,5 +52,5 @@ def load_library(name: str) -> type[Library]:
         raise wrong("clients.library", name, accepts)
     library = getattr(import_own("clients.library", name, module), attribute, None)
     if not (isinstance(library, type) and issubclass(library, Library)):
-        raise wrong("clients.library", name, "a subclass of capray.clients.library.Library")
+        raise wrong("clients.library", name, "a subclass of capray.clients.base.Library")
     return library

@@ -14,7 +14,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from capray.clients.library import Library, Time
+from capray.clients.base import Library, Time
 from capray.replica.messages import Request, Settings
 
 NOBODY = "502: no live upstreams"

@@ -31,8 +31,8 @@ from typing import Annotated, Any
 from msgspec import Meta
 from msgspec.structs import replace
 
-from capray.clients.calls import Answer
-from capray.clients.library import FIRST_PAUSE_US, Time
+from capray.clients.base import FIRST_PAUSE_US, Time
+from capray.clients.messages import Answer
 from capray.clients.renewed_locks import RenewedLocks, RenewedSettings
 from capray.policies.cassandra.messages import PEERS, REFUSED
 from capray.replica.messages import Request

@@ -22,8 +22,8 @@ from __future__ import annotations
 from functools import partial
 from typing import Any
 
-from capray.clients.calls import Answer
-from capray.clients.library import Library, Time
+from capray.clients.base import Library, Time
+from capray.clients.messages import Answer
 from capray.replica import majority
 from capray.replica.messages import Request, Settings
 

@@ -16,8 +16,8 @@ from typing import Annotated, Any, ClassVar, Literal
 
 from msgspec import Meta
 
+from capray.clients.base import Time
 from capray.clients.libpq import Libpq
-from capray.clients.library import Time
 from capray.replica.clocks import LONG_AGO_US
 from capray.replica.messages import Request, Settings
 

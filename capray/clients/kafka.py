@@ -9,8 +9,8 @@ from __future__ import annotations
 
 from typing import Any
 
-from capray.clients.library import Library
-from capray.policies.kafka.people import JavaClient
+from capray.clients.base import Library
+from capray.policies.kafka.java_client import JavaClient
 from capray.policies.kafka.settings import ClientSettings
 from capray.replica.messages import Request
 

@@ -18,8 +18,8 @@ from typing import Annotated, Any, Literal
 
 from msgspec import Meta
 
-from capray.clients.calls import Answer
-from capray.clients.library import Library
+from capray.clients.base import Library
+from capray.clients.messages import Answer
 from capray.replica.messages import Request, Settings
 
 NOBODY = -1

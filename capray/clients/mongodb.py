@@ -8,9 +8,9 @@ from __future__ import annotations
 
 from typing import Any
 
-from capray.clients.library import Library
+from capray.clients.base import Library
+from capray.policies.mongodb.connections import Lines
 from capray.policies.mongodb.driver import Driver
-from capray.policies.mongodb.lines import Lines
 from capray.policies.mongodb.settings import ClientSettings
 from capray.replica.messages import Request
 

@@ -17,8 +17,8 @@ from __future__ import annotations
 
 from typing import Any, Literal, NamedTuple
 
-from capray.clients.calls import Answer
-from capray.clients.library import Time
+from capray.clients.base import Time
+from capray.clients.messages import Answer
 from capray.clients.renewed_locks import RenewedLocks, RenewedSettings
 from capray.replica import LONG_AGO_US
 from capray.replica.messages import Request

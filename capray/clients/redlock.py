@@ -11,10 +11,10 @@ from __future__ import annotations
 from functools import partial
 from typing import Any
 
-from capray.clients.calls import Answer
-from capray.clients.library import FIRST_PAUSE_US
+from capray.clients.base import FIRST_PAUSE_US
+from capray.clients.messages import Answer
 from capray.clients.renewed_locks import RenewedLocks
-from capray.policies.expiring import HELD
+from capray.policies.common.expiring_keys import HELD
 from capray.replica import majority
 from capray.replica.messages import Request
 

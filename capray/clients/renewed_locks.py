@@ -1,7 +1,7 @@
 """Locks that are keys with a time to live, as redis-py's Lock and Cassandra recipes have them.
 
 Decides: how often a lock is asked for, when it is renewed, until when its holder may count on it.
-May not know: which server is asked, what a server makes of it (capray/policies/expiring.py).
+May not know: which server is asked, what a server makes of it (capray/policies/common/expiring_keys.py).
 - A lock that another holds is asked for again after `retry`.
 - Its holder renews it each third of its time, and counts that time from when it asked, by its own
   clock ("validity time" of the Redlock algorithm). If no renewal succeeds, it gives the lock up
@@ -15,9 +15,9 @@ from typing import Any
 
 from msgspec.structs import replace
 
-from capray.clients.calls import Answer
-from capray.clients.library import Library, Time
-from capray.policies.expiring import HELD
+from capray.clients.base import Library, Time
+from capray.clients.messages import Answer
+from capray.policies.common.expiring_keys import HELD
 from capray.replica.messages import Request, Settings
 
 TIME_IS_UP = "its time is up, and it could not be renewed"

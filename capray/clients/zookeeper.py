@@ -24,7 +24,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from capray.clients.library import DIFFERS, Library, Time
+from capray.clients.base import DIFFERS, Library, Time
 from capray.replica.messages import Request, Settings
 
 FIRST_PAUSE_US = 100_000

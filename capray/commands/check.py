@@ -22,7 +22,7 @@ from unicodedata import normalize
 
 import msgspec
 
-from capray.checkers.answers import passed_over, telling, understood
+from capray.checkers.append_only_logs import ONE_LOG
 from capray.checkers.check import (
     CONSISTENCIES,
     LADDER,
@@ -34,29 +34,29 @@ from capray.checkers.check import (
     level_for,
     refuse_level,
 )
-from capray.checkers.contract import Call, Model
-from capray.checkers.evidence import explain
-from capray.checkers.kinds import infer_model
-from capray.checkers.ladder import Ladder
-from capray.checkers.linearizable import DEFAULT_BUDGET
-from capray.checkers.logs import ONE_LOG
-from capray.checkers.models import model_named
+from capray.checkers.consistency_levels import Ladder
+from capray.checkers.diagnose_history import excuses, without_nil
+from capray.checkers.linearizability.check import DEFAULT_BUDGET
+from capray.checkers.linearizability.evidence import explain
+from capray.checkers.specs.base import Call, Model
+from capray.checkers.specs.builtin import model_named
+from capray.checkers.specs.infer import infer_model
+from capray.checkers.specs.update_results import passed_over, telling, understood
 from capray.checkers.transactions import isolation
-from capray.checkers.transactions.steps import BadStep
-from capray.checkers.values import canonical
+from capray.checkers.transactions.micro_ops import BadStep
+from capray.checkers.value_equality import canonical
 from capray.checkers.verdict import Evidence, Verdict
-from capray.checkers.what_if import excuses, without_nil
-from capray.commands.verdicts import as_json, formal, print_answer
+from capray.commands.terminal.check_output import as_json, formal, print_answer
 from capray.errors import InputError, wrong
-from capray.record.foreign.functions import in_words_of, usual_words
-from capray.record.foreign.names import parse_columns
 from capray.record.history import HistoryFile, read_file, read_together
+from capray.record.importers.column_roles import parse_columns
+from capray.record.importers.operation_aliases import in_words_of, usual_words
+from capray.record.memory_guard import IN_PARTS
 from capray.record.record import Operation
-from capray.record.room import IN_PARTS
-from capray.report.told_history import Told, tell
-from capray.report.told_log import tell_log
-from capray.report.told_transactions import tell_transactions
-from capray.text import read_text
+from capray.report.prose.isolation_violation import tell_transactions
+from capray.report.prose.log_violation import tell_log
+from capray.report.prose.violation import Told, tell
+from capray.text_files import read_text
 
 # states for each question that is asked of an invalid history, beside the verdict
 _EXCUSE_BUDGET = 20_000
@@ -186,7 +186,7 @@ def _check_each(
         if checked.anomalies is None:
             logs.take(name, ops, checked.evidence)
         if figure is not None and told is not None:
-            from capray.report.figures.evidence import write_told
+            from capray.report.figures.violation import write_told
 
             write_told(told, " ".join(Path(one).name for one in group), len(ops), Path(figure))
             kind = "Picture" if Path(figure).suffix.lower() in _PICTURES else "Page"

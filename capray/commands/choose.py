@@ -15,17 +15,17 @@ from typing import TYPE_CHECKING, Annotated, Any
 
 from typer import Argument, Option
 
-from capray.commands import options
-from capray.commands.terminal_line import columns, wrapped
+from capray.atomic_write import replace_file
+from capray.commands.support import options
+from capray.commands.terminal.wrap_and_progress import columns, wrapped
 from capray.errors import wrong
-from capray.files import replace_file
 
 if TYPE_CHECKING:
     from rich.text import Text
 
-    from capray.choose.answer import Answer, Line
+    from capray.choose.elimination_race import Standing
     from capray.choose.question import Question
-    from capray.choose.race import Standing
+    from capray.choose.recommendation import Answer, Line
     from capray.choose.trials import Trials
     from capray.engines.engine import Engine, Where
 
@@ -95,10 +95,10 @@ def find_out(
     question: Question, where: Where, out: Path | None, every: bool, as_json: bool
 ) -> None:
     """Run the settings, and print what came of it."""
-    from capray.choose.answer import answer_of
-    from capray.choose.findings import Findings
     from capray.choose.jitter import jitter_us, what_changes, with_jitter
     from capray.choose.question import with_usual
+    from capray.choose.ranking import Findings
+    from capray.choose.recommendation import answer_of
     from capray.engines.engine import Engine
 
     question, jitter = with_usual(question), ""
@@ -150,12 +150,12 @@ def _question(
     seed: int,
 ) -> Question:
     """The question of one cluster, with its file or without."""
-    from capray.choose.fears import parse_fear
+    from capray.choose.constraints import parse_wish
+    from capray.choose.fault_profiles import parse_fear
     from capray.choose.question import Question, parse_moves
-    from capray.choose.wishes import parse_wish
-    from capray.commands.named_trial import parse_settings
+    from capray.commands.support.trial_options import parse_settings
+    from capray.scenario.toml_format import read_toml
     from capray.scenario.transactions import with_settings
-    from capray.scenario.written import read_toml
 
     raw = read_toml(file) if file else {}
     said = _said_in(raw.pop("choose", {}), own)
@@ -233,8 +233,8 @@ def print_answer(answer: Answer, page: Path | None = None) -> None:
     from rich.console import Console
     from rich.text import Text
 
-    from capray.choose.answer import DASH
-    from capray.look import TERMINAL, encodes
+    from capray.choose.recommendation import DASH
+    from capray.theme import TERMINAL, encodes
 
     console = Console(file=sys.stdout, highlight=False, soft_wrap=True, markup=False)
     bold, faint = TERMINAL["answer"], TERMINAL["faint"]
@@ -266,7 +266,7 @@ def _table(answer: Answer) -> list[Text]:
     """The settings with their columns, what each gives up, and the run that shows it."""
     from rich.text import Text
 
-    from capray.look import TERMINAL
+    from capray.theme import TERMINAL
 
     faint, every = TERMINAL["faint"], answer.every
     cells = [

@@ -15,11 +15,11 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from capray.commands.terminal_line import show_line
+from capray.commands.terminal.wrap_and_progress import show_line
 from capray.errors import Failed, InputError, wrong
 
 if TYPE_CHECKING:
-    from capray.browser.exercise import Exercise
+    from capray.browser.course.exercise import Exercise
 
 
 def course(
@@ -79,7 +79,7 @@ def carry_out(
 def _begin(folder: Path) -> None:
     from shutil import copytree, ignore_patterns
 
-    from capray.browser.exercise import OURS
+    from capray.browser.course.exercise import OURS
 
     try:
         copytree(OURS, folder, ignore=ignore_patterns("__pycache__", "sample.py", "ruff.toml"))
@@ -89,7 +89,7 @@ def _begin(folder: Path) -> None:
 
 
 def _read(folder: Path) -> list[Exercise]:
-    from capray.browser.exercise import folders_in, name_of, read_exercise
+    from capray.browser.course.exercise import folders_in, name_of, read_exercise
 
     def made(file: Path) -> None:
         print(f"{file} is new: a search has found it against a wrong answer", file=sys.stderr)
@@ -105,8 +105,8 @@ def _read(folder: Path) -> list[Exercise]:
 
 
 def _write_page(exercises: Sequence[Exercise], out: Path) -> Path:
-    from capray.browser.engine import engine_files
-    from capray.browser.packages import NoEngine
+    from capray.browser.packaging.engine_bundle import engine_files
+    from capray.browser.packaging.pinned_packages import NoEngine
     from capray.browser.pages import own_page
 
     try:
@@ -120,8 +120,8 @@ def _write_page(exercises: Sequence[Exercise], out: Path) -> Path:
 def write_touchable(out: Path) -> bool:
     """Write the pages of a gallery that run in their reader's browser. Returns whether it could;
     where not, it says why."""
-    from capray.browser.engine import engine_files
-    from capray.browser.packages import NoEngine
+    from capray.browser.packaging.engine_bundle import engine_files
+    from capray.browser.packaging.pinned_packages import NoEngine
     from capray.browser.pages import gallery_pages
 
     try:
@@ -134,7 +134,7 @@ def write_touchable(out: Path) -> bool:
 
 
 def _write(out: Path, files: Mapping[str, str | bytes]) -> None:
-    from capray.files import not_written, replace_file
+    from capray.atomic_write import not_written, replace_file
 
     try:
         out.mkdir(parents=True, exist_ok=True)
@@ -150,7 +150,7 @@ def _grade(
     """Print a line for each answer. Raises Failed where any has not passed."""
     from secrets import randbelow
 
-    from capray.browser.grading import grade
+    from capray.browser.course.grading import grade
 
     answers = [_answer(exercises, one) for one in given]  # a slip is told before any code runs
     seed = randbelow(10**9) if seed is None else seed
@@ -172,7 +172,7 @@ def _grade(
 def _answer(exercises: Sequence[Exercise], given: str) -> tuple[Exercise, str]:
     """What was handed in, and for which exercise: the one that its link names, or whose class it
     has."""
-    from capray.browser.grading import handed_in
+    from capray.browser.course.grading import handed_in
 
     code, name = handed_in(given)
     fitting = [one for one in exercises if one.name == name] if name else list(exercises)

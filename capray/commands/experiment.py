@@ -17,10 +17,10 @@ from pathlib import Path
 import msgspec
 
 from capray.commands.report import draw_study, keep_figures
-from capray.commands.script import main, parser, run, run_script
+from capray.commands.support.script_runner import main, parser, run, run_script
 from capray.errors import wrong
-from capray.studies.answers import say
-from capray.studies.study import (
+from capray.studies.framework.answers import say
+from capray.studies.framework.study import (
     STUDIES,
     Study,
     mistakes_named,

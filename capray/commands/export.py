@@ -11,13 +11,13 @@ from __future__ import annotations
 from collections.abc import Sequence
 from pathlib import Path
 
-from capray import files
+from capray import atomic_write as files
 from capray.errors import InputError, duration_us, wrong
 from capray.record.history import write_history
 from capray.record.record import Record
 from capray.record.shiviz import shiviz
 from capray.scenario.scenario import Scenario
-from capray.sweep.recorded import FOLDER, record_of, runs_of
+from capray.sweep.import_runs import FOLDER, record_of, runs_of
 from capray.sweep.replay import replay, scenario_of_row
 from capray.sweep.results import Results, Row
 

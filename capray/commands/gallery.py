@@ -1,7 +1,7 @@
 """`capray gallery --out site`: a folder of pages that any web server or a double click shows.
 
 Decides: which files there are, and where the measured numbers come from.
-May not know: what stands on a page (capray/play/gallery.py).
+May not know: what stands on a page (capray/play/site/gallery.py).
 """
 
 from __future__ import annotations
@@ -16,13 +16,13 @@ from typing import TYPE_CHECKING, Annotated, NamedTuple
 
 import typer
 
+from capray.atomic_write import replace_file
 from capray.commands.course import write_touchable
-from capray.commands.terminal_line import show_line
+from capray.commands.terminal.wrap_and_progress import show_line
 from capray.errors import InputError, wrong
-from capray.files import replace_file
 
 if TYPE_CHECKING:
-    from capray.play.gallery import Measured
+    from capray.play.site.gallery import Measured
 
 AFTER_LESSON = {
     "report.html": "See it measured",
@@ -68,10 +68,10 @@ def build(out: Path, results: Path | None, url: str, touch: bool = False) -> Pat
     first page."""
     from concurrent.futures import ProcessPoolExecutor
 
-    from capray.play import clicks
-    from capray.play.card import card
-    from capray.play.gallery import index_page
-    from capray.play.incidents import incidents
+    from capray.play.site import front_demo as clicks
+    from capray.play.site.gallery import index_page
+    from capray.play.site.incidents import incidents
+    from capray.play.site.share_card import card
 
     out.mkdir(parents=True, exist_ok=True)
     jobs = [Job(name, str(out), url, touch) for name in incidents()]
@@ -100,11 +100,11 @@ class Job(NamedTuple):
 
 def write_incident(job: Job) -> str:
     """Write an incident's page, its player and its picture. Returns its card for the first page."""
-    from capray.play.card import card
-    from capray.play.gallery import incident_card
-    from capray.play.incident_page import incident_page, player_file, player_page
-    from capray.play.incidents import file_of
-    from capray.play.told import telling_of
+    from capray.play.site.gallery import incident_card
+    from capray.play.site.incident_page import incident_page, player_file, player_page
+    from capray.play.site.incidents import file_of
+    from capray.play.site.share_card import card
+    from capray.play.site.story_presentation import telling_of
 
     told, out = telling_of(file_of(job.name)), Path(job.out)
     replace_file(out / f"{job.name}.svg", card(told))
@@ -116,12 +116,14 @@ def write_incident(job: Job) -> str:
 
 def cut_notes() -> str:
     """What the first page's command says of its small store."""
-    from capray.commands.named_trial import Cut, named_trial
-    from capray.commands.story import run_here
-    from capray.report.told_trial import in_words, trial_of
+    from capray.commands.support.narrate_story import run_here
+    from capray.commands.support.trial_options import Cut, named_trial
+    from capray.report.prose.trial import in_words, trial_of
 
     cut = Cut("leader-minority", lasts="20s")
-    trial = named_trial(None, "", None, cut, None, [], policy="capray.play.notes:Notes")
+    trial = named_trial(
+        None, "", None, cut, None, [], policy="capray.play.site.sample_policy:Notes"
+    )
     return in_words(trial_of(run_here(trial.scenario, trial.seed)))
 
 
@@ -146,8 +148,8 @@ def write_previews(out: Path, names: list[str]) -> None:
 
 def write_lesson(out: Path, touch: bool = False) -> None:
     """Write the lesson's page."""
-    from capray.play.cast import stage_of
-    from capray.play.page import page
+    from capray.play.films.build_stage import stage_of
+    from capray.play.player_page import page
 
     after = AFTER_LESSON | ({"play.html": "Now break it your own way"} if touch else {})
     shown = stage_of(None, [], [], {}).show()
@@ -157,11 +159,11 @@ def write_lesson(out: Path, touch: bool = False) -> None:
 def write_measured(out: Path, results: Path | None) -> Measured:
     """Write the page of a sweep. Returns its main figure."""
     from capray.commands.report import draw
-    from capray.play.gallery import Measured
-    from capray.report.figures.dots import draw_cut
-    from capray.report.figures.svg import PAGE
-    from capray.report.headline import headline
-    from capray.report.report import shown_cut
+    from capray.play.site.gallery import Measured
+    from capray.report.figures.static.canvas import PAGE
+    from capray.report.figures.static.headline_dots import draw_cut
+    from capray.report.pages.sweep_page import shown_cut
+    from capray.report.prose.headline import headline
     from capray.sweep.results import Results
 
     with _sweep(results) as directory:

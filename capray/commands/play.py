@@ -12,11 +12,11 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
+from capray.atomic_write import replace_file
 from capray.errors import refuse_unwritable
-from capray.files import replace_file
 
 if TYPE_CHECKING:
-    from capray.play.stage import Stage
+    from capray.play.films.side_by_side_stage import Stage
 
 
 def play(
@@ -52,9 +52,9 @@ def play(
 ) -> None:
     """Touch a cluster: write, read, cut and heal on a page of this machine, and see why it answers
     as it does."""
-    from capray.play.cast import stage_of
-    from capray.play.incidents import incidents, story_file
-    from capray.play.page import page as page_of
+    from capray.play.films.build_stage import stage_of
+    from capray.play.player_page import page as page_of
+    from capray.play.site.incidents import incidents, story_file
 
     refuse_unwritable(page=page)
     given = {"nodes": nodes, "seed": seed, "link": link}

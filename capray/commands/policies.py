@@ -17,7 +17,7 @@ from capray.errors import show_us
 from capray.policies import POLICIES, load, registered
 from capray.replica.messages import Settings
 from capray.replica.replica import Replica
-from capray.replica.soundness import accepted
+from capray.replica.validation import accepted
 
 
 def settings_table(policy: type[Replica]) -> list[dict[str, Any]]:

@@ -15,22 +15,22 @@ from typing import Any
 
 from msgspec.structs import asdict
 
-from capray.commands.fault_notes import asked_of, fault_notes
+from capray.atomic_write import replace_file
+from capray.commands.terminal.fault_notes import asked_of, fault_notes
 from capray.errors import InputError, wrong
-from capray.files import replace_file
-from capray.look import database_name
 from capray.record.record import Record
-from capray.report.cut import opens_with
-from capray.report.page import LESSON
-from capray.report.run_page import ToldStory, write_run
-from capray.studies.answers import as_csv
+from capray.report.pages.html import LESSON
+from capray.report.pages.run_page import ToldStory, write_run
+from capray.report.partition_summary import opens_with
+from capray.studies.framework.answers import as_csv
+from capray.studies.framework.study import Studied, draw_read, read
 from capray.studies.pbs import page as pbs
-from capray.studies.study import Studied, draw_read, read
 from capray.sweep.grid import plain_names
-from capray.sweep.recorded import shown_runs
+from capray.sweep.import_runs import shown_runs
 from capray.sweep.replay import replay, scenario_of_row
 from capray.sweep.results import Results, Row, placed
 from capray.sweep.run import traced_window
+from capray.theme import database_name
 
 WHY = "why.json"  # beside a single trial: what `capray why` found out about it
 FEW = 16  # variants of a study that are shown second by second
@@ -87,7 +87,7 @@ def _traced(manifest: dict[str, Any], row: Row) -> Record:
 def draw_study(found: Studied, directory: Path) -> Path:
     """Draw the page of a study's directory, with a trial of each variant where these are few.
     Returns the page's path."""
-    from capray.report.single import single_section
+    from capray.report.pages.trial_section import single_section
 
     few = found.page.trials and len(found.manifest["spec"]["variants"]) <= FEW
     trials = chosen_trials(found.manifest, found.rows) if few else []
@@ -130,7 +130,7 @@ def _figures(results: Results, width: float) -> tuple[dict[str, Any], dict[str, 
     import plotly.graph_objects as go
 
     from capray.report.figures.files import POINT
-    from capray.report.printed import printed_figures
+    from capray.report.figures.for_print import printed_figures
 
     manifest = results.manifest()
     own = {
@@ -154,8 +154,8 @@ def keep_lesson(directory: Path) -> None:
 
 @cache
 def _lesson() -> str:
-    from capray.play.cast import stage_of
-    from capray.play.page import page
+    from capray.play.films.build_stage import stage_of
+    from capray.play.player_page import page
 
     return page(stage_of(None, [], [], {}).show(), {"report.html": "See it measured"})
 
@@ -166,10 +166,10 @@ def _told_story(manifest: dict[str, Any]) -> ToldStory | None:
     kept = manifest.get("told")
     if not kept:
         return None
-    from capray.play.moments import films_of, is_busy
-    from capray.play.page import web
-    from capray.play.story_page import tables
-    from capray.play.told import telling_of_raw
+    from capray.play.player_page import web
+    from capray.play.site.key_moments import films_of, is_busy
+    from capray.play.site.story_page import tables
+    from capray.play.site.story_presentation import telling_of_raw
 
     told = telling_of_raw(kept["story"], Path(kept["name"]))
     busy = any(is_busy(film) for side in told.sides for film in films_of(side.shown))
@@ -206,7 +206,7 @@ def draw(
     >>> draw("results/mine").name
     'report.html'
     """
-    from capray.report.report import write_report
+    from capray.report.pages.sweep_page import write_report
 
     directory = Path(directory)
     results = Results(directory)
@@ -254,7 +254,7 @@ def _why_section(directory: Path, row: Row, record: Record) -> str:
         return ""
     import msgspec
 
-    from capray.report.told_trial import trial_of
+    from capray.report.prose.trial import trial_of
     from capray.why import Why
     from capray.why.figure import why_section
 

@@ -17,13 +17,13 @@ from itertools import groupby
 from pathlib import Path
 from typing import Any
 
-from capray.commands.answers import print_table
+from capray.commands.terminal.stdout import print_table
 from capray.engines.engine import Where
 from capray.errors import InputError, wrong
 from capray.measures.measure import as_known_to
 from capray.sweep.grid import sweep_of
-from capray.sweep.made_of import changed_sources, code_digest, made_of
-from capray.sweep.recorded import measured_again
+from capray.sweep.import_runs import measured_again
+from capray.sweep.provenance import changed_sources, code_digest, made_of
 from capray.sweep.results import SOURCES, Results, Row, Rows, digest, in_order
 from capray.sweep.run import run_sweep
 

@@ -15,18 +15,18 @@ from typing import Any
 
 import msgspec
 
-from capray.commands.terminal_line import show_line
+from capray.commands.terminal.wrap_and_progress import show_line
 from capray.engines.engine import Where
 from capray.errors import Failed
 from capray.scenario.scenario import Scenario
-from capray.scenario.story import story_from_dict
+from capray.scenario.stories.story import story_from_dict
+from capray.searching.api import search
 from capray.searching.claims import claim_named
-from capray.searching.draw import read
-from capray.searching.examine import RUNS, run
-from capray.searching.find import Find, earlier
-from capray.searching.search import Search
-from capray.searching.session import search
-from capray.searching.story import given_by
+from capray.searching.counterexample import Find, earlier
+from capray.searching.evaluate import RUNS, run
+from capray.searching.generate import read
+from capray.searching.guided_search import Search
+from capray.searching.story_conversion import given_by
 
 STRONGEST = ("linearizable", "no-lost-writes")  # what people take for granted
 EVERY_S = 0.2  # of the line in a terminal
@@ -101,7 +101,7 @@ def search_and_tell(
 
 def _ends_badly(find: Find) -> bool:
     """Whether a find has one of the ends that `capray why` explains."""
-    from capray.why.ends import ends_of
+    from capray.why.bad_outcomes import ends_of
 
     return find.claim != RUNS and bool(ends_of(run(read(find.scenario), find.seed).record))
 

@@ -14,12 +14,12 @@ from typing import TYPE_CHECKING, Annotated
 import msgspec
 import typer
 
-from capray.commands import options
-from capray.commands.terminal_line import show_line
+from capray.commands.support import options
+from capray.commands.terminal.wrap_and_progress import show_line
 
 if TYPE_CHECKING:
-    from capray.commands.named_trial import NamedTrial
-    from capray.play.stage import Stage, Turn
+    from capray.commands.support.trial_options import NamedTrial
+    from capray.play.films.side_by_side_stage import Stage, Turn
     from capray.record.record import Record
     from capray.scenario.scenario import Scenario
     from capray.why import Why
@@ -55,7 +55,7 @@ def why(
     json_: options.Json = False,
 ) -> None:
     """Say why a trial ended badly: when that was decided, and what happened then."""
-    from capray.commands.named_trial import Cut, named_trial
+    from capray.commands.support.trial_options import Cut, named_trial
     from capray.errors import refuse_unwritable
     from capray.report.figures.files import ending
 
@@ -76,7 +76,7 @@ def explain(
     from capray.commands.run import RunRequest, keep, manifest_of, only
     from capray.sweep.results import Results
     from capray.why import why as why_of
-    from capray.why.told import in_sentences
+    from capray.why.explain import in_sentences
 
     request = RunRequest(
         scenario=trial.scenario,
@@ -107,9 +107,9 @@ def explain(
 
 def _draw(scenario: Scenario, record: Record, found: Why, file: Path) -> None:
     """Write the trial with the line below it, as a page or a picture."""
-    from capray.look import database_name
     from capray.report.figures.files import PICTURES, write_drawn
-    from capray.report.told_trial import trial_of
+    from capray.report.prose.trial import trial_of
+    from capray.theme import database_name
     from capray.why.figure import draw_why, why_page
 
     name = database_name(scenario.policy, scenario.settings, scenario.nodes)
@@ -119,9 +119,9 @@ def _draw(scenario: Scenario, record: Record, found: Why, file: Path) -> None:
 
 def turns_of(stage: Stage) -> list[Turn]:
     """When it was decided how each store's story ends, where it ends badly."""
-    from capray.play.stage import Turn, scenes_of, with_steps
+    from capray.play.films.side_by_side_stage import Turn, scenes_of, with_steps
     from capray.why import why as why_of
-    from capray.why.told import in_sentences
+    from capray.why.explain import in_sentences
 
     turns = []
     for store in stage.stores:
@@ -136,7 +136,7 @@ def turns_of(stage: Stage) -> list[Turn]:
 
 def _show_progress(at: int, runs: int) -> None:
     """One line that is written over in a terminal; elsewhere one for each moment."""
-    from capray.why.told import show_at
+    from capray.why.explain import show_at
 
     line = f"{runs} repetitions, the newest from {show_at(at)}"
     if not show_line(line):

@@ -20,7 +20,7 @@ from typing import Any
 import ray
 from ray.job_config import JobConfig
 
-from capray.engines import by_value  # noqa: F401  (policies of the user's own go along)
+from capray.engines import pickle_by_value  # noqa: F401 (registers how a scenario is pickled)
 from capray.errors import InputError, wrong
 
 HEAD_GONE_S = 30.0  # half of what Ray waits (gcs_rpc_server_reconnect_timeout_s)

@@ -9,7 +9,7 @@ import re
 from collections.abc import Mapping
 from typing import NamedTuple
 
-from capray.measures.phases import column
+from capray.measures.inputs.phases import column
 
 
 class Definition(NamedTuple):

@@ -17,9 +17,9 @@ from typing import Any
 import msgspec
 
 from capray.errors import wrong
-from capray.play.answers import answer
-from capray.play.page import page
-from capray.play.stage import Stage
+from capray.play.films.side_by_side_stage import Stage
+from capray.play.player_page import page
+from capray.play.player_requests import answer
 
 HOME = "127.0.0.1"
 MOST_BYTES = 1_000_000  # of a request

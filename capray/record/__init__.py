@@ -1,6 +1,6 @@
 """What a trial leaves: the words that every later folder reads, and histories in and out of
 files."""
 
-from capray._old_names import offers
+from capray._compat.imports import offers
 
 __getattr__ = offers("capray.record", "record")

@@ -21,9 +21,13 @@ from typing import Any, NamedTuple
 import msgspec
 from msgspec import UNSET
 
+from capray.atomic_write import replace_file
 from capray.errors import InputError, note
-from capray.files import replace_file
-from capray.record.foreign.events import (
+from capray.record.importers.column_roles import renamed
+from capray.record.importers.column_table import Table
+from capray.record.importers.field_aliases import EXTRAS
+from capray.record.importers.interval_rows import end_unknown, operations_of, since_1970_us
+from capray.record.importers.jepsen_events import (
     ASK_NOTHING,
     events_of,
     is_nemesis,
@@ -31,17 +35,13 @@ from capray.record.foreign.events import (
     numbered_processes,
     operations,
 )
-from capray.record.foreign.fields import EXTRAS
-from capray.record.foreign.intervals import end_unknown, operations_of, since_1970_us
-from capray.record.foreign.names import renamed
-from capray.record.foreign.outcomes import outcome
-from capray.record.foreign.rows import read_table
-from capray.record.foreign.table import Table
-from capray.record.foreign.times import since_1970
-from capray.record.foreign.transactions import completed
+from capray.record.importers.outcome_aliases import outcome
+from capray.record.importers.read_table import read_table
+from capray.record.importers.timestamps import since_1970
+from capray.record.importers.transactions import completed
+from capray.record.memory_guard import BYTES_A_FOREIGN_LINE, refuse_too_long
 from capray.record.record import Operation
-from capray.record.room import BYTES_A_FOREIGN_LINE, refuse_too_long
-from capray.text import ending, read_text, whole
+from capray.text_files import ending, read_text, whole
 
 
 class _Sparse(Operation, kw_only=True):

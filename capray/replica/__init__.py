@@ -2,8 +2,7 @@
 
 from capray.replica.clocks import LONG_AGO_US as LONG_AGO_US
 from capray.replica.clocks import NEVER_US as NEVER_US
-from capray.replica.doing import Doing as Doing
-from capray.replica.members import Change as Change
+from capray.replica.membership import Change as Change
 from capray.replica.messages import ACK as ACK
 from capray.replica.messages import CONTROL as CONTROL
 from capray.replica.messages import KINDS as KINDS
@@ -15,6 +14,7 @@ from capray.replica.messages import Notice as Notice
 from capray.replica.messages import Request as Request
 from capray.replica.messages import Settings as Settings
 from capray.replica.messages import messages_in as messages_in
+from capray.replica.random_streams import Stream as Stream
 from capray.replica.replica import CANCEL_TIMER as CANCEL_TIMER
 from capray.replica.replica import CLOSE as CLOSE
 from capray.replica.replica import CONNECT as CONNECT
@@ -31,4 +31,4 @@ from capray.replica.replica import VERSION as VERSION
 from capray.replica.replica import WHEN_SYNCED as WHEN_SYNCED
 from capray.replica.replica import Replica as Replica
 from capray.replica.replica import majority as majority
-from capray.replica.streams import Stream as Stream
+from capray.replica.status_text import Doing as Doing

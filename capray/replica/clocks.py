@@ -1,7 +1,7 @@
 """A process' two clocks, and the ends of time.
 
 Decides: what `Replica.elapsed` shows.
-May not know: how fast a clock runs, or who sets it (capray/simulation/machine.py).
+May not know: how fast a clock runs, or who sets it (capray/simulation/nodes/machine.py).
 
 A host has a wall clock, which its administrator or NTP sets (CLOCK_REALTIME: `now`), and one that
 only counts (CLOCK_MONOTONIC: `elapsed`). Both run on one crystal, so both drift.

@@ -30,7 +30,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from capray.replica.streams import Stream
+from capray.replica.random_streams import Stream
 
 JIFFY_US = 4_000  # a kernel of 250 Hz: Debian's, as under the measured servers
 # jiffies: the least pause of the timer wheel's level 1 (LVL_START: 63, 504, 4032, 32256)

@@ -2,7 +2,7 @@
 and `ContractError` is raised where the policy breaks its contract. `withstands` searches for a
 schedule that breaks what it claims."""
 
-from capray._old_names import offers
+from capray._compat.imports import offers
 
 # it takes all that a trial does: capray/simulation/fake_link.py
-__getattr__ = offers("capray.simulation", "fake_link", "capray.searching.session")
+__getattr__ = offers("capray.simulation", "fake_link", "capray.searching.api")

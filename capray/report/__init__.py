@@ -1,5 +1,5 @@
 """Rows and records as figures, and as one page that opens offline."""
 
-from capray._old_names import offers
+from capray._compat.imports import offers
 
-__getattr__ = offers("capray.report", "report", "comparison")
+__getattr__ = offers("capray.report", "pages.sweep_page", "pages.comparison_page")

@@ -14,11 +14,11 @@ from typing import TYPE_CHECKING, ClassVar, Protocol
 import msgspec
 
 from capray.errors import wrong
-from capray.scenario.members import CHANGES, change_problems
-from capray.scenario.shapes import SHAPES, shape_problems
+from capray.scenario.membership_changes import CHANGES, change_problems
+from capray.scenario.partition_shapes import SHAPES, shape_problems
 
 if TYPE_CHECKING:
-    from capray.replica.streams import Stream
+    from capray.replica.random_streams import Stream
     from capray.scenario.faults import Fault
 
 Regions = tuple[str, ...]

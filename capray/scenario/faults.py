@@ -13,14 +13,21 @@ from typing import Any, cast
 import msgspec
 
 from capray.errors import InputError, complaints, show_us, wrong
-from capray.replica.own_module import import_own
-from capray.replica.streams import Stream
-from capray.scenario.distributions import AnyDistribution, Constant, Lognormal, Mixture, Part, table
+from capray.replica.random_streams import Stream
+from capray.replica.user_modules import import_own
 from capray.scenario.fault_kinds import KINDS, FaultKind
-from capray.scenario.members import NOBODY
-from capray.scenario.settings import filled
-from capray.scenario.shapes import NAMED, SHAPES, WHO_LEADS, members
-from capray.scenario.triggers import ROLE, trigger_problems
+from capray.scenario.fault_triggers import ROLE, trigger_problems
+from capray.scenario.latency.distributions import (
+    AnyDistribution,
+    Constant,
+    Lognormal,
+    Mixture,
+    Part,
+    table,
+)
+from capray.scenario.membership_changes import NOBODY
+from capray.scenario.parse_settings import filled
+from capray.scenario.partition_shapes import NAMED, SHAPES, WHO_LEADS, members
 from capray.scenario.workload import LEADER
 
 FLAPPING_US = 2_000_000  # the shape's own period

@@ -28,7 +28,7 @@ import msgspec
 from capray.errors import InputError, complaints, wrong
 from capray.replica.messages import KINDS
 from capray.replica.tcp import RTO_MAX_US
-from capray.scenario.distributions import (
+from capray.scenario.latency.distributions import (
     AnyDistribution,
     Constant,
     Empirical,

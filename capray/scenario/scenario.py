@@ -16,27 +16,27 @@ from typing import Any, Literal, get_args, get_origin
 import msgspec
 
 from capray.clients import load_library, own_library
-from capray.clients.calls import MESSAGES as CALLS
-from capray.clients.served import Served
+from capray.clients.messages import MESSAGES as CALLS
+from capray.clients.server_side import Served
 from capray.clients.transactions.application import Application
 from capray.errors import InputError, complaint, complaints, note, show_us, wrong
 from capray.policies import load, newest
-from capray.policies.transactions.messages import MESSAGES as SESSIONS
+from capray.policies.common.transactions.messages import MESSAGES as SESSIONS
 from capray.replica.messages import Message, Settings
+from capray.replica.random_streams import Stream
 from capray.replica.replica import Replica
-from capray.replica.streams import Stream
-from capray.scenario.clients import Clients, Visitor, visitors
-from capray.scenario.distributions import AnyDistribution
-from capray.scenario.doubts import doubts
+from capray.scenario.contradictions import doubts
 from capray.scenario.fault_kinds import KINDS
+from capray.scenario.fault_triggers import unknown_messages
 from capray.scenario.faults import Fault
+from capray.scenario.latency.distributions import AnyDistribution
 from capray.scenario.links import Link, disk_preset, link_preset, load_files, region_names
-from capray.scenario.members import outsiders, unknown_change
-from capray.scenario.settings import fields_of, settings_of
+from capray.scenario.membership_changes import outsiders, unknown_change
+from capray.scenario.parse_settings import fields_of, settings_of
+from capray.scenario.remote_clients import Clients, Visitor, visitors
+from capray.scenario.toml_format import with_units
 from capray.scenario.transactions import applications, groups_of, transaction_problems
-from capray.scenario.triggers import unknown_messages
 from capray.scenario.workload import FOR_THE_NAMED, OF_LOGS, Ask, Workload
-from capray.scenario.written import with_units
 
 DEFAULT_AFTER_US = 20_000_000
 DEFAULT_LOAD_US = 30_000_000

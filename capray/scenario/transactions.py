@@ -14,8 +14,8 @@ from msgspec.structs import replace
 from capray.clients.transactions.application import Application
 from capray.clients.transactions.settings import ApplicationSettings
 from capray.errors import complaints, wrong
-from capray.policies.transactions.settings import TransactionSettings
-from capray.scenario.clients import MOST, Clients
+from capray.policies.common.transactions.settings import TransactionSettings
+from capray.scenario.remote_clients import MOST, Clients
 from capray.scenario.workload import TRANSACTS
 
 if TYPE_CHECKING:

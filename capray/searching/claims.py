@@ -24,27 +24,27 @@ from typing import Any
 from msgspec.structs import replace
 
 from capray.checkers.check import check
-from capray.checkers.linearizable import linearizable, linearizable_register
-from capray.checkers.models import MODELS
-from capray.checkers.sequential import sequential, version_order
-from capray.checkers.values import canonical
+from capray.checkers.linearizability.check import linearizable, linearizable_register
+from capray.checkers.specs.builtin import MODELS
+from capray.checkers.value_equality import canonical
 from capray.checkers.verdict import Verdict
+from capray.checkers.weak.sequential import sequential, version_order
 from capray.errors import InputError, show_us, wrong
-from capray.measures import expectations
-from capray.measures.holdings import KeyHoldings, Tombstone
-from capray.measures.logs import lost_records
+from capray.measures import story_expectations as expectations
+from capray.measures.applications.logs import lost_records
+from capray.measures.consistency.staleness import stale_reads
+from capray.measures.inputs.phases import Calendar, unanswered
+from capray.measures.inputs.trial_data import Observed
+from capray.measures.inputs.version_intervals import KeyHoldings, Tombstone
 from capray.measures.measure import measure
-from capray.measures.observed import Observed
-from capray.measures.phases import Calendar, unanswered
-from capray.measures.staleness import stale_reads
 from capray.record.record import Operation, Record
-from capray.replica.own_module import import_own
 from capray.replica.replica import Replica
+from capray.replica.user_modules import import_own
 from capray.scenario.links import disk_preset, link_preset
-from capray.scenario.members import CHANGES
+from capray.scenario.membership_changes import CHANGES
 from capray.scenario.scenario import Scenario
-from capray.searching import of_applications
-from capray.searching.ended import Ended
+from capray.searching import application_claims as of_applications
+from capray.searching.finished_trial import Ended
 from capray.simulation.trial import Trial
 from capray.studies.ladder.trial import LEVELS, commutes, eventual, levels, orders, regular
 

@@ -14,8 +14,8 @@ from collections.abc import Callable, Iterator
 from typing import Any
 
 from capray.scenario.workload import Workload
-from capray.searching.draw import DRIVERS, EVENT, MS, SECOND, Raw, Schedule
-from capray.searching.timing import SHORT
+from capray.searching.generate import DRIVERS, EVENT, MS, SECOND, Raw, Schedule
+from capray.searching.short_timeouts import SHORT
 
 KEYS = "xyz"
 MOST = 300  # trials for one find

@@ -27,13 +27,13 @@ from capray.errors import InputError, wrong
 from capray.record.record import Operation, Outcome, Version
 from capray.replica.clocks import NEVER_US
 from capray.replica.messages import Message, Request, Settings
+from capray.replica.random_streams import Stream
 from capray.replica.replica import Replica
-from capray.replica.streams import Stream
-from capray.scenario.distributions import Constant
+from capray.scenario.latency.distributions import Constant
 from capray.scenario.links import Link
+from capray.scenario.parse_settings import filled
+from capray.scenario.partition_shapes import Cut, parse_groups
 from capray.scenario.scenario import Scenario
-from capray.scenario.settings import filled
-from capray.scenario.shapes import Cut, parse_groups
 from capray.scenario.workload import Workload
 from capray.simulation.events import (
     BEGUN,
@@ -44,7 +44,7 @@ from capray.simulation.events import (
     REQUEST,
     Entry,
 )
-from capray.simulation.scripted import ScriptedClient, ScriptedNetwork
+from capray.simulation.fake_link_parts import ScriptedClient, ScriptedNetwork
 from capray.simulation.trial import Trial
 
 Mode = Literal["drop", "hold"]

@@ -25,18 +25,18 @@ from typing import Any, NamedTuple
 import plotly.graph_objects as go
 
 from capray.errors import duration_us
-from capray.look import LIGHT
-from capray.measures.locks import at_once, holds
+from capray.measures.applications.locks import at_once, holds
 from capray.record.record import Record
-from capray.report.figures.style import INK, SHADE, style
+from capray.report.figures.interactive.style import INK, SHADE, style
 from capray.scenario.scenario import Scenario
-from capray.studies.answers import Answer, answer_from
-from capray.studies.drawing import panels
-from capray.studies.page import Page
-from capray.studies.study import Study, every_answer
+from capray.studies.framework.answers import Answer, answer_from
+from capray.studies.framework.drawing import panels
+from capray.studies.framework.page import Page
+from capray.studies.framework.study import Study, every_answer
 from capray.sweep.grid import Grid, Sweep, Variant
 from capray.sweep.results import Row
 from capray.sweep.run import measured
+from capray.theme import LIGHT
 
 SECOND = 1_000_000
 NODES = 5
@@ -74,7 +74,7 @@ STORES = (
     Store("etcd", "etcd"),
     Store("Cassandra, by lightweight transactions", "cassandra", QUORUM),
     Store("Redis with Sentinel", "redis", {"down_after_us": 5 * SECOND}),
-    Store("Redlock, on five independent Redis", "capray.policies.redlock:Servers"),
+    Store("Redlock, on five independent Redis", "capray.policies.common.redlock:Servers"),
     Store("PostgreSQL, an advisory lock", "postgres"),
     Store("PostgreSQL, SELECT ... FOR UPDATE", "postgres", both={"locks": "row"}),
 )

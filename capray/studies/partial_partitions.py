@@ -24,21 +24,21 @@ from typing import Any, NamedTuple
 import plotly.graph_objects as go
 
 from capray.errors import show_us
-from capray.look import LIGHT, LINES
 from capray.measures.measure import measure
+from capray.plain_tables import entries
 from capray.record.record import Record
-from capray.report.figures.style import INK
+from capray.report.figures.interactive.style import INK
+from capray.scenario.partition_shapes import resolve
 from capray.scenario.scenario import Scenario
-from capray.scenario.shapes import resolve
-from capray.studies.answers import Answer, grouped
-from capray.studies.answers import table as html_table
-from capray.studies.drawing import Box, trials_told
-from capray.studies.drawing import cells as cell_figure
-from capray.studies.page import Page, Part
-from capray.studies.plain_tables import entries
-from capray.studies.study import Study, one_of
+from capray.studies.framework.answers import Answer, grouped
+from capray.studies.framework.answers import table as html_table
+from capray.studies.framework.drawing import Box, trials_told
+from capray.studies.framework.drawing import cells as cell_figure
+from capray.studies.framework.page import Page, Part
+from capray.studies.framework.study import Study, one_of
 from capray.sweep.grid import Grid, Sweep, Variant
 from capray.sweep.results import Row
+from capray.theme import LIGHT, LINES
 
 QUESTION = "Who goes on serving when only some servers reach each other?"
 CUT_US = 60_000_000  # the shortest of the artifact's: 60, 120 and 240 s

@@ -17,11 +17,11 @@ from __future__ import annotations
 from typing import Any
 
 from capray.errors import wrong
-from capray.studies.plain_tables import entries
-from capray.studies.settings import ONE, QUORUM
-from capray.studies.study import Study
+from capray.plain_tables import entries
+from capray.scenario.policy_presets import ONE, QUORUM
+from capray.studies.framework.study import Study
+from capray.sweep.adaptive_seeds import Until
 from capray.sweep.grid import Grid, Sweep, Variant
-from capray.sweep.until import Until
 
 LEVEL = {"ONE": ONE, "QUORUM": QUORUM}  # as earlier versions had them
 PATRONI = "patroni, primary in minority"

@@ -14,10 +14,10 @@ from __future__ import annotations
 from argparse import ArgumentParser, Namespace
 from typing import Any
 
+from capray.plain_tables import entries
 from capray.scenario.links import LINKS
-from capray.studies.plain_tables import entries
-from capray.studies.settings import ONE, QUORUM
-from capray.studies.study import Study
+from capray.scenario.policy_presets import ONE, QUORUM
+from capray.studies.framework.study import Study
 from capray.sweep.grid import Grid, Sweep, Variant
 
 STORES: tuple[tuple[str, str, dict[str, Any], str], ...] = (

@@ -43,18 +43,18 @@ from typing import Any
 import plotly.graph_objects as go
 from msgspec.structs import replace
 
+from capray._compat.manifests import PILOT
 from capray.errors import InputError, wrong
 from capray.record.record import Record
-from capray.report.figures.style import INK, Look, looks, style
+from capray.report.figures.interactive.style import INK, Look, looks, style
 from capray.scenario.scenario import Scenario
-from capray.studies.answers import Answer, agreement, agrees
-from capray.studies.drawing import against, dots
-from capray.studies.page import Page
-from capray.studies.study import Study, every_answer
-from capray.sweep.earlier import PILOT
+from capray.studies.framework.answers import Answer, agreement, agrees
+from capray.studies.framework.drawing import against, dots
+from capray.studies.framework.page import Page
+from capray.studies.framework.study import Study, every_answer
+from capray.sweep.adaptive_seeds import Until
 from capray.sweep.grid import Grid, Sweep, Variant
 from capray.sweep.results import Row
-from capray.sweep.until import Until
 
 LIMIT_US = 60_000_000  # no election lasts longer
 ROUNDS = 2500  # nor more of the largest timeout: from 24 ms on, the former comes first

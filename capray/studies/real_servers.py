@@ -22,7 +22,7 @@ for reads and writes), `zookeeper_sync`, and `cassandra_rf<n>_<level>` or `..._w
   processors' time of five servers on two cores is not simulated.
 - `apart`: interval and spread do not meet, so that it is not for the few seeds and runs alone.
 - `again`: the median of more runs of the same version, where up to three say little, with their
-  number and spread (capray/studies/measured_servers.py); `again_within`: within the same
+  number and spread (capray/studies/real_servers_data.py); `again_within`: within the same
   tolerance of that median alone.
 
 Measures, as in the measured runs:
@@ -54,22 +54,22 @@ from typing import Any, NamedTuple
 
 import plotly.graph_objects as go
 
-from capray._old_names import offers
+from capray._compat.imports import offers
 from capray.checkers.verdict import NEVER_US
 from capray.errors import duration_us, show_us, wrong
-from capray.measures.phases import is_ok, kind_of
+from capray.measures.inputs.phases import is_ok, kind_of
 from capray.record.record import Record
-from capray.report.figures.style import FAINT, INK, Look, looks, style
+from capray.report.figures.interactive.style import FAINT, INK, Look, looks, style
 from capray.scenario.faults import FIELD_DURATIONS
+from capray.scenario.partition_shapes import SHAPES, parse_groups
+from capray.scenario.policy_presets import ONE
 from capray.scenario.scenario import Scenario, from_dict
-from capray.scenario.shapes import SHAPES, parse_groups
 from capray.simulation.trial import simulate
-from capray.studies.answers import Answer, agreement, agrees, grouped
-from capray.studies.drawing import dots, panels
-from capray.studies.measured_servers import Spread, measured_again, measured_servers
-from capray.studies.page import Page
-from capray.studies.settings import ONE
-from capray.studies.study import Study, every_answer
+from capray.studies.framework.answers import Answer, agreement, agrees, grouped
+from capray.studies.framework.drawing import dots, panels
+from capray.studies.framework.page import Page
+from capray.studies.framework.study import Study, every_answer
+from capray.studies.real_servers_data import Spread, measured_again, measured_servers
 from capray.sweep.grid import Grid, Sweep, Variant
 from capray.sweep.results import Row
 from capray.sweep.run import measured
@@ -565,4 +565,4 @@ STUDY = Study(
     # Cassandra's reads scatter by 6 to 10 points a trial
     seeds={"ci": 3, "default": 16, "full": 40},
 )
-__getattr__ = offers(__name__, "capray.studies.measured_servers")  # these numbers stood here
+__getattr__ = offers(__name__, "capray.studies.real_servers_data")  # these numbers stood here

@@ -38,13 +38,13 @@ from typing import Any, NamedTuple
 import plotly.graph_objects as go
 
 from capray.errors import duration_us, wrong
-from capray.report.figures.style import Look, style
-from capray.report.headline import in_words
-from capray.scenario.shapes import parse_groups
-from capray.studies.answers import Answer, answer_from, grouped
-from capray.studies.drawing import against, trials_told
-from capray.studies.page import Page
-from capray.studies.study import Study, every_answer
+from capray.report.figures.interactive.style import Look, style
+from capray.report.prose.headline import in_words
+from capray.scenario.partition_shapes import parse_groups
+from capray.studies.framework.answers import Answer, answer_from, grouped
+from capray.studies.framework.drawing import against, trials_told
+from capray.studies.framework.page import Page
+from capray.studies.framework.study import Study, every_answer
 from capray.sweep.grid import Grid, Sweep, Variant
 from capray.sweep.results import Row
 

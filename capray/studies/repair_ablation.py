@@ -27,15 +27,15 @@ import plotly.graph_objects as go
 from msgspec.structs import replace
 
 from capray.errors import duration_us, wrong
-from capray.look import LINES
-from capray.report.figures.points import LogLike
-from capray.report.figures.style import dodge, legend_room, looks, style
-from capray.studies.answers import FIRST, Answer, answer_from
-from capray.studies.drawing import Box, cells, dots, panels, trials_told
-from capray.studies.page import Page
-from capray.studies.study import Study, every_answer
+from capray.report.figures.interactive.style import dodge, legend_room, looks, style
+from capray.report.plot_series import LogLike
+from capray.studies.framework.answers import FIRST, Answer, answer_from
+from capray.studies.framework.drawing import Box, cells, dots, panels, trials_told
+from capray.studies.framework.page import Page
+from capray.studies.framework.study import Study, every_answer
 from capray.sweep.grid import Grid, Sweep, Variant
 from capray.sweep.results import Row
+from capray.theme import LINES
 
 PARTS = ("hints", "read repair", "anti-entropy")
 CUTS = {

@@ -17,10 +17,10 @@ from collections.abc import Iterator
 from functools import partial
 from typing import Any
 
-from capray.engines.cluster import Cluster
+from capray.engines.interactive_cluster import Cluster
 from capray.errors import duration_us, show_us
 from capray.record.record import Operation
-from capray.studies.study import Study
+from capray.studies.framework.study import Study
 from capray.sweep.grid import Grid, Sweep, Variant
 
 CHOICES: tuple[tuple[str, str, str, dict[str, Any]], ...] = (

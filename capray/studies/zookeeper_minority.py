@@ -37,14 +37,14 @@ from typing import Any
 import plotly.graph_objects as go
 
 from capray.errors import duration_us, show_us, wrong
-from capray.measures.phases import is_ok, kind_of
+from capray.measures.inputs.phases import is_ok, kind_of
 from capray.record.record import Record
-from capray.report.figures.style import FAINT, INK, Look, style
+from capray.report.figures.interactive.style import FAINT, INK, Look, style
 from capray.scenario.scenario import Scenario
-from capray.studies.answers import Answer, answer_from, grouped
-from capray.studies.drawing import against, trials_told
-from capray.studies.page import Page
-from capray.studies.study import Study, every_answer
+from capray.studies.framework.answers import Answer, answer_from, grouped
+from capray.studies.framework.drawing import against, trials_told
+from capray.studies.framework.page import Page
+from capray.studies.framework.study import Study, every_answer
 from capray.sweep.grid import Grid, Sweep, Variant
 from capray.sweep.results import Row
 from capray.sweep.run import measured

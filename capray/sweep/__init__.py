@@ -2,6 +2,6 @@
 compared.
 """
 
-from capray._old_names import offers
+from capray._compat.imports import offers
 
 __getattr__ = offers("capray.sweep", "grid", "run")

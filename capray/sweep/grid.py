@@ -18,11 +18,11 @@ from capray.replica import majority
 from capray.scenario.faults import FIELD_DURATIONS, draw_duration
 from capray.scenario.links import inlined
 from capray.scenario.scenario import Scenario, from_dict
-from capray.scenario.written import with_units
-from capray.sweep.over import columns, combinations, in_words, put, refuse_nowhere
-from capray.sweep.own_measures import function_named
+from capray.scenario.toml_format import with_units
+from capray.sweep.adaptive_seeds import Until, parse_until
+from capray.sweep.axes import columns, combinations, in_words, put, refuse_nowhere
 from capray.sweep.results import VERSION, Row
-from capray.sweep.until import Until, parse_until
+from capray.sweep.user_measures import function_named
 
 # Fields of a scenario that a sweep says in its own words: where.
 OWN = {
@@ -99,7 +99,7 @@ class Sweep(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=Tru
     after_us: int = 20_000_000
     base: dict[str, Any] = {}
     until: Until | None = None  # add seeds to a point until its interval is narrow enough
-    # the study that measures the trials and draws the page (capray/studies/study.py); empty:
+    # the study that measures the trials and draws the page (capray/studies/framework/study.py); empty:
     # capray.measures and the ordinary report
     study: str = ""
     measures: tuple[str, ...] = ()  # of one's own, each `module:function`
@@ -141,7 +141,7 @@ class Sweep(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=Tru
 def study_named(name: str) -> Any:
     """The study that a sweep names. Raises InputError where there is none. (Studies stand above
     sweeps, and are found when one is asked for.)"""
-    return import_module("capray.studies.study").study_named(name)
+    return import_module("capray.studies.framework.study").study_named(name)
 
 
 class Point(msgspec.Struct, frozen=True):

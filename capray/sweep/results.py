@@ -36,16 +36,16 @@ from typing import TYPE_CHECKING, Any, overload
 
 import msgspec
 
+from capray._compat.manifests import as_of_today, deciding
+from capray.atomic_write import replace_file
 from capray.errors import UNWRITABLE, InputError, wrong
-from capray.files import replace_file
 from capray.measures.measure import as_known_to, as_named_today, current_name
 from capray.scenario.links import inlined
-from capray.sweep.earlier import as_of_today, deciding
-from capray.sweep.made_of import changed_sources, code_digest, first_change, one_of_each
-from capray.sweep.more_seeds import with_more_seeds
-from capray.sweep.own_measures import GRID
-from capray.sweep.sources import MAIN_FILE
-from capray.sweep.tables import TABLES, schema_of, write_tables
+from capray.sweep.export_tables import TABLES, schema_of, write_tables
+from capray.sweep.extend_seeds import with_more_seeds
+from capray.sweep.provenance import changed_sources, code_digest, first_change, one_of_each
+from capray.sweep.user_measures import GRID
+from capray.sweep.user_sources import MAIN_FILE
 
 if TYPE_CHECKING:
     import polars

@@ -18,7 +18,7 @@ from typing import Any
 import msgspec
 
 from capray.engines.engine import Engine, Where, placed
-from capray.engines.jobs import Job, run_local
+from capray.engines.trial_jobs import Job, run_local
 from capray.errors import Failed, Failure
 from capray.measures.measure import current_name, measure
 from capray.record.record import Record
@@ -36,10 +36,10 @@ from capray.sweep.grid import (
     title_of,
     with_files_read,
 )
-from capray.sweep.made_of import made_of
-from capray.sweep.own_measures import Function, Measured, functions_named, names_of, with_own
+from capray.sweep.provenance import made_of
 from capray.sweep.replay import replay_command
 from capray.sweep.results import Results, Row, Rows, new_manifest
+from capray.sweep.user_measures import Function, Measured, functions_named, names_of, with_own
 
 TRACED_US = (300_000, 900_000)  # of a trial that is shown: before and after its first fault begins
 

@@ -3,6 +3,6 @@ decided."""
 
 from __future__ import annotations
 
-from capray.why.decided import Why, why
+from capray.why.decisive_moment import Why, why
 
 __all__ = ["Why", "why"]

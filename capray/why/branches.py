@@ -22,7 +22,7 @@ import msgspec
 from capray.errors import Failed, error_text
 from capray.record.record import Record
 from capray.scenario.scenario import Scenario
-from capray.simulation.luck import go_on_with_luck
+from capray.simulation.reseed import go_on_with_luck
 from capray.simulation.trial import Trial
 
 START = -1  # the moment before everything

@@ -9,13 +9,13 @@ from __future__ import annotations
 from collections.abc import Mapping
 from html import escape
 
-from capray.look import LIGHT, css
-from capray.report.figures.strips import Strips
-from capray.report.figures.svg import PAGE, for_any_window
-from capray.report.told_trial import Trial
-from capray.why.decided import Point, Why
-from capray.why.ends import ENDS
-from capray.why.told import in_sentences, show_at
+from capray.report.figures.static.canvas import PAGE, for_any_window
+from capray.report.figures.static.request_strips import Strips
+from capray.report.prose.trial import Trial
+from capray.theme import LIGHT, css
+from capray.why.bad_outcomes import ENDS
+from capray.why.decisive_moment import Point, Why
+from capray.why.explain import in_sentences, show_at
 
 S = 1_000_000
 HIGH = {True: 110, False: 90}  # pixels of the line's part, wide and narrow

@@ -5,14 +5,14 @@ from __future__ import annotations
 
 from typing import Any
 
-from capray.policies import ring
 from capray.policies.cassandra.hints import Hints, Store
 from capray.policies.cassandra.messages import ReadRepair
 from capray.policies.cassandra.reads import PendingRead, Reads
 from capray.policies.cassandra.repair import Repair
 from capray.policies.cassandra.replica import Cassandra
 from capray.policies.cassandra.writes import PendingWrite, Writes
-from capray.policies.cells import ABSENT, Cell, order, same
+from capray.policies.common import ring
+from capray.policies.common.lww_cells import ABSENT, Cell, order, same
 
 
 class QuorumOfHalf(Cassandra):

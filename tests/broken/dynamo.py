@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from typing import Any
 
-from capray.policies import vector_clock
+from capray.policies.common import vector_clock
+from capray.policies.common.vector_clock import Clock, Version
 from capray.policies.dynamo.handoff import Handoff
 from capray.policies.dynamo.replica import Dynamo
 from capray.policies.dynamo.sync import Sync
-from capray.policies.vector_clock import Clock, Version
 
 
 class DropsHints(Dynamo):

@@ -3,10 +3,10 @@ source."""
 
 from __future__ import annotations
 
+from capray.policies.common.generator_threads import Thread
 from capray.policies.patroni.agent import Agent
 from capray.policies.patroni.replica import Patroni
 from capray.policies.patroni.synchronous import Synchronous
-from capray.policies.threads import Thread
 
 
 class AgentThatPutsAnyway(Agent):

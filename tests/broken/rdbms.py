@@ -5,7 +5,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from capray.policies.driver import Driver, PendingQuery, Ready, Result
+from capray.policies.common.sql_driver import Driver, PendingQuery, Ready, Result
 from capray.policies.rdbms.replica import Flushed, Rdbms
 from capray.replica import Request
 

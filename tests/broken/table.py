@@ -18,10 +18,10 @@ from pathlib import Path
 from typing import Any, NamedTuple
 
 from capray.checkers import CHECKERS, DEFAULT_BUDGET, MODELS
-from capray.measures.inconsistency import verdict
+from capray.measures.consistency.inconsistency import verdict
 from capray.measures.measure import measure
 from capray.record.record import Operation, Record
-from capray.scenario.written import read_toml
+from capray.scenario.toml_format import read_toml
 
 SCHEDULES = Path(__file__).parent / "schedules"
 # where a policy's name is no module's

@@ -14,20 +14,20 @@ import time
 from functools import partial
 from http.server import SimpleHTTPRequestHandler, ThreadingHTTPServer
 
-import chromium
 import pytest
-from chromium import CHROMIUM, driven
+from support import chromium
+from support.chromium import CHROMIUM, driven
 from test_worker import ASKED, MENDED, SAMPLE, line_of
 
-from capray.browser.exercise import OURS, filled
-from capray.browser.grading import handed_in
-from capray.browser.own import LOOPS
-from capray.browser.worker import Worker
+from capray.browser.course.exercise import OURS, filled
+from capray.browser.course.grading import handed_in
+from capray.browser.runtime.user_policy import LOOPS
+from capray.browser.runtime.worker import Worker
 from capray.commands.course import write_touchable
 from capray.engines import watchdog
-from capray.play.incidents import file_of, incidents
+from capray.play.site.incidents import file_of, incidents
 from capray.policies import POLICIES
-from capray.scenario.story import read_story
+from capray.scenario.stories.story import read_story
 
 pytestmark = [
     pytest.mark.skipif(not os.environ.get("CAPRAY_FULL"), reason="the engine: with CAPRAY_FULL=1"),

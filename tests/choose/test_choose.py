@@ -7,16 +7,16 @@ import os
 import shlex
 
 import pytest
-from docs_outputs import with_output
-from pages import ROOT
+from support.doc_pages import ROOT
+from support.docs_outputs import with_output
 from test_cli import call
 
-from capray.choose.answer import Answer, Findings, answer_of
-from capray.choose.counts import LOST, NO_WRITE
+from capray.choose.constraints import parse_wish
+from capray.choose.criteria import LOST, NO_WRITE
 from capray.choose.page import choice_page
 from capray.choose.question import parse_moves, settings_of
+from capray.choose.recommendation import Answer, Findings, answer_of
 from capray.choose.trials import Trials
-from capray.choose.wishes import parse_wish
 from capray.commands.choose import print_answer, question_of
 from capray.engines.engine import Engine, Where
 

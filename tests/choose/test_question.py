@@ -8,7 +8,8 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from capray.choose.fears import KINDS, feared, parse_fear
+from capray.choose.constraints import excluded, is_dilemma, parse_wish
+from capray.choose.fault_profiles import KINDS, feared, parse_fear
 from capray.choose.question import (
     Question,
     command,
@@ -18,8 +19,7 @@ from capray.choose.question import (
     usual_of,
     with_usual,
 )
-from capray.choose.wishes import excluded, is_dilemma, parse_wish
-from capray.choose.years import refuse_some, with_year
+from capray.choose.yearly_cost import refuse_some, with_year
 from capray.errors import InputError
 from capray.policies import POLICIES
 from capray.scenario.scenario import from_dict

@@ -10,13 +10,13 @@ from typing import Any
 
 import pytest
 
-from capray.clients.calls import Answer, Call
 from capray.clients.cassandra import CassandraDriver, DriverSettings
+from capray.clients.messages import Answer, Call
 from capray.measures.measure import measure
 from capray.policies.cassandra.messages import PEERS, REFUSED
 from capray.replica.messages import Request
+from capray.replica.random_streams import Stream
 from capray.replica.replica import CLOSE, CONNECT, REPLY, SEND
-from capray.replica.streams import Stream
 from capray.scenario.scenario import from_dict
 from capray.simulation.trial import simulate
 

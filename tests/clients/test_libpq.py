@@ -8,10 +8,10 @@ from typing import Any
 import pytest
 
 from capray.clients.libpq import NOT_DONE
-from capray.policies.driver import READ_ONLY, REFUSED
+from capray.policies.common.sql_driver import READ_ONLY, REFUSED
 from capray.record.record import Operation
 from capray.scenario.scenario import from_dict
-from capray.scenario.story import story_from_dict
+from capray.scenario.stories.story import story_from_dict
 from capray.simulation.trial import simulate
 
 S = 1_000_000

@@ -6,7 +6,7 @@ import pytest
 
 from capray.record.record import Operation
 from capray.scenario.scenario import from_dict
-from capray.scenario.story import story_from_dict
+from capray.scenario.stories.story import story_from_dict
 from capray.simulation.trial import simulate
 
 S = 1_000_000

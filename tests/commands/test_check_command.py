@@ -10,21 +10,21 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from operations import operation
+from support.operations import operation
 from test_check_linearizable import cas, hostile, op, read, write
 
+from capray.benchmarks.checkers import bench
+from capray.benchmarks.history_generators import KINDS, random_history
 from capray.checkers.check import infer_initial, infer_model
-from capray.checkers.evidence import explain, text
-from capray.checkers.linearizable import linearizable
-from capray.checkers.models import MODELS, Call, Model
-from capray.checkers.search import Search
+from capray.checkers.linearizability.check import linearizable
+from capray.checkers.linearizability.evidence import explain, text
+from capray.checkers.linearizability.wing_gong import Search
+from capray.checkers.specs.builtin import MODELS, Call, Model
 from capray.commands.check import check, check_file
 from capray.errors import InputError
 from capray.record.history import write_history
 from capray.record.record import Operation
-from capray.report.figures.evidence import timeline
-from capray.studies.speed.checking import bench
-from capray.studies.speed.histories import KINDS, random_history
+from capray.report.figures.violation import timeline
 
 SHARED = Path(__file__).parents[3] / "shared" / "histories"
 SEEDS = 200 if os.environ.get("CAPRAY_FULL") else 80
@@ -184,7 +184,7 @@ def test_a_witness_in_the_file_is_used(tmp_path: Path) -> None:
 
 
 def _toggle_step(state: Any, call: Call) -> Any:
-    from capray.checkers.models import ILLEGAL
+    from capray.checkers.specs.builtin import ILLEGAL
 
     if call.f == "flip":
         return not state

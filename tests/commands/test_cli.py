@@ -12,10 +12,10 @@ import pytest
 
 import capray
 from capray.commands import cli
-from capray.commands import script as experiment
-from capray.commands.answers import Answers
+from capray.commands.support import script_runner as experiment
+from capray.commands.terminal.stdout import Answers
 from capray.errors import Failure
-from capray.look import percent
+from capray.theme import percent
 
 
 def call(monkeypatch, capsys, *arguments):
@@ -72,7 +72,7 @@ def test_run_answers_a_person_in_twelve_lines_and_all_of_it_with_all(monkeypatch
 
 
 def test_what_had_not_come_when_the_trial_ended_is_said_and_not_left_out():
-    from capray.commands.summary import censored, shown
+    from capray.commands.terminal.trial_summary import censored, shown
 
     assert censored({"convergence_us": None, "convergence_censored": True}, "convergence_us")
     assert not censored(
@@ -92,11 +92,11 @@ def test_trials_that_fail_by_themselves_are_status_1_for_a_run_and_a_sweep(
 ):
     monkeypatch.syspath_prepend(str(Path(__file__).parents[1]))
     status, _, err = call(
-        monkeypatch, capsys, "run", "--policy", "failing_policy:Failing", "--nodes", "3"
+        monkeypatch, capsys, "run", "--policy", "support.failing_policy:Failing", "--nodes", "3"
     )
     assert status == 1 and "the policy failed in this trial" in err and "too much" in err
     (tmp_path / "s.toml").write_text(
-        'seeds = 2\n[base]\nquiet = "500ms"\n[[variants]]\nlabel = "raises"\npolicy = "failing_policy:Failing"\n'
+        'seeds = 2\n[base]\nquiet = "500ms"\n[[variants]]\nlabel = "raises"\npolicy = "support.failing_policy:Failing"\n'
         '[[grids]]\nnodes = [3]\ndurations = ["1s"]\n'
     )
     status, out, err = call(

@@ -6,17 +6,17 @@ import re
 from pathlib import Path
 
 import pytest
-from chromium import CHROMIUM, driven
+from support.chromium import CHROMIUM, driven
 from test_cli import call
 
 from capray.commands import gallery as module
-from capray.commands.story import tell
+from capray.commands.support.narrate_story import tell
 from capray.measures.measure import measure
-from capray.play import clicks
-from capray.play import incidents as table
-from capray.play.incident_page import incident_page
-from capray.play.told import telling_of
-from capray.scenario.story import read_story
+from capray.play.site import front_demo as clicks
+from capray.play.site import incidents as table
+from capray.play.site.incident_page import incident_page
+from capray.play.site.story_presentation import telling_of
+from capray.scenario.stories.story import read_story
 from capray.simulation.trial import simulate
 
 ROOT = Path(__file__).parents[2]
@@ -30,7 +30,7 @@ def site(tmp_path_factory: pytest.TempPathFactory) -> Path:
     whole = table.incidents()
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(table, "incidents", lambda: {name: whole[name] for name in FEW})
-        patch.setattr("capray.play.incident_page.incidents", table.incidents)
+        patch.setattr("capray.play.site.incident_page.incidents", table.incidents)
         patch.setattr(module, "RESULTS", ("results/not-there", "results/ci-two-nodes"))
         patch.chdir(ROOT)
         module.gallery(out, None, "", touch=False)

@@ -8,9 +8,9 @@ from pathlib import Path
 
 import pytest
 
-from capray.commands.story import tell
+from capray.commands.support.narrate_story import tell
 from capray.measures.measure import measure
-from capray.scenario.story import read_story
+from capray.scenario.stories.story import read_story
 from capray.simulation.trial import simulate
 
 ROOT = Path(__file__).parents[2]

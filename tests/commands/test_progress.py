@@ -7,7 +7,7 @@ import subprocess
 import sys
 
 from capray.commands.sweep import Progress, point_table, spanned
-from capray.commands.terminal_line import WIPE
+from capray.commands.terminal.wrap_and_progress import WIPE
 
 ROWS = [
     (0, 8, 0, None, 0),

@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from capray.engines.jobs import Job
+from capray.engines.trial_jobs import Job
 from capray.scenario.scenario import Scenario
 
 ray = pytest.importorskip("ray")

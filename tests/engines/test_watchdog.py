@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from capray.engines import watchdog
-from capray.engines.jobs import attempt, run_local
+from capray.engines.trial_jobs import attempt, run_local
 from capray.engines.watchdog import NeverEnds, Watchdog, watched
 from capray.errors import Failure
 from capray.record.record import Record
@@ -34,7 +34,9 @@ def impatient(monkeypatch):
     monkeypatch.setattr(watchdog, "LIMIT_S", 0.2)
 
 
-@pytest.mark.parametrize("policy", ["failing_policy:Endless", "failing_policy:Storm"])
+@pytest.mark.parametrize(
+    "policy", ["support.failing_policy:Endless", "support.failing_policy:Storm"]
+)
 def test_a_handler_that_loops_and_timers_that_are_due_at_once_end_their_trial_with_a_reason(policy):
     outcome = attempt(scenario(policy), 0)
     assert isinstance(outcome, Failure) and outcome.reason.startswith(ENDED)
@@ -42,12 +44,12 @@ def test_a_handler_that_loops_and_timers_that_are_due_at_once_end_their_trial_wi
 
 def test_so_it_is_where_the_system_does_not_tell_a_threads_time(monkeypatch):
     monkeypatch.delattr(time, "pthread_getcpuclockid")  # as on macOS
-    outcome = attempt(scenario("failing_policy:Endless"), 0)
+    outcome = attempt(scenario("support.failing_policy:Endless"), 0)
     assert isinstance(outcome, Failure) and outcome.reason.startswith(ENDED)
 
 
 def test_the_trials_after_it_go_on():
-    jobs = [(0, scenario("failing_policy:Endless"), 0), (1, scenario("abd"), 0)]
+    jobs = [(0, scenario("support.failing_policy:Endless"), 0), (1, scenario("abd"), 0)]
     outcomes = {key: outcome for key, outcome, _ in run_local(jobs)}
     assert isinstance(outcomes[0], Failure) and isinstance(outcomes[1], Record)
 
@@ -111,13 +113,13 @@ def test_a_second_trial_of_one_round_that_never_ends_is_ended_too():
 
 
 def test_in_one_round_of_a_node_s_host_every_endless_trial_ends_and_the_sound_one_goes_on():
-    from capray.engines.node_actors import NodeActor
-    from capray.simulation.windows import WindowedTrial, decode_reports, encode
+    from capray.engines.actors.node_actor import NodeActor
+    from capray.simulation.windowed import WindowedTrial, decode_reports, encode
 
     scenarios = [
-        scenario("failing_policy:Endless"),
-        scenario("failing_policy:Storm"),
-        scenario("failing_policy:Endless"),
+        scenario("support.failing_policy:Endless"),
+        scenario("support.failing_policy:Storm"),
+        scenario("support.failing_policy:Endless"),
         scenario("abd"),
     ]
     host = NodeActor()

@@ -10,10 +10,10 @@ from typing import Any
 import pytest
 
 from capray.errors import InputError
+from capray.measures.consistency.staleness import stale_by_order
 from capray.measures.measure import Measurement, measure
-from capray.measures.staleness import stale_by_order
 from capray.record.record import Record
-from capray.sweep.recorded import real_server_index, real_server_record
+from capray.sweep.import_runs import real_server_index, real_server_record
 
 FOLDER = Path(__file__).parents[3] / "shared" / "reference" / "real_servers"
 INDEX: dict[str, dict[str, Any]] = real_server_index(FOLDER) if FOLDER.exists() else {}

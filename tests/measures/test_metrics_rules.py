@@ -4,15 +4,15 @@ faults at once, the grace of what merges, foreign records."""
 from __future__ import annotations
 
 import pytest
-from test_metrics_allowed import CUT, EACH, RING, SPLIT, S
+from test_availability_bound import CUT, EACH, RING, SPLIT, S
 from test_metrics_versions import applied, crash, cut, record, write
 
-from capray.measures.allowed import allowed_columns, needed_replicas
-from capray.measures.divergence import GRACE_US
-from capray.measures.holdings import restarts_of
+from capray.measures.consistency.divergence import GRACE_US
+from capray.measures.consistency.staleness import lost_writes_provable
+from capray.measures.inputs.phases import Calendar
+from capray.measures.inputs.version_intervals import restarts_of
 from capray.measures.measure import count_nodes, divergence_curve
-from capray.measures.phases import Calendar
-from capray.measures.staleness import lost_writes_provable
+from capray.measures.service.availability_bound import allowed_columns, needed_replicas
 from capray.record.record import FaultWindow, Operation
 
 

@@ -8,15 +8,16 @@ import os
 import pytest
 from test_metrics_versions import record
 
-from capray.checkers.linearizable import linearizable_register
-from capray.checkers.sessions import session_violations
-from capray.measures import acknowledged, inconsistency
-from capray.measures.holdings import KeyHoldings, holdings
+from capray.checkers.linearizability.check import linearizable_register
+from capray.checkers.weak.sessions import session_violations
+from capray.measures.consistency import inconsistency
+from capray.measures.consistency import lost_writes as acknowledged
+from capray.measures.consistency.staleness import gamma_us, lost_writes_provable, stale_reads
+from capray.measures.inputs.phases import Calendar
+from capray.measures.inputs.version_intervals import KeyHoldings, holdings
 from capray.measures.measure import measure
-from capray.measures.phases import Calendar
-from capray.measures.staleness import gamma_us, lost_writes_provable, stale_reads
 from capray.record.record import FaultWindow, Operation, Version
-from capray.replica.streams import Stream
+from capray.replica.random_streams import Stream
 
 TIMES = 4 if os.environ.get("CAPRAY_FULL") else 1
 

@@ -13,21 +13,21 @@ from typing import Any
 
 import msgspec
 import pytest
-from operations import operation
+from support.operations import operation
 
 from capray.errors import InputError
-from capray.play import page as page_module
-from capray.play.cast import stage_of
-from capray.play.film import CUTTING, Camera
-from capray.play.judge import one_copy
-from capray.play.page import page
-from capray.play.plain import past, refusal, shortage, success
+from capray.play import player_page as page_module
+from capray.play.films.anomalies import one_copy
+from capray.play.films.build_stage import stage_of
+from capray.play.films.film import CUTTING, Camera
+from capray.play.films.side_by_side_stage import Stage
+from capray.play.player_page import page
+from capray.play.prose.node_status import past, refusal, shortage, success
 from capray.play.server import Server
-from capray.play.stage import Stage
 from capray.policies import POLICIES, load
 from capray.replica import Doing
-from capray.scenario.story import read_story, story_from_dict
-from capray.simulation.network import AGENDA
+from capray.scenario.stories.story import read_story, story_from_dict
+from capray.simulation.net.network import AGENDA
 from capray.simulation.trial import simulate
 
 STRICT, EAGER = "Cassandra, 2 machines must agree", "Cassandra, one machine may answer"
@@ -437,7 +437,7 @@ def test_every_part_of_the_page_is_in_it() -> None:
 
 def test_a_policy_of_ones_own_that_raises_is_told_of_in_a_line(capsys: Any) -> None:
     steps = [f"{second}s read x at A" for second in (1, 2, 3)]
-    stage = stage_of(None, ["failing_policy:Failing"], [], {"nodes": 4})
+    stage = stage_of(None, ["support.failing_policy:Failing"], [], {"nodes": 4})
     with served(stage) as server:
         assert ask(server, "POST", "/films", {"steps": steps[:2]})[0] == 200
         status, text = ask(server, "POST", "/films", {"steps": steps})

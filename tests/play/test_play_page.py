@@ -8,10 +8,10 @@ from pathlib import Path
 from threading import Thread
 
 import pytest
-from chromium import CHROMIUM, Browser, driven
+from support.chromium import CHROMIUM, Browser, driven
 
-from capray.play.cast import stage_of
-from capray.play.page import page
+from capray.play.films.build_stage import stage_of
+from capray.play.player_page import page
 from capray.play.server import Server
 
 pytestmark = pytest.mark.skipif(CHROMIUM is None, reason="no Chromium on this machine")
@@ -204,7 +204,7 @@ def test_the_figures_are_true_of_the_picture_at_every_moment(
 def test_large_films_stand_packed_in_their_page(
     browser: Browser, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("capray.play.page.LARGEST_PLAIN", 0)
+    monkeypatch.setattr("capray.play.player_page.LARGEST_PLAIN", 0)
     shown, file = stage_of(None, [], [], {}).show(), tmp_path / "lesson.html"
     file.write_text(page(shown))
     browser.open(file.as_uri())

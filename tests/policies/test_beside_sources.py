@@ -8,7 +8,7 @@ import pytest
 
 from capray.errors import InputError
 from capray.record.record import Operation, Record
-from capray.scenario.story import story_from_dict
+from capray.scenario.stories.story import story_from_dict
 from capray.simulation.trial import simulate
 
 S = 1_000_000

@@ -12,22 +12,22 @@ from test_check_linearizable import op as operation
 from test_metrics_versions import S, applied, cut, everywhere, record
 from test_metrics_versions import write as told
 
+from capray.benchmarks.history_generators import random_history
 from capray.checkers import MODELS
-from capray.checkers.linearizable import linearizable
-from capray.engines.cluster import Cluster
+from capray.checkers.linearizability.check import linearizable
+from capray.engines.interactive_cluster import Cluster
 from capray.errors import InputError
-from capray.measures.holdings import holdings
+from capray.measures.consistency.staleness import lost_writes_provable, stale_reads
+from capray.measures.inputs.version_intervals import holdings
 from capray.measures.measure import measure
-from capray.measures.staleness import lost_writes_provable, stale_reads
 from capray.policies import POLICIES
 from capray.record.history import read_history, write_history
 from capray.record.record import Operation, Version
-from capray.replica.streams import Stream
+from capray.replica.random_streams import Stream
 from capray.scenario.scenario import from_dict
 from capray.scenario.workload import Workload
-from capray.simulation.client import Client
+from capray.simulation.nodes.client import Client
 from capray.simulation.trial import simulate
-from capray.studies.speed.histories import random_history
 
 
 def delete(invoke: int, complete: int | None, process: int = 9) -> Operation:

@@ -1,5 +1,5 @@
 """Every policy of the table, with its strictest setting of the disk, withstands a search: it keeps
-what its documentation promises (capray/searching/promises.py), loses nothing that was read, tells the
+what its documentation promises (capray/searching/default_claims.py), loses nothing that was read, tells the
 record what it holds, and answers again. With CAPRAY_FULL=1 more schedules are tried."""
 
 from __future__ import annotations
@@ -9,7 +9,7 @@ from collections.abc import Callable
 from typing import Any, NamedTuple
 
 import pytest
-from policy_rules import always_available, one_order, replicas_agree
+from support.policy_rules import always_available, one_order, replicas_agree
 from test_raft_figure_3 import figure_3
 
 from capray.policies import POLICIES, load

@@ -10,12 +10,12 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from operations import operation
+from support.operations import operation
 
-from capray.checkers.models import MODELS
+from capray.benchmarks.history_generators import KINDS, random_history, register_history
+from capray.checkers.specs.builtin import MODELS
 from capray.errors import InputError
 from capray.record.history import read_history, write_history
-from capray.studies.speed.histories import KINDS, random_history, register_history
 
 FULL = bool(os.environ.get("CAPRAY_FULL"))
 SHARED = Path(__file__).parents[3] / "shared"

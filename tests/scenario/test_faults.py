@@ -16,7 +16,7 @@ from capray.scenario.faults import (
     parse_groups,
     resolve,
 )
-from capray.scenario.shapes import NAMED
+from capray.scenario.partition_shapes import NAMED
 
 CUTTING = [shape for shape in SHAPES if shape != "none"]
 SYMMETRIC = [shape for shape in CUTTING if shape != "one-way"]

@@ -10,8 +10,8 @@ import pytest
 
 from capray.errors import InputError
 from capray.replica import ACK, CONTROL, KINDS, READ, WRITE
-from capray.replica.streams import Stream
-from capray.scenario.distributions import (
+from capray.replica.random_streams import Stream
+from capray.scenario.latency.distributions import (
     Constant,
     Empirical,
     Exponential,

@@ -10,9 +10,9 @@ import pytest
 from capray import errors
 from capray.errors import InputError, Note
 from capray.scenario.scenario import from_dict
-from capray.scenario.written import read_toml
+from capray.scenario.toml_format import read_toml
 from capray.sweep.grid import sweep_from_dict
-from capray.sweep.recorded import import_runs
+from capray.sweep.import_runs import import_runs
 from capray.sweep.results import Results
 
 

@@ -6,10 +6,10 @@ from typing import Any
 
 import pytest
 
-from capray.engines.cluster import Cluster
+from capray.engines.interactive_cluster import Cluster
 from capray.errors import InputError
+from capray.scenario.partition_shapes import LAG_US, NAMED, Cut, resolve, shape_problems
 from capray.scenario.scenario import Scenario, from_dict
-from capray.scenario.shapes import LAG_US, NAMED, Cut, resolve, shape_problems
 from capray.simulation.trial import simulate
 from capray.sweep.run import measured
 

@@ -12,12 +12,12 @@ import pytest
 
 from capray.errors import InputError
 from capray.replica import Replica, Settings
-from capray.scenario.distributions import Constant, Exponential, Samples
 from capray.scenario.faults import Fault
+from capray.scenario.latency.distributions import Constant, Exponential, Samples
 from capray.scenario.links import DISKS, LINKS
 from capray.scenario.scenario import Scenario, from_dict, settings_of
+from capray.scenario.toml_format import read_toml
 from capray.scenario.workload import Workload
-from capray.scenario.written import read_toml
 
 
 class Knobs(Settings):

@@ -9,10 +9,10 @@ from itertools import pairwise
 import pytest
 import scipy
 
-from capray.replica.streams import COMPILED
+from capray.replica.random_streams import COMPILED
 from capray.scenario.scenario import from_dict
 from capray.scenario.workload import Workload, zipf_thresholds
-from capray.simulation.client import NEVER_US, Client
+from capray.simulation.nodes.client import NEVER_US, Client
 from capray.simulation.trial import simulate
 
 S = 1_000_000
@@ -183,5 +183,5 @@ def test_a_subclass_of_client_asks_what_it_likes(monkeypatch: pytest.MonkeyPatch
 
     scenario = from_dict({"policy": "abd", "nodes": 3, "duration": "1s"})
     assert "mine" not in {op.key for op in simulate(scenario, 1).history}
-    monkeypatch.setattr("capray.simulation.node.Client", Patient)
+    monkeypatch.setattr("capray.simulation.nodes.node.Client", Patient)
     assert {op.key for op in simulate(scenario, 1).history if not op.final} == {"mine"}

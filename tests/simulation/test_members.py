@@ -11,10 +11,10 @@ from capray.errors import InputError
 from capray.record.record import Record
 from capray.replica import Change, Message, Replica, Request
 from capray.scenario.scenario import from_dict
-from capray.scenario.steps import read_step, step_line
-from capray.scenario.story import story_from_dict
+from capray.scenario.stories.steps import read_step, step_line
+from capray.scenario.stories.story import story_from_dict
 from capray.simulation.trial import simulate
-from capray.simulation.windows import simulate_in_windows
+from capray.simulation.windowed import simulate_in_windows
 
 S = 1_000_000
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from capray.scenario.story import story_from_dict
+from capray.scenario.stories.story import story_from_dict
 from capray.simulation.trial import simulate
 
 

@@ -6,12 +6,12 @@ from typing import Any
 
 import pytest
 
-from capray.commands.fault_notes import fault_notes
+from capray.commands.terminal.fault_notes import fault_notes
 from capray.errors import InputError
 from capray.record.record import Record
 from capray.scenario.scenario import Scenario, from_dict
 from capray.simulation.trial import Trial, simulate
-from capray.simulation.windows import simulate_in_windows
+from capray.simulation.windowed import simulate_in_windows
 
 MS = 1_000  # microseconds
 LATENCY = 2 * MS

@@ -12,6 +12,7 @@ from capray.commands.experiment import parse_request
 from capray.errors import InputError
 from capray.scenario.scenario import from_dict
 from capray.simulation.trial import simulate
+from capray.studies.framework.study import draw
 from capray.studies.partial_partitions import (
     CHANGES,
     CUT_US,
@@ -33,7 +34,6 @@ from capray.studies.partial_partitions import (
     row_of,
     said,
 )
-from capray.studies.study import draw
 from capray.sweep.results import Results
 
 ROOT = Path(__file__).parents[2]

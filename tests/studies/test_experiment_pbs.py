@@ -15,7 +15,7 @@ import scipy
 
 from capray.commands.report import draw as draw_any
 from capray.commands.reproduce import reproduce_directory
-from capray.commands.script import parser
+from capray.commands.support.script_runner import parser
 from capray.errors import InputError
 from capray.simulation.trial import Trial
 from capray.studies.pbs import study as script
@@ -33,7 +33,7 @@ from capray.studies.pbs.batch import (
 )
 from capray.studies.pbs.page import draw
 from capray.studies.pbs.study import Anchor, Job, Pool, Study, _sure, measures, pools, run_study
-from capray.sweep.differences import compare_rows
+from capray.sweep.compare import compare_rows
 
 
 def measured(fit: str, n: int, r: int, w: int, samples: int, asked=(), seed: int = 0) -> dict:

@@ -20,12 +20,12 @@ from capray.measures.measure import measure
 from capray.record.record import Operation
 from capray.replica.tcp import retransmission_at
 from capray.scenario.scenario import from_dict
-from capray.simulation.client import NEVER_US, Client
+from capray.simulation.nodes.client import NEVER_US, Client
 from capray.simulation.trial import simulate
 from capray.studies import real_servers as script
-from capray.studies.answers import Answer
+from capray.studies.framework.answers import Answer
 from capray.sweep.grid import points, scenario_of
-from capray.sweep.recorded import real_server_index, real_server_record
+from capray.sweep.import_runs import real_server_index, real_server_record
 
 ROOT = Path(__file__).parents[2]
 FOLDER = ROOT.parent / "shared" / "reference" / "real_servers"
@@ -197,7 +197,7 @@ def test_asked_what_the_measured_clients_asked_stale_reads_and_their_ages_are_th
     asked = [op for op in measured.history if not op.final]
     by_node = {node: [op for op in asked if op.node == node] for node in range(5)}
     monkeypatch.setattr(Again, "asked_then", by_node)
-    monkeypatch.setattr("capray.simulation.node.Client", Again)
+    monkeypatch.setattr("capray.simulation.nodes.node.Client", Again)
     policy, settings = script.system("cassandra_rf3_wany_rone")
     fault = {"shape": "0,1|2,3,4", "at_us": cut.at, "for_us": cut.until - cut.at}
     raw = {"policy": policy, "nodes": 5, "settings": settings, "faults": [fault]}

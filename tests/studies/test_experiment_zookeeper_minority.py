@@ -15,9 +15,9 @@ from capray.commands.experiment import parse_request
 from capray.errors import InputError
 from capray.simulation.trial import simulate
 from capray.studies import zookeeper_minority as script
-from capray.studies.answers import Answer
+from capray.studies.framework.answers import Answer
 from capray.sweep.grid import points, scenario_of
-from capray.sweep.recorded import real_server_record
+from capray.sweep.import_runs import real_server_record
 
 ROOT = Path(__file__).parents[2]
 FOLDER = ROOT.parent / "shared" / "reference" / "real_servers"

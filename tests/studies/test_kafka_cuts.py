@@ -11,7 +11,7 @@ import pytest
 
 from capray.commands.experiment import parse_request
 from capray.simulation.trial import simulate
-from capray.studies.kafka_cuts.measured import EVENTS, REAL, SETTINGS, WHY, Real
+from capray.studies.kafka_cuts.real_data import EVENTS, REAL, SETTINGS, WHY, Real
 from capray.studies.kafka_cuts.study import answers, row_of
 from capray.sweep.grid import points, scenario_of
 

@@ -8,9 +8,9 @@ from typing import Any
 import pytest
 
 from capray.commands.experiment import parse_request
-from capray.report.figures.messages import COUNT, Fate, draw_messages
+from capray.report.figures.static.message_outcomes import COUNT, Fate, draw_messages
 from capray.simulation.trial import simulate
-from capray.studies.kafka import FATES, drawn
+from capray.studies.kafka_unclean_election import FATES, drawn
 from capray.sweep.grid import points, scenario_of
 
 

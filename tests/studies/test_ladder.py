@@ -5,18 +5,18 @@ from itertools import permutations, product
 
 import msgspec
 import pytest
-from operations import operation
+from support.operations import operation
 
-from capray.checkers.causal import pram
+from capray.checkers.weak.causal import pram
 from capray.commands.experiment import parse_request
 from capray.errors import InputError
 from capray.record.record import Record, Version
+from capray.studies.framework.study import draw
 from capray.studies.ladder import study as ladder_study
 from capray.studies.ladder import trial as ladder
 from capray.studies.ladder.claims import FAULTS, RUNGS, WHY
 from capray.studies.ladder.study import code
 from capray.studies.ladder.trial import cells
-from capray.studies.study import draw
 from capray.sweep.run import run_sweep
 
 

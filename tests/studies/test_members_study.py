@@ -10,8 +10,8 @@ import pytest
 
 from capray.commands.experiment import parse_request
 from capray.simulation.trial import simulate
-from capray.studies.answers import Answer
-from capray.studies.members import ADD, CASES, REMOVE, answers, cell, page, row_of
+from capray.studies.framework.answers import Answer
+from capray.studies.replace_member import ADD, CASES, REMOVE, answers, cell, page, row_of
 from capray.sweep.grid import points, scenario_of
 
 DOCS = Path(__file__).parents[2] / "docs" / "faults.md"

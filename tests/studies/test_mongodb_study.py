@@ -7,7 +7,7 @@ import pytest
 
 from capray.errors import InputError
 from capray.simulation.trial import simulate
-from capray.studies.mongodb.measured import REAL, SOURCES
+from capray.studies.mongodb.real_data import REAL, SOURCES
 from capray.studies.mongodb.study import CHOICES, answers, page, row_of, sweep_of
 from capray.sweep.grid import points, scenario_of
 

@@ -7,8 +7,8 @@ import pytest
 from capray.commands.experiment import parse_request
 from capray.errors import InputError
 from capray.record.record import Operation
+from capray.studies.framework.study import draw
 from capray.studies.pacelc import trials as pacelc
-from capray.studies.study import draw
 from capray.sweep.run import run_sweep
 
 NAMES = ["zookeeper", "etcd", "etcd lease reads", "cassandra ONE", "cassandra SERIAL", "crdt"]

@@ -9,7 +9,7 @@ import pytest
 
 from capray.commands.experiment import parse_request
 from capray.simulation.trial import simulate
-from capray.studies.postgres_failover.measured import REAL, Real
+from capray.studies.postgres_failover.real_data import REAL, Real
 from capray.studies.postgres_failover.study import MEASURED, STUDY
 from capray.sweep.grid import points, scenario_of
 from capray.sweep.results import Row

@@ -22,7 +22,7 @@ from capray.measures.measure import measure
 from capray.scenario.scenario import Scenario, from_dict
 from capray.simulation.trial import Trial, simulate
 from capray.studies import raft_elections as study
-from capray.studies.study import draw, figures
+from capray.studies.framework.study import draw, figures
 from capray.sweep.grid import points, scenario_of
 from capray.sweep.results import Results
 from capray.sweep.run import run_sweep

@@ -11,8 +11,8 @@ import pytest
 
 from capray.commands.experiment import parse_request, run_study
 from capray.errors import InputError
-from capray.studies.answers import Answer
-from capray.studies.study import Studied, read
+from capray.studies.framework.answers import Answer
+from capray.studies.framework.study import Studied, read
 from capray.sweep.run import run_sweep
 
 ROOT = Path(__file__).parents[2]

@@ -10,7 +10,7 @@ import pytest
 from msgspec.structs import replace
 
 from capray.simulation.trial import simulate
-from capray.studies.transactions.measured import MEASURES, MEDIANS, NEVER, WHY
+from capray.studies.transactions.real_data import MEASURES, MEDIANS, NEVER, WHY
 from capray.studies.transactions.setups import SETUPS
 from capray.studies.transactions.study import STUDY
 from capray.sweep.grid import points, scenario_of

@@ -13,7 +13,7 @@ import pytest
 
 from capray.commands import cli
 from capray.errors import InputError
-from capray.sweep.differences import Thresholds, compare_rows, default_measures, parse_thresholds
+from capray.sweep.compare import Thresholds, compare_rows, default_measures, parse_thresholds
 from capray.sweep.results import Results, new_manifest
 
 S = 1_000_000

@@ -7,12 +7,12 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from capray.commands.script import place_of
+from capray.commands.support.script_runner import place_of
 from capray.errors import Failed, InputError, duration_us
-from capray.report.cut import opened_at
+from capray.report.partition_summary import opened_at
 from capray.scenario.faults import draw_duration
 from capray.simulation.trial import simulate
-from capray.simulation.windows import NodeHost, WindowedTrial, decode_reports, encode
+from capray.simulation.windowed import NodeHost, WindowedTrial, decode_reports, encode
 from capray.studies.partition_sweep import GRIDS, SET_UPS, main_job
 from capray.sweep.grid import (
     Grid,
@@ -218,7 +218,7 @@ FAILS = msgspec.structs.replace(
     TINY,
     variants=(
         Variant(label="sound", policy="abd"),
-        Variant(label="raises", policy="failing_policy:Failing"),
+        Variant(label="raises", policy="support.failing_policy:Failing"),
     ),
     grids=(Grid(nodes=(3,), durations=("1s",)),),
 )

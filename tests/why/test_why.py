@@ -11,21 +11,21 @@ from xml.etree import ElementTree
 import msgspec
 import pytest
 
-from capray.commands.named_trial import NamedTrial
+from capray.commands.support.trial_options import NamedTrial
 from capray.commands.why import explain, turns_of
 from capray.errors import Failed, InputError
-from capray.play.cast import stage_of
+from capray.play.films.build_stage import stage_of
 from capray.replica import Replica
-from capray.report.told_trial import trial_of
+from capray.report.prose.trial import trial_of
 from capray.scenario.scenario import Scenario, from_dict
-from capray.scenario.story import story_from_dict
-from capray.simulation.luck import go_on_with_luck
+from capray.scenario.stories.story import story_from_dict
+from capray.simulation.reseed import go_on_with_luck
 from capray.simulation.trial import Trial, simulate
 from capray.why import Why, why
 from capray.why.branches import Branches
+from capray.why.explain import in_sentences
 from capray.why.figure import draw_why, why_section
-from capray.why.happened import happened
-from capray.why.told import in_sentences
+from capray.why.narrate_events import happened
 
 S = 1_000_000
 
@@ -87,7 +87,7 @@ def answer() -> Why:
 @pytest.fixture(autouse=True)
 def here(monkeypatch: pytest.MonkeyPatch) -> None:
     """A policy is found by its module's name. Few runs suffice where so much is known."""
-    monkeypatch.setattr("capray.why.decided.MOST_RUNS", 5)
+    monkeypatch.setattr("capray.why.decisive_moment.MOST_RUNS", 5)
     monkeypatch.setitem(sys.modules, __name__, sys.modules[__name__])
 
 

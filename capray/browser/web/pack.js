@@ -14,7 +14,7 @@ try {
   const [stdlib, capray] = python.runPython(`
 import sys
 sys.path.insert(0, "/capray")
-from capray.browser.pack import archives
+from capray.browser.packaging.bytecode_archives import archives
 archives(stdlib.to_bytes())`).toJs();
   writeFileSync(beside("stdlib.packed"), stdlib);
   writeFileSync(beside("capray.packed"), capray);

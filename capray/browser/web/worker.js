@@ -5,9 +5,9 @@ const MOST_PRINTED = 100; // lines that go with an answer: the last ones
 const START = `
 import sys
 sys.path.insert(0, "/capray")
-from capray.browser.stand_in import in_place_of_numpy
+from capray.browser.runtime.numpy_shim import in_place_of_numpy
 in_place_of_numpy()
-from capray.browser.worker import Worker
+from capray.browser.runtime.worker import Worker
 Worker`;
 let printed = [], answering, turn = Promise.resolve();
 

@@ -4,7 +4,7 @@ steps.py reads the steps; lists.py and registers.py say what each key shows (fac
 finds what no order allows, orders.py tries the orders of writes that nobody saw; levels.py judges.
 """
 
-from capray.checkers.transactions.facts import LEVELS
+from capray.checkers.transactions.anomalies import LEVELS
 from capray.checkers.transactions.levels import Isolation, isolation
 
 __all__ = ["LEVELS", "Isolation", "isolation"]

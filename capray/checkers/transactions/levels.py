@@ -16,9 +16,8 @@ from typing import Any
 
 import msgspec
 
-from capray.checkers.linearizable import DEFAULT_BUDGET
-from capray.checkers.transactions.circles import Finder, Graph
-from capray.checkers.transactions.facts import (
+from capray.checkers.linearizability.check import DEFAULT_BUDGET
+from capray.checkers.transactions.anomalies import (
     ANOMALIES,
     LADDER,
     NOBODY,
@@ -32,11 +31,12 @@ from capray.checkers.transactions.facts import (
     Level,
     name_of,
 )
+from capray.checkers.transactions.cycles import Finder, Graph
 from capray.checkers.transactions.lists import ListKey
-from capray.checkers.transactions.orders import Search
+from capray.checkers.transactions.micro_ops import APPEND, WRITE, Use, by_key
 from capray.checkers.transactions.registers import MOST_WRITERS, RegisterKey
-from capray.checkers.transactions.serial import in_real_time
-from capray.checkers.transactions.steps import APPEND, WRITE, Use, by_key
+from capray.checkers.transactions.strict_serializable import in_real_time
+from capray.checkers.transactions.version_orders import Search
 from capray.checkers.verdict import Evidence, Link, Status, Verdict, evidence_of
 from capray.record.record import Operation
 

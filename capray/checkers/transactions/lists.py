@@ -14,9 +14,9 @@ from itertools import groupby, pairwise
 from operator import itemgetter
 from typing import Any
 
-from capray.checkers.transactions.facts import NOBODY, RW, WR, WW, Facts, Run
-from capray.checkers.transactions.steps import APPEND, READ, BadStep, Use
-from capray.checkers.values import canonical
+from capray.checkers.transactions.anomalies import NOBODY, RW, WR, WW, Facts, Run
+from capray.checkers.transactions.micro_ops import APPEND, READ, BadStep, Use
+from capray.checkers.value_equality import canonical
 from capray.record.record import Operation
 
 

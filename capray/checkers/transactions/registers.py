@@ -15,9 +15,9 @@ from collections import defaultdict
 from collections.abc import Hashable, Iterator, Sequence
 from typing import Any
 
-from capray.checkers.transactions.facts import NOBODY, RW, WR, WW, Facts, Run
-from capray.checkers.transactions.steps import READ, Step, Use
-from capray.checkers.values import canonical
+from capray.checkers.transactions.anomalies import NOBODY, RW, WR, WW, Facts, Run
+from capray.checkers.transactions.micro_ops import READ, Step, Use
+from capray.checkers.value_equality import canonical
 from capray.checkers.verdict import NEVER_US, end_of
 from capray.record.record import Operation
 

@@ -17,8 +17,8 @@ from typing import Any
 from capray.clients.libpq import NO_HOST, Libpq
 from capray.clients.transactions.programs import PROGRAMS, THINK, Order, Program, order_of
 from capray.clients.transactions.settings import ApplicationSettings
-from capray.policies.transactions import messages as sql
-from capray.policies.transactions.sockets import CLOSED, Kernel, Socket
+from capray.policies.common.transactions import messages as sql
+from capray.policies.common.transactions.tcp_timeouts import CLOSED, Kernel, Socket
 from capray.replica.messages import Request
 from capray.replica.tcp import ORPHAN_US
 

@@ -12,7 +12,14 @@ from collections.abc import Callable, Generator
 from typing import NamedTuple
 
 from capray.clients.transactions.settings import ApplicationSettings
-from capray.policies.transactions.messages import ADD, COMMIT, FOR_UPDATE, INSERT, SELECT, SET
+from capray.policies.common.transactions.messages import (
+    ADD,
+    COMMIT,
+    FOR_UPDATE,
+    INSERT,
+    SELECT,
+    SET,
+)
 
 THINK, PAUSE = "think", "pause"
 KEY = "payment"  # with its number, the row that a payment inserts
@@ -34,7 +41,7 @@ def order_of(f: str, key: str, amount: int | None, number: int) -> Order:
 
 
 class Sql(NamedTuple):
-    """A statement, as in capray.policies.transactions.messages."""
+    """A statement, as in capray.policies.common.transactions.messages."""
 
     does: str
     rows: tuple[str, ...] = ()

@@ -8,8 +8,8 @@ from typing import Annotated, Literal
 from msgspec import Meta, field
 
 from capray.clients.libpq import LibpqSettings
-from capray.policies.transactions.settings import Seconds
-from capray.policies.transactions.sockets import (
+from capray.policies.common.transactions.settings import Seconds
+from capray.policies.common.transactions.tcp_timeouts import (
     KEEPALIVE_COUNT,
     KEEPALIVE_IDLE_US,
     KEEPALIVE_INTERVAL_US,

@@ -15,7 +15,7 @@ from typing import Any, ClassVar
 
 import msgspec
 
-from capray.policies.expiring import ENDS, HELD, alive, holder, taken
+from capray.policies.common.expiring_keys import ENDS, HELD, alive, holder, taken
 
 SECOND_US = 1_000_000
 

@@ -29,7 +29,7 @@ import msgspec
 
 from capray.policies.cassandra.gossip import Host as HintHost
 from capray.policies.cassandra.messages import HintMessage
-from capray.policies.cells import Cell
+from capray.policies.common.lww_cells import Cell
 
 PAGE_BYTES = 64 << 10  # a quarter of a second at the default throttle among five nodes
 DISPATCH_US = 10_000_000  # HintsService.startDispatch

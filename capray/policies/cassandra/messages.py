@@ -11,7 +11,7 @@ from __future__ import annotations
 
 import msgspec
 
-from capray.policies.cells import ABSENT, Cell
+from capray.policies.common.lww_cells import ABSENT, Cell
 from capray.replica import ACK, READ, RESPONSE, WRITE, Change, Message, messages_in
 
 PEERS = "system.peers"  # what a driver reads to learn the nodes

@@ -46,9 +46,9 @@ from capray.policies.cassandra.messages import (
 from capray.policies.cassandra.reads import Reads
 from capray.policies.cassandra.server import Server, count_answer
 from capray.policies.cassandra.writes import Writes
-from capray.policies.cells import ABSENT, Cell
-from capray.policies.expiring import alive
-from capray.policies.ring import EVERY, Needs
+from capray.policies.common.expiring_keys import alive
+from capray.policies.common.lww_cells import ABSENT, Cell
+from capray.policies.common.ring import EVERY, Needs
 from capray.replica import majority
 
 NONE = NO_BALLOT

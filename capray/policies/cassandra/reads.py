@@ -27,9 +27,9 @@ from capray.policies.cassandra.messages import ReadRepair, ReadRequest
 from capray.policies.cassandra.server import Server, count_answer
 from capray.policies.cassandra.snitch import DynamicSnitch, LatencyPercentile
 from capray.policies.cassandra.writes import Writes
-from capray.policies.cells import ABSENT, Cell, digest, same, wins
-from capray.policies.expiring import alive
-from capray.policies.ring import EVERY, Needs
+from capray.policies.common.expiring_keys import alive
+from capray.policies.common.lww_cells import ABSENT, Cell, digest, same, wins
+from capray.policies.common.ring import EVERY, Needs
 from capray.replica import NEVER_US, majority
 
 # Stages of a read: digests are awaited; full rows are, after a mismatch; repaired replicas are; it

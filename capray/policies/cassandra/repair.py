@@ -15,7 +15,6 @@ conviction.
 
 from __future__ import annotations
 
-from capray.policies import merkle
 from capray.policies.cassandra.messages import (
     Row,
     StreamedRows,
@@ -24,6 +23,7 @@ from capray.policies.cassandra.messages import (
     ValidationResponse,
 )
 from capray.policies.cassandra.server import Server
+from capray.policies.common import merkle
 
 # 256 leaves to a tree of the whole ring; the real repair goes to 2**20 in all, by memory
 # (repair_session_space)

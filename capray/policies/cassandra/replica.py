@@ -38,7 +38,6 @@ from typing import Any, ClassVar, get_args
 from msgspec.structs import replace
 from mypy_extensions import mypyc_attr
 
-from capray.policies import cells, ring
 from capray.policies.cassandra import messages as verb
 from capray.policies.cassandra.conditions import CONDITIONS, until
 from capray.policies.cassandra.membership import Membership
@@ -49,10 +48,12 @@ from capray.policies.cassandra.repair import Repair
 from capray.policies.cassandra.server import Server
 from capray.policies.cassandra.settings import SERIAL_LEVELS, CassandraSettings, ReadLevel
 from capray.policies.cassandra.writes import Writes
-from capray.policies.cells import ABSENT
-from capray.policies.expiring import written
+from capray.policies.common import lww_cells as cells
+from capray.policies.common import ring
+from capray.policies.common.expiring_keys import written
+from capray.policies.common.lww_cells import ABSENT
 from capray.replica import Change, Doing, Message, Request, Stream
-from capray.replica.doing import called
+from capray.replica.status_text import called
 
 
 @mypyc_attr(allow_interpreted_subclasses=True)

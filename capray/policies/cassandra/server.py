@@ -13,15 +13,15 @@ from typing import Any
 
 from mypy_extensions import mypyc_attr
 
-from capray.policies import ring
 from capray.policies.cassandra.gossip import Gossiper
 from capray.policies.cassandra.hints import Hints
 from capray.policies.cassandra.messages import Row
 from capray.policies.cassandra.settings import CassandraSettings
 from capray.policies.cassandra.topology import Topology
-from capray.policies.cells import ABSENT, Cell, order, same, wins
-from capray.policies.expiring import ENDING, written
-from capray.policies.ring import EVERY
+from capray.policies.common import ring
+from capray.policies.common.expiring_keys import ENDING, written
+from capray.policies.common.lww_cells import ABSENT, Cell, order, same, wins
+from capray.policies.common.ring import EVERY
 from capray.replica import (
     ACK,
     CONTROL,

@@ -12,7 +12,7 @@ from typing import Annotated, ClassVar, Literal
 from msgspec import Meta
 from msgspec.structs import replace
 
-from capray.policies.ring import EVERY, block_for, datacenter, requirements
+from capray.policies.common.ring import EVERY, block_for, datacenter, requirements
 from capray.replica import Settings
 
 # fmt: off

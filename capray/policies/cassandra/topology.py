@@ -19,7 +19,7 @@ from collections.abc import Iterable
 from itertools import islice
 from typing import Any
 
-from capray.policies import ring
+from capray.policies.common import ring
 
 NORMAL, JOINING, LEAVING, LEFT = range(4)
 # what a node does, its place, and who removes it (-1: it does so itself)

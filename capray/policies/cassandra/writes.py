@@ -18,8 +18,8 @@ from mypy_extensions import mypyc_attr
 from capray.policies.cassandra.messages import Mutation
 from capray.policies.cassandra.server import Server, count_answer
 from capray.policies.cassandra.snitch import LatencyPercentile
-from capray.policies.cells import Cell
-from capray.policies.ring import EVERY, Needs
+from capray.policies.common.lww_cells import Cell
+from capray.policies.common.ring import EVERY, Needs
 from capray.replica import NEVER_US, Request
 
 

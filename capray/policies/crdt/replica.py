@@ -34,9 +34,9 @@ from collections import deque
 from itertools import islice
 from typing import Any
 
-from capray._old_names import offers
-from capray.policies import vector_clock
-from capray.policies.cells import value_bytes
+from capray._compat.imports import offers
+from capray.policies.common import vector_clock
+from capray.policies.common.lww_cells import value_bytes
 from capray.policies.crdt import types
 from capray.policies.crdt.increments import Increments, Trace, joined
 from capray.policies.crdt.lattices import LATTICES, MESSAGES, Acknowledge

@@ -16,9 +16,9 @@ from __future__ import annotations
 
 from typing import Any
 
-from capray.policies import vector_clock
-from capray.policies.cells import value_bytes
-from capray.policies.vector_clock import Version
+from capray.policies.common import vector_clock
+from capray.policies.common.lww_cells import value_bytes
+from capray.policies.common.vector_clock import Version
 
 # ---- grow-only counter (specification 6): each node's own total ----------------------------------
 Counter = tuple[tuple[int, int], ...]  # (node, total), ascending by node

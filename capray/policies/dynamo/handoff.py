@@ -12,10 +12,10 @@ from __future__ import annotations
 
 from typing import Any
 
-from capray.policies import vector_clock
+from capray.policies.common import vector_clock
+from capray.policies.common.vector_clock import Version
 from capray.policies.dynamo.messages import HandOff
 from capray.policies.dynamo.server import Server
-from capray.policies.vector_clock import Version
 
 BATCH = 100  # rows a message
 

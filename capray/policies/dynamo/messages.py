@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from capray.policies.vector_clock import Clock, Version
+from capray.policies.common.vector_clock import Clock, Version
 from capray.replica import ACK, READ, RESPONSE, WRITE, Message, messages_in
 
 

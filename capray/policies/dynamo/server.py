@@ -9,10 +9,10 @@ from __future__ import annotations
 
 from typing import Any
 
-from capray.policies import ring, vector_clock
+from capray.policies.common import ring, vector_clock
+from capray.policies.common.vector_clock import Version
 from capray.policies.dynamo.membership import Membership
 from capray.policies.dynamo.settings import DynamoSettings
-from capray.policies.vector_clock import Version
 from capray.replica import Replica, Stream
 
 

@@ -15,10 +15,10 @@ import zlib
 
 import msgspec
 
-from capray.policies import merkle, ring
+from capray.policies.common import merkle, ring
+from capray.policies.common.vector_clock import Version
 from capray.policies.dynamo.messages import SyncRoots, SyncRows, SyncTrees
 from capray.policies.dynamo.server import Server
-from capray.policies.vector_clock import Version
 
 DEPTH = 5  # 32 leaves a range
 

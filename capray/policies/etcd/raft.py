@@ -47,7 +47,7 @@ from capray.policies.etcd.raft_progress import PROBE, REPLICATE, SNAPSHOT, Progr
 from capray.policies.etcd.raft_quorum import committed
 from capray.policies.etcd.settings import EtcdSettings
 from capray.replica import majority
-from capray.replica.streams import Stream
+from capray.replica.random_streams import Stream
 
 FORGOTTEN = (
     "tocommit({}) is out of range [lastIndex({})]. Was the raft log corrupted, truncated, or lost?"

@@ -30,7 +30,7 @@ from capray.policies.etcd.raft_messages import (
 from capray.policies.etcd.raft_quorum import LOST, WON, tally
 from capray.policies.etcd.settings import EtcdSettings
 from capray.replica import Message, majority
-from capray.replica.streams import Stream
+from capray.replica.random_streams import Stream
 
 FOLLOWER, PRE_CANDIDATE, CANDIDATE, LEADER = "follower", "pre-candidate", "candidate", "leader"
 FROM_LEADER = (Append, Heartbeat, InstallSnapshot)

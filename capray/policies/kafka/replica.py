@@ -16,10 +16,11 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any
 
-from capray.policies.kafka import telling
+from capray.policies.kafka import status_text as telling
 from capray.policies.kafka.broker import Broker
 from capray.policies.kafka.connections import Connections, name_of
 from capray.policies.kafka.controller import Controller
+from capray.policies.kafka.java_client import JavaClient
 from capray.policies.kafka.messages import (
     MESSAGES,
     AlterPartition,
@@ -42,7 +43,6 @@ from capray.policies.kafka.messages import (
 from capray.policies.kafka.metadata import Broker as Registration
 from capray.policies.kafka.metadata import Entry, Image, Partition, Record
 from capray.policies.kafka.partition import Replicated
-from capray.policies.kafka.people import JavaClient
 from capray.policies.kafka.quorum import Quorum
 from capray.policies.kafka.settings import KafkaSettings
 from capray.replica import Doing, Message, Replica, Request, Stream

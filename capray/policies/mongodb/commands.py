@@ -15,7 +15,7 @@ from __future__ import annotations
 from collections import deque
 from typing import TYPE_CHECKING, Any, NamedTuple
 
-from capray.policies.mongodb.lines import Alarm
+from capray.policies.mongodb.connections import Alarm
 from capray.policies.mongodb.messages import (
     ARBITER,
     NOT_PRIMARY,

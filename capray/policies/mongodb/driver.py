@@ -18,7 +18,7 @@ from collections.abc import Callable, Iterable
 from functools import partial
 from typing import Any
 
-from capray.policies.mongodb.lines import SILENT, Line, Lines
+from capray.policies.mongodb.connections import SILENT, Line, Lines
 from capray.policies.mongodb.messages import (
     NOBODY,
     NOT_PRIMARY,

@@ -16,8 +16,8 @@ from __future__ import annotations
 from functools import partial
 from typing import TYPE_CHECKING
 
+from capray.policies.mongodb.connections import Alarm
 from capray.policies.mongodb.heartbeats import Peer
-from capray.policies.mongodb.lines import Alarm
 from capray.policies.mongodb.messages import (
     ARBITER,
     NOBODY,

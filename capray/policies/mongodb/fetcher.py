@@ -19,8 +19,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from capray.policies.mongodb.connections import Alarm, Line
 from capray.policies.mongodb.heartbeats import Peer
-from capray.policies.mongodb.lines import Alarm, Line
 from capray.policies.mongodb.messages import (
     ARBITER,
     NOBODY,

@@ -15,7 +15,7 @@ from collections.abc import Callable, Sequence
 from operator import attrgetter
 from typing import Any
 
-from capray.policies.mongodb.lines import Alarm
+from capray.policies.mongodb.connections import Alarm
 from capray.policies.mongodb.messages import FIRST, Entry, Position
 from capray.replica import Replica
 

@@ -18,11 +18,11 @@ from collections.abc import Callable
 from typing import Any
 
 from capray.policies.mongodb.commands import Commands
+from capray.policies.mongodb.connections import Lines
 from capray.policies.mongodb.driver import LEVELS, Driver
 from capray.policies.mongodb.election import Election
 from capray.policies.mongodb.fetcher import Fetcher, Readers, Reporter
 from capray.policies.mongodb.heartbeats import Peer
-from capray.policies.mongodb.lines import Lines
 from capray.policies.mongodb.messages import (
     ARBITER,
     FIRST,
@@ -49,7 +49,7 @@ from capray.policies.mongodb.messages import (
 )
 from capray.policies.mongodb.oplog import Oplog
 from capray.policies.mongodb.settings import MongoSettings
-from capray.policies.mongodb.telling import doing
+from capray.policies.mongodb.status_text import doing
 from capray.replica import Doing, Replica, Request, Stream
 
 NOOP_US = 10_000_000  # periodicNoopIntervalSecs

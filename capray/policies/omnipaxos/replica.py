@@ -36,7 +36,7 @@ from capray.policies.omnipaxos.paxos import ACCEPT, ASKED, FOLLOWER, LEADER, Seq
 from capray.policies.omnipaxos.sessions import Sessions
 from capray.policies.omnipaxos.settings import OmniPaxosSettings
 from capray.replica import Doing, Request
-from capray.replica.doing import called
+from capray.replica.status_text import called
 
 ROUND, RESEND, RECONNECTED = "round", "resend", "reconnected"  # what comes in beside messages
 ELECTIONS: dict[str, type[Election]] = {"0.2.2": Election, "paper": PaperElection}

@@ -19,16 +19,16 @@ from __future__ import annotations
 from contextlib import suppress
 from typing import TYPE_CHECKING, Any
 
+from capray.policies.common.generator_threads import Thread, Wait
 from capray.policies.patroni.client import Client, Unreachable
-from capray.policies.patroni.instance import STARTING, STOPPED, Instance
-from capray.policies.patroni.keys import Delete, Put
+from capray.policies.patroni.etcd_keyspace import Delete, Put
+from capray.policies.patroni.etcd_member import Answered, Changed
+from capray.policies.patroni.managed_postgres import STARTING, STOPPED, Instance
 from capray.policies.patroni.members import FAILSAFE, LEADER, Look, Looked, Members
 from capray.policies.patroni.settings import PatroniSettings
-from capray.policies.patroni.store import Answered, Changed
 from capray.policies.patroni.synchronous import Synchronous
 from capray.policies.postgres.backup import RECORD_BYTES, STOPPED_FOR_GOOD, Backup, Fetch, Part
 from capray.policies.postgres.server import PRIMARY, PROMOTING
-from capray.policies.threads import Thread, Wait
 from capray.replica import Message
 
 if TYPE_CHECKING:

@@ -18,8 +18,9 @@ from typing import TYPE_CHECKING, Any
 
 import msgspec
 
-from capray.policies.patroni.keys import Cell, Command, Grant, Put
-from capray.policies.patroni.store import (
+from capray.policies.common.generator_threads import Thread, Wait, sleep
+from capray.policies.patroni.etcd_keyspace import Cell, Command, Grant, Put
+from capray.policies.patroni.etcd_member import (
     COMMANDS,
     WATCH,
     Answered,
@@ -29,7 +30,6 @@ from capray.policies.patroni.store import (
     Submit,
     Watch,
 )
-from capray.policies.threads import Thread, Wait, sleep
 from capray.replica import LONG_AGO_US
 
 if TYPE_CHECKING:

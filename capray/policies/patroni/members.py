@@ -18,13 +18,13 @@ from collections.abc import Iterable
 from contextlib import suppress
 from typing import TYPE_CHECKING
 
+from capray.policies.common.generator_threads import Thread, Wait
 from capray.policies.patroni.client import Unreachable
-from capray.policies.patroni.keys import Grant, Keys, Put
+from capray.policies.patroni.etcd_keyspace import Grant, Keys, Put
+from capray.policies.patroni.etcd_member import Call
 from capray.policies.patroni.settings import PatroniSettings
-from capray.policies.patroni.store import Call
 from capray.policies.postgres.server import PRIMARY
 from capray.policies.postgres.wal import Fork
-from capray.policies.threads import Thread, Wait
 from capray.replica import LONG_AGO_US, RESPONSE, messages_in
 
 if TYPE_CHECKING:

@@ -13,9 +13,9 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from capray.policies.patroni.keys import Put
+from capray.policies.common.generator_threads import Thread, sleep
+from capray.policies.patroni.etcd_keyspace import Put
 from capray.policies.postgres.standby_names import Names
-from capray.policies.threads import Thread, sleep
 
 if TYPE_CHECKING:
     from capray.policies.patroni.agent import Agent

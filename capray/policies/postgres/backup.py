@@ -13,9 +13,9 @@ May not know: who asked for it, what its server does next.
 
 from __future__ import annotations
 
+from capray.policies.common.generator_threads import FOREVER, Thread, Threads, Wait, sleep
 from capray.policies.postgres.server import PRIMARY, Server
 from capray.policies.postgres.wal import Entry, Fork
-from capray.policies.threads import FOREVER, Thread, Threads, Wait, sleep
 from capray.replica import READ, WRITE, Message, messages_in
 
 SECOND_US = 1_000_000

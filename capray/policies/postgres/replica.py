@@ -15,7 +15,7 @@ May not know: who is reachable.
 - A new standby, or one whose disk was lost, copies the primary (backup.py) and streams from there
   on (27.2.5; repmgr standby clone, register). A primary whose disk was lost waits until another
   leads.
-- Clients on all nodes name all hosts and want one that takes writes (capray/policies/driver.py).
+- Clients on all nodes name all hosts and want one that takes writes (capray/policies/common/sql_driver.py).
 
 Simplified: no cascading replication.
 """
@@ -24,7 +24,8 @@ from __future__ import annotations
 
 from typing import Any, ClassVar
 
-from capray.policies.driver import Driver, Ready, Result
+from capray.policies.common.generator_threads import Thread, Threads, sleep
+from capray.policies.common.sql_driver import Driver, Ready, Result
 from capray.policies.postgres import backup, repmgr
 from capray.policies.postgres.backup import STOPPED_FOR_GOOD, Backup, Fetch, Part, Stop
 from capray.policies.postgres.repmgr import (
@@ -38,9 +39,8 @@ from capray.policies.postgres.repmgr import (
 )
 from capray.policies.postgres.server import MESSAGES, PRIMARY, STANDBY, Server
 from capray.policies.postgres.settings import PostgresSettings
-from capray.policies.threads import Thread, Threads, sleep
 from capray.replica import Change, Doing, Message, Replica, Request, Stream
-from capray.replica.doing import called
+from capray.replica.status_text import called
 
 CLIENT = "client"
 COPY_AGAIN_US = 1_000_000  # until an operator whose copy has failed tries again

@@ -29,10 +29,10 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from capray.policies.common.generator_threads import Thread, Wait, sleep
 from capray.policies.postgres.server import PRIMARY, STANDBY
 from capray.policies.postgres.settings import PostgresSettings
 from capray.policies.postgres.wal import Fork
-from capray.policies.threads import Thread, Wait, sleep
 from capray.replica import RESPONSE, Message, messages_in
 
 if TYPE_CHECKING:

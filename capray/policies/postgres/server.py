@@ -17,7 +17,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any
 
-from capray.policies.driver import (
+from capray.policies.common.sql_driver import (
     READ_ONLY,
     REFUSED,
     Cancel,
@@ -49,12 +49,12 @@ from capray.policies.postgres.wal import (
     log_for,
 )
 from capray.replica import Message, Replica, Request, messages_in
-from capray.replica.soundness import tell_of_connection
+from capray.replica.validation import tell_of_connection
 
 PRIMARY, STANDBY, PROMOTING = "leader", "follower", "promoting"
 READ_WRITE = "read-write"  # a request's level: its client wants a primary (target_session_attrs)
 ROW = "row"  # the value of an `acquire` that is SELECT ... FOR UPDATE, no advisory lock
-MESSAGES = (*messages_in("capray.policies.queries"), *wal.MESSAGES)
+MESSAGES = (*messages_in("capray.policies.common.sql_messages"), *wal.MESSAGES)
 
 
 class Server:

@@ -9,8 +9,8 @@ from typing import Annotated, Literal
 from msgspec import Meta
 
 from capray.errors import complaints
+from capray.policies.common.transactions.settings import TransactionSettings
 from capray.policies.postgres.standby_names import Names
-from capray.policies.transactions.settings import TransactionSettings
 
 Time = Annotated[int, Meta(ge=1)]  # microseconds
 Check = tuple[str, bool, str]  # a setting, whether its value is accepted, what is

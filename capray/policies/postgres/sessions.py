@@ -17,12 +17,12 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from capray.policies.driver import TERMINATED, Cancel, Result
+from capray.policies.common.sql_driver import TERMINATED, Cancel, Result
+from capray.policies.common.transactions.database import Database
+from capray.policies.common.transactions.rows import Commit
 from capray.policies.postgres.locks import Row, Write
 from capray.policies.postgres.replay import REPLAY_US, waking_us
 from capray.policies.postgres.wal import NO_ROW
-from capray.policies.transactions.database import Database
-from capray.policies.transactions.rows import Commit
 
 if TYPE_CHECKING:
     from capray.policies.postgres.server import Server

@@ -16,7 +16,7 @@ from capray.replica import ACK, WRITE, Message, messages_in
 
 Entry = tuple[int, str, Any]  # the timeline it was written on, key, value
 # The key of a record that is no single write. Its value says what it is; a dict is a transaction's
-# commit (capray/policies/transactions/rows.py).
+# commit (capray/policies/common/transactions/rows.py).
 NO_ROW = ""
 VACUUM, CHECKPOINT = "vacuum", "checkpoint"
 Fork = tuple[int, int]  # a timeline, and the last LSN that it shares with the one before

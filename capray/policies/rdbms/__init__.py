@@ -1,5 +1,5 @@
 """policies/rdbms"""
 
-from capray._old_names import offers
+from capray._compat.imports import offers
 
 __getattr__ = offers("capray.policies.rdbms", "replica")

@@ -23,7 +23,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from capray.policies.redis.messages import NOBODY, ReplicaOf
-from capray.policies.redis.watched import (
+from capray.policies.redis.sentinel_instance import (
     DONE,
     INFO_PERIOD_US,
     NOT_TOLD,

@@ -31,8 +31,9 @@ from typing import Any, ClassVar
 
 from mypy_extensions import mypyc_attr
 
-from capray.policies.driver import Pool, Ready, Result, Select, Startup, Update
-from capray.policies.expiring import written
+from capray.policies.common.expiring_keys import written
+from capray.policies.common.sql_driver import Pool, Ready, Result, Select, Startup, Update
+from capray.policies.redis.connections import COMMANDS, HELLOS, REPLICATION, SENTINEL, of
 from capray.policies.redis.members import Members
 from capray.policies.redis.messages import (
     MESSAGES,
@@ -53,14 +54,13 @@ from capray.policies.redis.messages import (
     ReplicaOf,
     Subscribe,
 )
-from capray.policies.redis.paths import COMMANDS, HELLOS, REPLICATION, SENTINEL, of
+from capray.policies.redis.remote_requests import answer
 from capray.policies.redis.replication import ONLINE, Server
 from capray.policies.redis.sentinel import Sentinel
+from capray.policies.redis.sentinel_instance import PUBLISH_PERIOD_US
 from capray.policies.redis.settings import RedisSettings
-from capray.policies.redis.visitors import answer
-from capray.policies.redis.watched import PUBLISH_PERIOD_US
 from capray.replica import Change, Doing, Message, Replica, Request, Stream, majority
-from capray.replica.doing import called
+from capray.replica.status_text import called
 
 
 @mypyc_attr(allow_interpreted_subclasses=True)

@@ -28,14 +28,8 @@ from typing import Any
 
 from mypy_extensions import mypyc_attr
 
-from capray.policies.expiring import written
-from capray.policies.redis.history import (
-    SECOND_US,
-    Attached,
-    in_touch,
-    last_offset_of,
-    shared_offset,
-)
+from capray.policies.common.expiring_keys import written
+from capray.policies.redis.connections import REPLICATION, of
 from capray.policies.redis.messages import (
     NOBODY,
     Continue,
@@ -47,7 +41,13 @@ from capray.policies.redis.messages import (
     ReplAck,
     ReplicaOf,
 )
-from capray.policies.redis.paths import REPLICATION, of
+from capray.policies.redis.replication_ids import (
+    SECOND_US,
+    Attached,
+    in_touch,
+    last_offset_of,
+    shared_offset,
+)
 from capray.policies.redis.settings import RedisSettings
 from capray.replica import Message, Replica
 

@@ -31,6 +31,7 @@ from typing import Any, ClassVar
 
 from mypy_extensions import mypyc_attr
 
+from capray.policies.redis.connections import SENTINEL, of
 from capray.policies.redis.failover import (
     MAX_DESYNC_US,
     NONE,
@@ -50,9 +51,7 @@ from capray.policies.redis.messages import (
     Publish,
     ReplicaOf,
 )
-from capray.policies.redis.paths import SENTINEL, of
-from capray.policies.redis.settings import RedisSettings
-from capray.policies.redis.watched import (
+from capray.policies.redis.sentinel_instance import (
     DONE,
     IN_PROGRESS,
     INFO_PERIOD_US,
@@ -61,6 +60,7 @@ from capray.policies.redis.watched import (
     SENT,
     Watched,
 )
+from capray.policies.redis.settings import RedisSettings
 from capray.replica import LONG_AGO_US, Replica
 
 ASK_PERIOD_US = 1_000_000

@@ -68,7 +68,7 @@ from capray.policies.write_all.two_phase import (
     Vote,
 )
 from capray.replica import Doing, Replica, Request, Stream
-from capray.replica.doing import called
+from capray.replica.status_text import called
 
 BACKOFF_LIMIT = 4  # doublings of the pause before another attempt
 

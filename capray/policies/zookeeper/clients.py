@@ -37,7 +37,7 @@ from typing import TYPE_CHECKING
 
 from mypy_extensions import mypyc_attr
 
-from capray.policies.locks import Grant
+from capray.policies.common.lock_queues import Grant
 from capray.policies.zookeeper.zab_messages import (
     ACQUIRE,
     CHECK_AND_SET,

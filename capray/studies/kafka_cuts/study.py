@@ -19,8 +19,10 @@ from typing import Any
 from capray.errors import wrong
 from capray.record.record import Operation, Record
 from capray.scenario.scenario import Scenario
-from capray.studies.answers import Answer, answer_of, bounded, grouped
-from capray.studies.kafka_cuts.measured import (
+from capray.studies.framework.answers import Answer, answer_of, bounded, grouped
+from capray.studies.framework.page import Page, Part
+from capray.studies.framework.study import Study, every_answer, what_differs
+from capray.studies.kafka_cuts.real_data import (
     AT_S,
     EVENTS,
     MEASURES,
@@ -31,8 +33,6 @@ from capray.studies.kafka_cuts.measured import (
     Real,
     Setting,
 )
-from capray.studies.page import Page, Part
-from capray.studies.study import Study, every_answer, what_differs
 from capray.sweep.grid import Grid, Sweep, Variant
 from capray.sweep.results import Row
 from capray.sweep.stats import summarize

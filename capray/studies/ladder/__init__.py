@@ -1,5 +1,5 @@
 """studies/ladder"""
 
-from capray._old_names import offers
+from capray._compat.imports import offers
 
 __getattr__ = offers("capray.studies.ladder", "trial")

@@ -21,8 +21,8 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 from typing import Any, NamedTuple
 
-from capray.studies.plain_tables import entries, table_lines
-from capray.studies.settings import QUORUM, SENTINEL, STORES
+from capray.plain_tables import entries, table_lines
+from capray.scenario.policy_presets import QUORUM, SENTINEL, STORES
 
 SECOND = 1_000_000
 AT_US, FOR_US, LOAD_US = 7 * SECOND, 8 * SECOND, 23 * SECOND

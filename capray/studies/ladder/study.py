@@ -29,15 +29,17 @@ from typing import Any
 
 import plotly.graph_objects as go
 
-from capray.checkers import evidence
-from capray.checkers.linearizable import linearizable
-from capray.checkers.models import model_named
+from capray.checkers.linearizability import evidence
+from capray.checkers.linearizability.check import linearizable
+from capray.checkers.specs.builtin import model_named
 from capray.errors import InputError
-from capray.look import listed
-from capray.report.figures.style import INK, Look, style
-from capray.studies.answers import Answer, grouped
-from capray.studies.answers import table as html_table
-from capray.studies.drawing import dots
+from capray.plain_tables import table_lines
+from capray.report.figures.interactive.style import INK, Look, style
+from capray.studies.framework.answers import Answer, grouped
+from capray.studies.framework.answers import table as html_table
+from capray.studies.framework.drawing import dots
+from capray.studies.framework.page import Page, Part
+from capray.studies.framework.study import Study, one_of
 from capray.studies.ladder.claims import (
     AT_US,
     CI_FAULTS,
@@ -65,12 +67,10 @@ from capray.studies.ladder.trial import (
     row_of,
     unbroken_below,
 )
-from capray.studies.page import Page, Part
-from capray.studies.plain_tables import table_lines
-from capray.studies.study import Study, one_of
 from capray.sweep.grid import Grid, Sweep, Variant
 from capray.sweep.replay import replay_command
 from capray.sweep.run import manifest_of
+from capray.theme import listed
 
 QUIET_US = 8_000_000  # beyond the TCP back-off after a cut of 8 s
 
@@ -425,7 +425,7 @@ ORDER = """
 consistency and PRAM. A read that answered siblings is no register's: it breaks linearizable,
 sequential and regular, and counts as one read of each sibling for the causal levels
 (capray/studies/ladder/trial.py). A counter or a set has no overwritten value: there a level says
-which updates a read must have seen (capray/checkers/commuting.py); REG is that it saw all that were
+which updates a read must have seen (capray/checkers/weak/commuting.py); REG is that it saw all that were
 acknowledged before it began.</p><dl>{items}</dl>"""
 
 

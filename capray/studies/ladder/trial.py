@@ -15,7 +15,7 @@ May not know: pages, how trials are run.
 - `eventual`: after the quiet period every node's last read of a key answers the same (Vogels,
   "Eventually consistent", CACM 2009); of a counter or a set, all acknowledged updates and nothing that
   was never asked (Shapiro et al., SSS 2011).
-- Counters and sets are judged as such (capray.checkers.commuting): of them nothing is overwritten.
+- Counters and sets are judged as such (capray.checkers.weak.commuting): of them nothing is overwritten.
 
 A read that answers siblings, a list where a register has one value, breaks `linearizable`, `sequential`
 and `regular`. Elsewhere it counts so:
@@ -35,21 +35,21 @@ from typing import Any, NamedTuple
 
 import msgspec
 
-from capray.checkers.causal import causal_all, pram
-from capray.checkers.counters import is_update
-from capray.checkers.linearizable import linearizable
-from capray.checkers.models import model_named
-from capray.checkers.sequential import sequential, version_order
-from capray.checkers.sessions import sessions_verdicts
-from capray.checkers.values import canonical
+from capray.checkers.linearizability.check import linearizable
+from capray.checkers.linearizability.counters import is_update
+from capray.checkers.specs.builtin import model_named
+from capray.checkers.value_equality import canonical
 from capray.checkers.verdict import Evidence, Verdict, end_of
-from capray.measures.commuting import kind_of, verdicts
-from capray.measures.holdings import holdings
+from capray.checkers.weak.causal import causal_all, pram
+from capray.checkers.weak.sequential import sequential, version_order
+from capray.checkers.weak.sessions import sessions_verdicts
+from capray.measures.consistency.commuting import kind_of, verdicts
+from capray.measures.consistency.staleness import stale_reads
+from capray.measures.inputs.version_intervals import holdings
 from capray.measures.measure import measure
-from capray.measures.staleness import stale_reads
 from capray.record.record import Operation, Record
 from capray.scenario.scenario import Scenario
-from capray.studies.answers import Answer, grouped
+from capray.studies.framework.answers import Answer, grouped
 from capray.studies.ladder.claims import FAULTS, RUNGS, Claim, FaultColumn, Rung
 from capray.sweep.stats import mean_of, tidy, wilson_interval
 

@@ -18,18 +18,18 @@ from statistics import fmean
 from typing import Any, NamedTuple
 
 from capray.errors import wrong
-from capray.look import percent, took
-from capray.measures.wrong_answers import wrong_answers
+from capray.measures.consistency.wrong_answers import wrong_answers
 from capray.record.record import Record
 from capray.scenario.scenario import Scenario
-from capray.studies.answers import Answer, answer_from, answer_of, bounded, grouped, table
-from capray.studies.mongodb.measured import FAULTS, MEASURES, REAL, SOURCES, WHY, Real
-from capray.studies.page import Page, Part
-from capray.studies.study import Study, every_answer
+from capray.studies.framework.answers import Answer, answer_from, answer_of, bounded, grouped, table
+from capray.studies.framework.page import Page, Part
+from capray.studies.framework.study import Study, every_answer
+from capray.studies.mongodb.real_data import FAULTS, MEASURES, REAL, SOURCES, WHY, Real
 from capray.sweep.grid import Grid, Sweep, Variant
 from capray.sweep.results import Row
 from capray.sweep.run import measured
 from capray.sweep.stats import summarize
+from capray.theme import percent, took
 
 SECOND = 1_000_000
 AT_S, CUT_S, AFTER_S = 10, 60, 25

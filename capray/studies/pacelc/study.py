@@ -28,12 +28,13 @@ from typing import Any
 import plotly.graph_objects as go
 
 from capray.errors import duration_us, wrong
-from capray.look import LINES, listed
-from capray.report.figures.style import COLOURS as COLOUR_RING
-from capray.report.figures.style import INK, MARKERS, Look, hollow, style
-from capray.studies.answers import Answer, grouped
-from capray.studies.answers import table as html_table
-from capray.studies.drawing import dots, panels
+from capray.report.figures.interactive.style import COLOURS as COLOUR_RING
+from capray.report.figures.interactive.style import INK, MARKERS, Look, hollow, style
+from capray.studies.framework.answers import Answer, grouped
+from capray.studies.framework.answers import table as html_table
+from capray.studies.framework.drawing import dots, panels
+from capray.studies.framework.page import Page, Part
+from capray.studies.framework.study import Study, one_of
 from capray.studies.pacelc.trials import (
     AT_US,
     CUT,
@@ -57,10 +58,9 @@ from capray.studies.pacelc.trials import (
     row_of,
     slopes,
 )
-from capray.studies.page import Page, Part
-from capray.studies.study import Study, one_of
 from capray.sweep.grid import Grid, Sweep, Variant
 from capray.sweep.stats import Summary, summarize
+from capray.theme import LINES, listed
 
 DELAYS = {
     "ci": ("2ms", "10ms", "40ms"),

@@ -25,11 +25,11 @@ from math import inf
 from typing import Any, NamedTuple
 
 from capray.measures.measure import measure
+from capray.plain_tables import table_lines
 from capray.record.record import Operation, Record
+from capray.scenario.policy_presets import STORES
 from capray.scenario.scenario import Scenario
-from capray.studies.answers import Answer, answer_of, bounded
-from capray.studies.plain_tables import table_lines
-from capray.studies.settings import STORES
+from capray.studies.framework.answers import Answer, answer_of, bounded
 from capray.sweep.stats import Summary, summarize
 
 Row = dict[str, Any]

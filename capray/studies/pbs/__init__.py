@@ -1,5 +1,5 @@
 """studies/pbs"""
 
-from capray._old_names import offers
+from capray._compat.imports import offers
 
 __getattr__ = offers("capray.studies.pbs", "batch")

@@ -34,8 +34,8 @@ import msgspec
 from capray.errors import wrong
 from capray.record.record import Operation
 from capray.replica import majority
-from capray.replica.streams import Stream
-from capray.scenario.distributions import AnyDistribution, Exponential
+from capray.replica.random_streams import Stream
+from capray.scenario.latency.distributions import AnyDistribution, Exponential
 from capray.scenario.links import DISK_WRITE_FIT, LINKS, SSD_FIT, Link
 from capray.scenario.scenario import Scenario
 from capray.scenario.workload import Workload

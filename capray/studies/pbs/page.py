@@ -19,14 +19,22 @@ import msgspec
 import plotly.graph_objects as go
 
 from capray.errors import wrong
-from capray.report.figures.points import LogLike
-from capray.report.figures.style import FAINT, INK, SHADE, Look, legend_room, looks, style
-from capray.studies.answers import Answer, agreement
-from capray.studies.drawing import dots, panels
-from capray.studies.page import Page, write_study
+from capray.report.figures.interactive.style import (
+    FAINT,
+    INK,
+    SHADE,
+    Look,
+    legend_room,
+    looks,
+    style,
+)
+from capray.report.plot_series import LogLike
+from capray.studies.framework.answers import Answer, agreement
+from capray.studies.framework.drawing import dots, panels
+from capray.studies.framework.page import Page, write_study
+from capray.studies.framework.study import every_answer
 from capray.studies.pbs.batch import VERSIONS, beyond
 from capray.studies.pbs.study import Anchor, Found, Pool, Study, answers_of, pools
-from capray.studies.study import every_answer
 from capray.sweep.results import Results
 
 QUESTION = "How soon does a read at partial quorums see a write?"

@@ -29,7 +29,7 @@ from msgspec.structs import replace
 
 from capray.engines.engine import ENGINES
 from capray.errors import duration_us, wrong
-from capray.studies.answers import Answer, agrees, grouped
+from capray.studies.framework.answers import Answer, agrees, grouped
 from capray.studies.pbs.batch import (
     MOST_COORDINATORS,
     VERSIONS,
@@ -39,7 +39,7 @@ from capray.studies.pbs.batch import (
     quantile,
     scenario_of,
 )
-from capray.sweep.made_of import made_of
+from capray.sweep.provenance import made_of
 from capray.sweep.results import Results, Row, in_order, new_manifest
 from capray.sweep.run import Progress
 from capray.sweep.stats import Z, binomial_ranks, tidy, wilson_interval

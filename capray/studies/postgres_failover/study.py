@@ -25,12 +25,13 @@ import plotly.graph_objects as go
 
 from capray.errors import duration_us
 from capray.record.record import Record
-from capray.report.figures.style import looks, style
+from capray.report.figures.interactive.style import looks, style
 from capray.scenario.scenario import Scenario
-from capray.studies.answers import Answer, answer_of, bounded, grouped
-from capray.studies.drawing import dots, trials_told
-from capray.studies.page import Page, Part
-from capray.studies.postgres_failover.measured import (
+from capray.studies.framework.answers import Answer, answer_of, bounded, grouped
+from capray.studies.framework.drawing import dots, trials_told
+from capray.studies.framework.page import Page, Part
+from capray.studies.framework.study import Study, every_answer, what_differs
+from capray.studies.postgres_failover.real_data import (
     APART,
     AT_S,
     CUT,
@@ -42,7 +43,6 @@ from capray.studies.postgres_failover.measured import (
     WHY,
     Real,
 )
-from capray.studies.study import Study, every_answer, what_differs
 from capray.sweep.grid import Grid, Sweep, Variant
 from capray.sweep.results import Row
 from capray.sweep.stats import summarize

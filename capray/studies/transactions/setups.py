@@ -62,7 +62,7 @@ NONE: Given = {}
 NEVER, FOR_GOOD = "1h", -1
 WATCHED_S = 3120  # as long as the real sessions were
 # A link has one time-out. Where the server sends again it is the server's, which is a jiffy longer
-# (capray/policies/transactions/sockets.py).
+# (capray/policies/common/transactions/tcp_timeouts.py).
 BY_SERVER: Plain = {**LOCAL["link"], "rto_us": 208_000}
 
 

@@ -13,12 +13,12 @@ from __future__ import annotations
 from argparse import ArgumentParser, Namespace
 from collections.abc import Sequence
 
-from capray.studies.answers import Answer, answer_of, grouped
-from capray.studies.page import Page
-from capray.studies.study import Study, every_answer, one_of, what_differs
-from capray.studies.transactions.measured import MEASURES, MEDIANS, NEVER, WHY
-from capray.studies.transactions.rows import PARTS, row_of
+from capray.studies.framework.answers import Answer, answer_of, grouped
+from capray.studies.framework.page import Page
+from capray.studies.framework.study import Study, every_answer, one_of, what_differs
+from capray.studies.transactions.real_data import MEASURES, MEDIANS, NEVER, WHY
 from capray.studies.transactions.setups import SETUPS, Setup
+from capray.studies.transactions.trial_metrics import PARTS, row_of
 from capray.sweep.grid import Grid, Sweep, Variant
 from capray.sweep.results import Row
 from capray.sweep.stats import summarize

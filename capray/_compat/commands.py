@@ -1,0 +1,32 @@
+"""Functions of the command line that programs of earlier versions call."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from typing import Any
+
+from capray.commands.check import check
+from capray.commands.report import save_figures
+from capray.errors import InputError
+from capray.studies.framework.study import STUDIES
+
+__all__ = ["STUDIES"]
+CHECK_OPTIONS = (
+    *("model", "initial", "consistency", "budget", "json", "witness", "figure", "nil_unknown"),
+)
+
+
+def main(files: list[str], *given: Any, **named: Any) -> None:
+    """`capray check`, which ends the program with its exit status."""
+    named.update(zip(CHECK_OPTIONS, given))
+    raise SystemExit(check(files, **named))
+
+
+def draw_pngs(directory: Path) -> tuple[list[Path], str]:
+    """The figures of a results directory as PNG files in figures/; (the files, why there are
+    none)."""
+    try:
+        files = save_figures(directory, "png")
+    except InputError as error:
+        return [], str(error)
+    return [file for file in files if file.suffix == ".png"], ""

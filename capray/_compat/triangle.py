@@ -1,0 +1,174 @@
+"""The CAP triangle of earlier versions, for programs that draw it: each policy placed by what was
+measured of it.
+
+Decides: how a policy is placed in it.
+May not know: policies.
+Source: Gilbert and Lynch 2002.
+
+Three measured shares under cuts longer than the clients' deadline, C = 1 - share of stale reads, A
+= availability of the worst-served node, P = availability of the largest side (the least over the
+shapes of cut measured); the place is their barycentric mean (C, A, P) / (C + A + P).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Any, NamedTuple
+
+import plotly.graph_objects as go
+
+from capray.report.cap_points import LARGEST, place
+from capray.report.figures.interactive.style import (
+    FAINT,
+    INK,
+    Look,
+    as_text,
+    heading,
+    hollow,
+    looks,
+    page_layout,
+    ruled,
+    scatter,
+    written,
+)
+from capray.report.plot_series import (
+    Row,
+    by_seed,
+    called,
+    estimate,
+    first_known,
+    main_size,
+    partitioned,
+    results_of,
+)
+from capray.theme import percent
+
+HEIGHT = 3**0.5 / 2
+CORNERS = {"C": (0.5, HEIGHT), "A": (0.0, 0.0), "P": (1.0, 0.0)}
+
+
+class Shares(NamedTuple):
+    """What the triangle is placed by, each 0 to 1."""
+
+    c: float
+    a: float
+    p: float
+
+    def spot(self) -> tuple[float, float] | None:
+        """The place in the plane of the triangle; None where all three are 0."""
+        total = self.c + self.a + self.p
+        if total <= 0:
+            return None
+        weights = (self.c / total, self.a / total, self.p / total)
+        return (
+            sum(w * CORNERS[k][0] for w, k in zip(weights, "CAP")),
+            sum(w * CORNERS[k][1] for w, k in zip(weights, "CAP")),
+        )
+
+
+def shares(rows: Sequence[Row]) -> Shares | None:
+    """C, A and P of trials of one policy with a cut; None where one was not measured."""
+    at = place(rows)
+    shapes = dict.fromkeys(row["shape"] for row in rows)
+    largest = [
+        estimate([row for row in rows if row["shape"] == shape], first_known(rows, *LARGEST))
+        for shape in shapes
+    ]
+    known = [one.mean for one in largest if one is not None]
+    return None if at is None or not known else Shares(at.x.mean, at.y.mean, min(known))
+
+
+def triangle(rows: Sequence[Row], deadline_us: int) -> go.Figure | None:
+    """The CAP triangle, each policy placed by what was measured under cuts longer than the
+    deadline; faint: its single seeds."""
+    plain = plain_triangle(rows, deadline_us)
+    return plain and go.Figure(plain).update_layout(template="none")
+
+
+def plain_triangle(rows: Sequence[Row], deadline_us: int) -> dict[str, Any] | None:
+    """The same as plotly.js reads it."""
+    nodes = main_size(rows)
+    stores = called(row for row in rows if row["nodes"] == nodes)
+    cut = [row for row in partitioned(rows, deadline_us) if row["nodes"] == nodes]
+    data: list[dict[str, Any]] = []
+    lost = []
+    for name, look in looks(list(stores), results_of(rows)).items():
+        own = [row for row in cut if row["label"] == name]
+        known = shares(own) if own else None
+        if known is None or known.spot() is None:
+            lost.append(as_text(stores[name]))
+            continue
+        seeds = by_seed(own, lambda row: 1.0)
+        clouds = [shares([row for row in own if row["seed"] == seed]) for seed in sorted(seeds)]
+        cloud = [spot for one in clouds if one and (spot := one.spot())]
+        data += [_cloud(cloud, name, look), _mark(stores[name], own, look, known)]
+    if not data:
+        return None
+    note = f"; not placed (nothing measured, or all three 0): {', '.join(lost)}" if lost else ""
+    said = (
+        f"{nodes} machines, {len(cut)} runs with a cut longer than a client waits; faint: single runs; "
+        f"hollow: not every run told one truth{note}<br>C: reads that were not out of date, "
+        "A: answered at the worst-served machine, P: answered on the largest side"
+    )
+    layout = page_layout(heading("The CAP triangle, placed by measurement", said), 640)
+    layout["margin"] |= {"t": 84, "r": 330, "b": 20}
+    place = {"x": 1.02, "xref": "paper", "y": 1, "yref": "paper", "yanchor": "top"}
+    layout["legend"] |= {"orientation": "v", **place}
+    layout["xaxis"] |= {"visible": False, "range": [-0.12, 1.12]}
+    layout["yaxis"] |= {"visible": False, "range": [-0.08, HEIGHT + 0.07]}
+    layout["yaxis"] |= {"scaleanchor": "x", "scaleratio": 1}
+    return {"data": data, "layout": {**layout, **_corners()}}
+
+
+def _corners() -> dict[str, Any]:
+    """The triangle with the names of its corners and sides."""
+    path = " L ".join(f"{x} {y}" for x, y in CORNERS.values())
+    edge = {"type": "path", "path": f"M {path} Z", "fillcolor": "#fafafa", "layer": "below"}
+    centre, dotted = (0.5, HEIGHT / 3), {"color": "#cccccc", "width": 1, "dash": "dot"}
+    middles = (0.25, HEIGHT / 2), (0.75, HEIGHT / 2), (0.5, 0.0)
+    texts = [
+        written(x, CORNERS[name][1], f"<b>{name}</b> {said}", 13, INK, xanchor=across, **more)
+        for name, said, x, across, more in (
+            ("C", "consistent", 0.5, "center", {"yanchor": "bottom", "yshift": 8}),
+            ("A", "available", -0.1, "left", {"yanchor": "top"}),
+            ("P", "survives the cut", 1.1, "right", {"yanchor": "top"}),
+        )
+    ]
+    texts += [
+        written(x, y, said, 13, xanchor=across, yanchor=above)
+        for said, x, y, across, above in (
+            ("(1, 1, 1) is here +", centre[0] + 0.008, centre[1], "right", "middle"),
+            ("CA: gives up P", 0.235, HEIGHT / 2, "right", "middle"),
+            ("CP: gives up A", 0.765, HEIGHT / 2, "left", "middle"),
+            ("AP: gives up C", 0.5, -0.015, "center", "top"),
+        )
+    ]
+    lines = [ruled(centre, middle, dotted) for middle in middles]
+    shapes = [{**edge, "line": {"color": INK, "width": 1.5}}, *lines]
+    return {"shapes": shapes, "annotations": texts}
+
+
+def _cloud(spots: Sequence[tuple[float, float]], name: str, look: Look) -> dict[str, Any]:
+    marker = {"symbol": look.marker, "size": 5, "color": look.colour}
+    quiet = {"legendgroup": name, "showlegend": False, "hoverinfo": "skip"}
+    x, y = zip(*spots) if spots else ((), ())
+    return scatter(x, y, mode="markers", marker=marker, opacity=0.35, **quiet)
+
+
+def _mark(name: str, own: Sequence[Row], look: Look, shares: Shares) -> dict[str, Any]:
+    """`own`: the store's trials."""
+    at, label, (x, y) = place(own), own[0]["label"], shares.spot() or (0.0, 0.0)
+    symbol = look.marker if at is not None and at.filled else hollow(look.marker)
+    line = {"width": 2, "color": look.colour}
+    numbers = f"C {percent(shares.c)}  A {percent(shares.a)}  P {percent(shares.p)}"
+    return scatter(
+        [x],
+        [y],
+        mode="markers",
+        marker={"symbol": symbol, "size": 13, "color": look.colour, "line": line},
+        name=f"{as_text(name)}<br><span style='font-size:11px;color:{FAINT}'>{numbers}</span>",
+        legendgroup=label,
+        customdata=[[label, own[0]["nodes"], "partitioned", numbers, len(own)]],
+        hovertemplate=f"<b>{as_text(name)}</b><br>%{{customdata[3]}}<br>"
+        "%{customdata[4]} trials<extra></extra>",
+    )

@@ -1,0 +1,207 @@
+"""`capray bench`: capray's speed and size, each figure beside its baseline, measured in one run on
+one machine.
+
+Decides: what is measured and how often. What is compared takes turns, so that ratios hold on a busy
+machine too. Two workloads: the majority register of capray.policies.abd on 5 nodes, in memory,
+without faults, asked without pause; and the main job's own (main_job.py).
+"""
+
+from __future__ import annotations
+
+import json
+import sys
+import time
+import tracemalloc
+from collections.abc import Callable, Iterable, Iterator
+from functools import partial
+from importlib import import_module
+from itertools import chain
+from pathlib import Path
+
+from capray._compat.imports import offers
+from capray.benchmarks.baselines import (
+    RATE,
+    Figure,
+    SimpyCallbacks,
+    SimpyCallbacksLeanest,
+    SimpyCluster,
+    SimpyStore,
+    figure,
+    naive_rate,
+    quorum_scenario,
+)
+from capray.errors import wrong
+from capray.record.record import Record
+from capray.scenario.scenario import Scenario, from_dict
+from capray.simulation.trial import Trial, simulate
+
+
+def local_rate(scenario: Scenario, seed: int = 0) -> float:
+    """Messages a second of processor time of one trial on engine `local`."""
+    began = time.process_time()
+    record = simulate(scenario, seed)
+    spent = time.process_time() - began
+    return record.counters["messages"] / spent
+
+
+def alternating(contenders: dict[str, Callable[[int], float]], turns: int) -> dict[str, float]:
+    """Each contender's rate: the upper quartile of its turns, which all take one after another (a
+    busy machine only slows, and slows all alike)."""
+    rates: dict[str, list[float]] = {name: [] for name in contenders}
+    for turn in range(turns):
+        for name, contender in contenders.items():
+            rates[name].append(contender(turn))
+    return {name: sorted(turn_rates)[3 * turns // 4] for name, turn_rates in rates.items()}
+
+
+def speed_figures() -> Iterator[Figure]:
+    """`local` against SimPy, on one core."""
+    scenario = quorum_scenario(load="1s")
+    simulate(scenario, 99)
+    for name, said, simpy, load_us, turns in (
+        ("store", "Store and process", SimpyStore, 5e5, 8),
+        ("callbacks", "bare callbacks", SimpyCallbacks, 1e6, 16),
+        ("callbacks_leanest", "bare callbacks, no closures", SimpyCallbacksLeanest, 1e6, 16),
+    ):
+        ours, theirs = partial(local_rate, scenario), partial(simpy_rate, simpy, load_us)
+        rate = alternating({"ours": ours, "theirs": theirs}, turns)
+        said = f"SimPy, {said}"
+        yield figure(f"local_vs_simpy_{name}", rate["ours"], "messages/s", said, rate["theirs"])
+
+
+def simpy_rate(simpy: type[SimpyCluster], load_us: float, seed: int) -> float:
+    """Messages a second of processor time of one of the baselines."""
+    return simpy(5, RATE, load_us, seed).run()
+
+
+def memory_figures() -> Iterator[Figure]:
+    """Memory of a trial in flight: what 8 whole trials of the default workload hold at their end, a
+    node."""
+    settings, load = {"replication_factor": 5}, {"rate": 2}
+    faults = [{"shape": "majority", "at": "5s", "for": "20s"}]
+    raw = {"policy": "cassandra", "settings": settings, "nodes": 5, "workload": load}
+    scenario = from_dict({**raw, "faults": faults})
+    simulate(scenario, 0)
+    tracemalloc.start()
+    flying = [Trial(scenario, seed) for seed in range(8)]
+    for trial in flying:
+        trial.advance(scenario.end_us)
+    held, _ = tracemalloc.get_traced_memory()
+    tracemalloc.stop()
+    each = held / 8 / scenario.nodes / 1e6
+    yield figure("memory_per_trial_and_node", each, "MB", "the limit", 1.0)
+
+
+def carried(ended: Iterable[tuple[int, Record | str, int]]) -> int:
+    """The messages of trials as they end."""
+    return sum(
+        outcome.counters["messages"] for _, outcome, _ in ended if isinstance(outcome, Record)
+    )
+
+
+def ray_figures() -> Iterator[Figure]:
+    """The engines on Ray against the naive design, and against `local`."""
+    from capray.engines.actors.fleets import Fleet
+    from capray.engines.ray_cluster import start_ray
+    from capray.engines.tasks import run_tasks
+
+    start_ray()
+    fleet = Fleet()
+    scenario = quorum_scenario(load="500ms")
+    list(fleet.run([(0, quorum_scenario(load="20ms"), 0)]))
+    simulate(scenario, 0)
+    naive = actor = local = 0.0
+    for turn in range(2):
+        naive = max(naive, naive_rate())
+        began = time.perf_counter()
+        messages = carried(fleet.run([(i, scenario, i) for i in range(128)], 128))
+        actor = max(actor, messages / (time.perf_counter() - began))
+        local = max(local, local_rate(scenario, turn))
+    began = time.perf_counter()
+    messages = carried(run_tasks([(i, scenario, i) for i in range(64)]))
+    tasks = messages / (time.perf_counter() - began)
+    fleet.close()
+    yield figure("actors_128_in_flight_vs_naive", actor, "messages/s", "one Ray call a hop", naive)
+    yield figure("actors_128_in_flight_vs_local", actor, "messages/s", "local, one core", local)
+    yield figure("tasks_vs_local", tasks, "messages/s", "local, one core", local)
+
+
+# group -> where its figures come from
+GROUPS = {
+    "main": "partition_sweep:main_job_figures",
+    "local": "bench:speed_figures",
+    "scaling": "scaling:scaling_figures",
+    "memory": "bench:memory_figures",
+    "ray": "bench:ray_figures",
+    "check": "checkers:bench",
+}
+
+
+def run_bench(
+    only: str | None,
+    as_json: bool,
+    drawn: str | None = None,
+    nodes: str | None = None,
+    trials: str | None = None,
+) -> None:
+    """Measure and print, group after group; `drawn`: measure only the curves and draw them into
+    that file; `nodes`, `trials`: measure only the main job's growth, at these sizes (3,5,9).
+    Raises InputError for an unknown group."""
+    if only is not None and only not in GROUPS:
+        raise wrong("only", only, "one of " + ", ".join(GROUPS))
+    if drawn is not None:
+        draw_curves(drawn, as_json)
+        return
+    if nodes is not None or trials is not None:
+        from capray.benchmarks.partition_sweep import node_figures, trial_figures
+
+        wanted = sizes("nodes", nodes, 100), sizes("trials", trials, 10_000_000)
+        for one in chain(node_figures(wanted[0]), trial_figures(wanted[1])):
+            show(one, as_json)
+        return
+    for name, place in GROUPS.items():
+        if only is None or name == only:
+            print(f"measuring {name} ...", file=sys.stderr, flush=True)
+            file, _, figures = place.partition(":")
+            for one in getattr(import_module(f"capray.benchmarks.{file}"), figures)():
+                show(one, as_json)
+
+
+def sizes(name: str, text: str | None, most: int) -> tuple[int, ...]:
+    """`3,5,9` as numbers; none for no text.  Raises InputError."""
+    parts = [part.strip() for part in text.split(",")] if text is not None else []
+    if not all(part.isdecimal() and 1 <= int(part) <= most for part in parts):
+        raise wrong(name, text, f"whole numbers from 1 to {most}, with commas between them")
+    return tuple(map(int, parts))
+
+
+def draw_curves(drawn: str, as_json: bool) -> None:
+    """The curves as numbers and as a page. Raises InputError for a file that cannot be written,
+    before anything is measured."""
+    from capray.benchmarks.scaling import curves, draw, numbers
+
+    try:
+        Path(drawn).touch()
+    except OSError as error:
+        raise wrong("figure", drawn, f"a file that can be written ({error.strerror})") from None
+    growth = curves()
+    for one in numbers(growth):
+        show(one, as_json)
+    draw(growth, drawn)
+
+
+def show(one: Figure, as_json: bool) -> None:
+    """One figure on a line."""
+    if as_json:
+        print(json.dumps(one), flush=True)
+        return
+    against = (
+        f"   {one['ratio']} x {one['baseline']} ({one['baseline_value']:,})"
+        if one["ratio"] is not None
+        else ""
+    )
+    print(f"{one['name']:44s} {one['value']:>14,} {one['unit']:12s}{against}", flush=True)
+
+
+PARTS = ("partition_sweep", "scaling", "checkers")
+__getattr__ = offers("capray.benchmarks", *PARTS)  # their figures stood here

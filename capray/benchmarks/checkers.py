@@ -1,0 +1,73 @@
+"""How fast the checkers are, for `capray bench`: growth of zones and search with the length of the
+history.
+
+Decides: what is timed.
+May not know: how figures are printed. Processor time, the best of three, histories made from seeds.
+"""
+
+from __future__ import annotations
+
+import gc
+import time
+from collections.abc import Callable
+from functools import partial
+from typing import Any
+
+from capray.benchmarks.baselines import Figure, growth
+from capray.benchmarks.history_generators import register_history
+from capray.checkers.linearizability.check import linearizable, linearizable_register
+from capray.checkers.specs.builtin import MODELS
+from capray.record.record import Operation
+
+
+def _rewritten(count: int) -> list[Operation]:
+    """A linearizable history whose values repeat, so that zones do not apply."""
+    ops = register_history(count)
+    for op in ops:
+        if op.f == "write":
+            op.value %= 50
+        elif op.result is not None:
+            op.result %= 50
+    return ops
+
+
+_search = partial(linearizable, model=MODELS["register"])
+GROWTH: tuple[tuple[str, tuple[int, ...], Callable[[int], list[Operation]], Any], ...] = (
+    ("zones_one_key", (1_000, 10_000, 100_000), register_history, linearizable_register),
+    (
+        "zones_100_keys",
+        (10_000, 100_000, 1_000_000),
+        partial(register_history, keys=100),
+        linearizable_register,
+    ),
+    ("search_one_key", (1_000, 4_000, 16_000), _rewritten, _search),
+)  # name, lengths, what makes a history, what checks it
+
+
+def bench(most_ops: int = 1_000_000) -> list[Figure]:
+    """Microseconds an operation at growing lengths. The baseline is the shortest one, so that a
+    ratio near 1 is linear growth."""
+    rows: list[Figure] = []
+    for name, lengths, make, check in GROWTH:
+        counts = [length for length in lengths if length <= most_ops]
+        points = ((count, _cost_us(check, make(count))) for count in counts)
+        rows += growth(f"check_{name}_{{}}", "us/operation", f"check_{name}_{{}}", points)
+    return rows
+
+
+checker_figures = bench  # what `capray bench` called it
+
+
+def _cost_us(check: Callable[[list[Operation]], Any], ops: list[Operation]) -> float:
+    """Processor time an operation, the best of three."""
+    best = float("inf")
+    for _ in range(3):
+        gc.collect()
+        gc.disable()
+        try:
+            began = time.process_time()
+            check(ops)
+            best = min(best, time.process_time() - began)
+        finally:
+            gc.enable()
+    return best * 1e6 / len(ops)

@@ -1,0 +1,1 @@
+"""Programming exercises (`exercise.py`) and the grading of submitted answers (`grading.py`)."""

@@ -1,0 +1,189 @@
+"""An exercise: a folder with a task, a policy with a hole, answers, and the checks made of them.
+
+    task.md         its first line is the title
+    policy.py       the lines that end with `# your turn` are the hole
+    answers.toml    the right answer, and wrong ones
+    checks/*.toml   stories that an answer is to survive
+
+Decides: that the right answer survives every check, and no wrong one all of them: against one that
+does a search finds another check. The policy as it is handed out counts as a wrong answer.
+May not know: pages, who hands in.
+"""
+
+from __future__ import annotations
+
+import re
+import textwrap
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from itertools import count
+from pathlib import Path
+
+import msgspec
+
+from capray.atomic_write import not_written, replace_file
+from capray.browser.runtime.break_policy import fails, search_for
+from capray.browser.runtime.user_policy import Slip, claims_of, guarded, policy_in
+from capray.errors import InputError, complaint, wrong
+from capray.scenario.toml_format import read_toml
+from capray.searching.generate import FAULTS
+from capray.text_files import read_text
+
+OURS = Path(__file__).parents[1] / "exercises"
+HOLE = re.compile(r"^(?P<indent> *).*# your turn *\n(?:.*# your turn *\n)*", re.MULTILINE)
+SIZES = (3, 4, 5)  # of the clusters of a grade, beside those that wrong answers name
+SCHEDULES = 500  # that are tried against a wrong answer
+
+
+class Wrong(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+    """What somebody may put into the hole, and on how many machines that goes wrong."""
+
+    answer: str
+    nodes: int = 3
+
+
+class Answers(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+    """answers.toml. `faults`: the kinds that an answer is to withstand, as for `capray search`."""
+
+    right: str
+    wrong: tuple[Wrong, ...] = ()
+    faults: tuple[str, ...] = ("cut",)
+
+
+class Exercise(msgspec.Struct, frozen=True, kw_only=True):
+    """All that a page knows of it, and so every student. `checks` are stories in TOML; `sizes` the
+    numbers of machines on which it is graded."""
+
+    name: str
+    title: str
+    task: str
+    code: str
+    claims: list[str]
+    faults: list[str]
+    sizes: list[int]
+    checks: list[str]
+
+
+def folders_in(folder: Path) -> list[Path]:
+    """The exercises of a course in the order of their names; or this one. Raises InputError."""
+    found = [folder] if (folder / "task.md").is_file() else []
+    found = found or sorted(task.parent for task in folder.glob("*/task.md"))
+    if not found:
+        accepts = "an exercise (task.md, policy.py, answers.toml), or a folder of exercises"
+        raise wrong("folder", str(folder), f"{accepts}; --new begins one")
+    return found
+
+
+def name_of(folder: Path) -> str:
+    """What an address calls it: its folder's name, without a number that gives the order."""
+    return re.sub(r"^\d+[-_](?=.)", "", folder.resolve().name)
+
+
+def read_exercise(folder: Path, made: Callable[[Path], object] | None = None) -> Exercise:
+    """An exercise with its checks; that runs its policy. With `made`, checks that a search finds
+    are written into the folder, and it is told of each. Raises InputError."""
+    title, _, task = read_text(folder / "task.md").strip().partition("\n")
+    if not title.strip("# "):
+        raise wrong("task", str(folder / "task.md"), "a text with its title in the first line")
+    code = read_text(folder / "policy.py").rstrip() + "\n"
+    if len(HOLE.findall(code)) != 1:
+        accepts = "a policy with one hole: lines one after the other that end with  # your turn"
+        raise wrong("policy", str(folder / "policy.py"), accepts)
+    answers = _answers(folder / "answers.toml")
+    with _about(str(folder / "policy.py")):
+        claims = claims_of(policy_in(code))
+    if not claims:
+        accepts = 'a policy that claims what `capray search` knows, such as claims = "linearizable"'
+        raise wrong("policy", str(folder / "policy.py"), accepts)
+    checks = []
+    for file in sorted(folder.glob("checks/*.toml")):
+        read_toml(file)  # which says where it is no TOML
+        checks.append(read_text(file))
+        _hold_to(checks[-1], f"{file}, with the right answer", filled(code, answers.right), claims)
+    found = _against_wrong_answers(folder, code, answers, claims, checks)
+    if made is not None:
+        for check in found:
+            made(_keep(folder / "checks", check))
+    return Exercise(
+        name=name_of(folder),
+        title=title.strip("# "),
+        task=task.strip(),
+        code=code,
+        claims=claims,
+        faults=list(answers.faults),
+        sizes=sorted({*SIZES, *(one.nodes for one in answers.wrong)}),
+        checks=[*checks, *found],
+    )
+
+
+def filled(code: str, answer: str) -> str:
+    """The code with this answer in its hole."""
+    lines = textwrap.dedent(answer).strip("\n") + "\n"
+    return HOLE.sub(lambda hole: textwrap.indent(lines, hole["indent"]), code)
+
+
+def _answers(file: Path) -> Answers:
+    raw = read_toml(file)
+    try:
+        answers = msgspec.convert(raw, Answers)
+    except msgspec.ValidationError as error:
+        known = {"": Answers.__struct_fields__, "wrong": Wrong.__struct_fields__}
+        raise InputError(f"{file}: {complaint('answers', raw, str(error), known)}") from None
+    if strange := [kind for kind in answers.faults if kind not in FAULTS]:
+        raise wrong(f"{file}: faults", strange[0], f"some of {', '.join(FAULTS)}")
+    return answers
+
+
+def _against_wrong_answers(
+    folder: Path, code: str, answers: Answers, claims: list[str], checks: list[str]
+) -> list[str]:
+    """A story against each wrong answer that all checks before it let pass."""
+    tried = [(f"{folder / 'policy.py'} as it is", code, 3)]
+    for one in answers.wrong:
+        called = f"{folder / 'answers.toml'}, wrong answer {one.answer.strip()!r}"
+        tried.append((called, filled(code, one.answer), one.nodes))
+    found: list[str] = []
+    for called, mistaken, nodes in tried:
+        with _about(called):
+            policy = policy_in(mistaken)
+            if any(fails(policy, check, claims) for check in (*checks, *found)):
+                continue
+            breach = search_for(policy, claims, nodes, schedules=SCHEDULES, faults=answers.faults)
+            if breach is None or not fails(policy, breach.story, claims):
+                advice = "name other faults or nodes, or write a check against it into checks/"
+                raise InputError(f"{SCHEDULES} schedules did not break it; {advice}")
+        right = f"{folder / 'answers.toml'}, the right answer"
+        _hold_to(breach.story, right, filled(code, answers.right), claims)
+        found.append(breach.story)
+    return found
+
+
+def _keep(folder: Path, check: str) -> Path:
+    """Write a check under a name that is free."""
+    names = (folder / f"found-{number}.toml" for number in count(1))
+    file = next(name for name in names if not name.exists())
+    try:
+        folder.mkdir(exist_ok=True)
+        replace_file(file, check)
+    except OSError as error:
+        raise not_written("folder", error) from None
+    return file
+
+
+def _hold_to(check: str, called: str, code: str, claims: list[str]) -> None:
+    """Raises InputError where this code does not survive a check."""
+    with _about(called):
+        if says := fails(policy_in(code), check, claims):
+            raise InputError(says)
+
+
+@contextmanager
+def _about(called: str) -> Iterator[None]:
+    """What goes wrong within is an InputError about this."""
+    try:
+        with guarded():
+            yield
+    except Slip as slip:
+        raise InputError(f"{called}: {slip.with_line()}".replace("\n", "; ")) from None
+    except InputError as error:
+        raise InputError(f"{called}: {error}") from None

@@ -1,0 +1,152 @@
+"""engine.js: Python as WebAssembly (Pyodide) with capray in it, as one script for any page.
+
+Decides: what it holds, and when it is built anew: whenever one of capray's files has changed.
+May not know: pages.
+
+It is one classic script, since a page that was opened as a file may neither fetch anything nor
+start a module as a worker.
+"""
+
+from __future__ import annotations
+
+import base64
+import gzip
+import hashlib
+import io
+import json
+import re
+import sysconfig
+import tarfile
+import tempfile
+import zipfile
+from collections.abc import Callable
+from pathlib import Path
+
+from capray.atomic_write import replace_file
+from capray.browser.packaging.pinned_packages import (
+    PYODIDE,
+    PYTHON,
+    WHEELS,
+    NoEngine,
+    cache,
+    fetched,
+    program,
+    run,
+)
+from capray.play.site.incidents import file_of, incidents
+
+ENGINE, LICENCES = "engine.js", "engine-licences.txt"
+PACKAGE = Path(__file__).parents[2]
+WEB = Path(__file__).parents[1] / "web"
+PACKED = (".py", ".toml", ".csv", ".json", ".txt")
+NOWHERE = "https://engine.invalid/"  # where Pyodide takes its parts to be; worker.js has them
+SCRIPT = """// capray, with Pyodide {version} (MPL-2.0; source: github.com/pyodide/pyodide).
+// {licences} beside this file has the licences of all its parts.
+globalThis.caprayEngine = {engine};
+"""
+NOTICE = """{engine} holds capray, and these parts by others.
+
+Pyodide {pyodide}, under the Mozilla Public License 2.0 (https://mozilla.org/MPL/2.0/). Its source
+is at https://github.com/pyodide/pyodide, under that version's tag. Of pyodide.mjs and
+pyodide.asm.mjs the exports and import.meta.url are replaced, so that they run as a classic script.
+
+CPython {python} and a part of its standard library, as Pyodide has built them, under the Python
+Software Foundation License. https://docs.python.org/{python}/license.html has it, and the
+licences of the software that CPython takes in. Copyright (c) 2001 Python Software Foundation.
+
+The runtime of Emscripten, with musl, both under the MIT License:
+https://github.com/emscripten-core/emscripten/blob/main/LICENSE
+"""
+
+
+def engine_files(tell: Callable[[str], object] = lambda text: None) -> dict[str, bytes]:
+    """The engine and its licences, by their names beside a page. `tell` is told what takes time.
+    Raises NoEngine."""
+    try:
+        sources = _sources()
+        stamp = hashlib.sha256(repr(sorted(sources.items())).encode()).hexdigest()[:16]
+        kept = {name: cache() / f"{stamp}-{name}" for name in (ENGINE, LICENCES)}
+        if all(file.is_file() for file in kept.values()):
+            return {name: file.read_bytes() for name, file in kept.items()}
+        built = _build(sources, tell)
+        for name, file in kept.items():
+            for older in cache().glob(f"*-{name}"):
+                older.unlink(missing_ok=True)
+            replace_file(file, built[name])
+    except OSError as error:
+        helps = "; XDG_CACHE_HOME names another place" * (str(cache()) in str(error.filename))
+        raise NoEngine(f"{error.filename}: {error.strerror}{helps}") from None
+    return built
+
+
+def _sources() -> dict[str, bytes]:
+    """capray's files and the incidents, by their places in the engine."""
+    files = {
+        file.relative_to(PACKAGE.parent).as_posix(): file
+        for file in PACKAGE.rglob("*")
+        if file.suffix in PACKED or file in (WEB / "worker.js", WEB / "pack.js")
+    }
+    stories = {f"capray/experiments/incidents/{name}.toml": file_of(name) for name in incidents()}
+    return {name: file.read_bytes() for name, file in {**files, **stories}.items()}
+
+
+def _build(sources: dict[str, bytes], tell: Callable[[str], object]) -> dict[str, bytes]:
+    node = program("node")
+    tell("the engine for browsers: its parts are fetched")
+    with tarfile.open(fileobj=io.BytesIO(fetched(PYODIDE))) as archive:
+        opened = {Path(one.name).name: archive.extractfile(one) for one in archive}
+        pyodide = {name: file.read() for name, file in opened.items() if file}
+    libraries: dict[str, bytes] = {}
+    for wheel in WHEELS:
+        with zipfile.ZipFile(io.BytesIO(fetched(wheel))) as packed:
+            libraries |= {name: packed.read(name) for name in packed.namelist()}
+    tell("the engine for browsers: it is built")
+    with tempfile.TemporaryDirectory() as name:
+        folder = Path(name)
+        for part, data in pyodide.items():
+            replace_file(folder / part, data)
+        with zipfile.ZipFile(folder / "sources.zip", "w") as packed:
+            for part, data in sorted({**sources, **libraries}.items()):
+                packed.writestr(part, data)
+        replace_file(folder / "pack.mjs", (WEB / "pack.js").read_bytes())
+        run([node, str(folder / "pack.mjs")], "node could not build it")
+        parts = {part: (folder / f"{part}.packed").read_bytes() for part in ("stdlib", "capray")}
+    lock = {**json.loads(pyodide["pyodide-lock.json"]), "packages": {}}
+    parts |= {"wasm": pyodide["pyodide.asm.wasm"], "lock": json.dumps(lock).encode()}
+    engine = {
+        "source": _worker(pyodide),
+        "parts": {
+            part: base64.b64encode(gzip.compress(data, 6, mtime=0)).decode()
+            for part, data in parts.items()
+        },
+    }
+    script = SCRIPT.format(version=PYODIDE.version, licences=LICENCES, engine=json.dumps(engine))
+    return {ENGINE: script.encode(), LICENCES: _licences(libraries).encode()}
+
+
+def _worker(pyodide: dict[str, bytes]) -> str:
+    """The worker's whole source: Pyodide's two modules as functions, and worker.js."""
+    exports = (
+        ("loadPyodide", "pyodide.mjs", r"export\{(\w+) as loadPyodide,.*"),
+        ("createPyodideModule", "pyodide.asm.mjs", r"export default (\w+);\s*$"),
+    )
+    parts = [f'const NOWHERE = "{NOWHERE}";', "globalThis.importScripts = undefined;"]
+    for name, file, export in exports:
+        body, found = re.subn(export, r"return \1;", pyodide[file].decode(), flags=re.DOTALL)
+        if found != 1:
+            raise NoEngine(f"Pyodide's {file} does not export {name} as it did")
+        parts.append(
+            f"const {name} = (() => {{{body.replace('import.meta.url', 'NOWHERE')}\n}})();"
+        )
+    return "\n".join([*parts, (WEB / "worker.js").read_text(encoding="utf-8")])
+
+
+def _licences(libraries: dict[str, bytes]) -> str:
+    parts = [NOTICE.format(engine=ENGINE, pyodide=PYODIDE.version, python=PYTHON)]
+    for wheel in WHEELS:
+        own = f"{wheel.name}-{wheel.version}.dist-info/"
+        texts = [data for name, data in libraries.items() if re.match(f"{own}.*LICENSE", name)]
+        parts.append(f"---- {wheel.name} {wheel.version}, {wheel.licence}\n\n{texts[0].decode()}")
+    if (python := Path(sysconfig.get_path("stdlib")) / "LICENSE.txt").is_file():
+        parts.append(f"---- Python\n\n{python.read_text(encoding='utf-8')}")
+    return "\n".join(parts)

@@ -1,0 +1,142 @@
+"""What the engine is built from: packages that npm and pip bring, pinned by version and hash.
+
+Decides: which they are, and where they are kept: once they are there, nobody is asked.
+May not know: what is made of them.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import os
+import shutil
+import subprocess
+import sys
+import tempfile
+from collections.abc import Sequence
+from importlib.util import find_spec
+from pathlib import Path
+from typing import NamedTuple
+
+from capray.atomic_write import replace_file
+
+PATIENCE_S = 10  # with a registry that does not answer
+LONGEST_S = 600  # of one program
+
+
+class NoEngine(Exception):
+    """The engine cannot be had here; why, and what helps, in a line."""
+
+
+class Package(NamedTuple):
+    name: str
+    version: str
+    licence: str
+    sha256: str
+
+
+# A wheel with compiled code fits one line of Pyodide alone: these change together.
+PYODIDE = Package(
+    "pyodide",
+    "314.0.8",
+    "MPL-2.0",
+    "9a52704e0ae5b07aaacb8e4fed9f1658e8024694a078695ea45ac79dee4cefcb",
+)
+PYTHON, PLATFORM = "3.14", "pyemscripten_2026_0_wasm32"
+WHEELS = (
+    Package(
+        "msgspec",
+        "0.23.0",
+        "BSD-3-Clause",
+        "1836f50ad87e7c56600b648a1b75c3bbcce62835cb1f489435fc5fee8d068831",
+    ),
+    Package(
+        "mpmath",
+        "1.4.1",
+        "BSD-3-Clause",
+        "dc4f0ea2304480d4a9a48a94c1020571558ade522b44a6912efac63a586e140f",
+    ),
+    Package(
+        "mypy_extensions",
+        "1.2.0",
+        "MIT",
+        "993e7a20aa5671eb41a7132cf555af30062da99729601601b9a8382b11cae768",
+    ),
+    Package(
+        "tomli_w",
+        "1.2.0",
+        "MIT",
+        "188306098d013b691fcadc011abd66727d3c414c571bb01b1a174ba8c983cf90",
+    ),
+)
+
+
+def cache() -> Path:
+    """Where packages and the engine are kept."""
+    return Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache") / "capray" / "browser"
+
+
+def fetched(package: Package) -> bytes:
+    """A package's file, from its registry where it is not kept yet. Raises NoEngine."""
+    kept = cache() / f"{package.name}-{package.version}"
+    if kept.is_file() and _is(package, data := kept.read_bytes()):
+        return data
+    with tempfile.TemporaryDirectory() as folder:
+        command = (_by_npm if package == PYODIDE else _by_pip)(package, folder)
+        run(command, f"{package.name} {package.version} could not be fetched")
+        data = b"".join(file.read_bytes() for file in Path(folder).iterdir())
+    if not _is(package, data):
+        raise NoEngine(f"{package.name} {package.version} came with another hash than is pinned")
+    kept.parent.mkdir(parents=True, exist_ok=True)
+    replace_file(kept, data)
+    return data
+
+
+def _is(package: Package, data: bytes) -> bool:
+    return hashlib.sha256(data).hexdigest() == package.sha256
+
+
+def _by_npm(package: Package, folder: str) -> list[str]:
+    patience = ["--fetch-retries=0", f"--fetch-timeout={PATIENCE_S * 1000}"]
+    quiet = ["--ignore-scripts", "--loglevel=error", "--no-update-notifier"]
+    wanted = f"{package.name}@{package.version}"
+    return [program("npm"), "pack", wanted, f"--pack-destination={folder}", *patience, *quiet]
+
+
+def _by_pip(package: Package, folder: str) -> list[str]:
+    if find_spec("pip") is None:
+        raise NoEngine("it takes pip to fetch its parts: install capray[browser]")
+    return [
+        *(sys.executable, "-m", "pip", "download", f"{package.name}=={package.version}"),
+        *("--no-deps", "--only-binary=:all:", "--implementation=cp", f"--dest={folder}"),
+        *(f"--python-version={PYTHON}", f"--platform={PLATFORM}"),
+        *("--retries=0", f"--timeout={PATIENCE_S}", "--quiet", "--disable-pip-version-check"),
+    ]
+
+
+def program(name: str) -> str:
+    """Where node or npm is. Raises NoEngine."""
+    if found := shutil.which(name):
+        return found
+    raise NoEngine(
+        f"it takes Node.js 18 or later with npm to build, and there is no {name} here "
+        "(apt install npm, brew install node, or conda install nodejs)"
+    )
+
+
+def run(command: Sequence[str], failed: str) -> None:
+    """Run a program. Raises NoEngine with `failed`, and the line in which the program says why."""
+    try:
+        done = subprocess.run(
+            command,
+            stdin=subprocess.DEVNULL,
+            capture_output=True,
+            encoding="utf-8",
+            errors="replace",
+            timeout=LONGEST_S,
+            check=False,
+        )
+    except subprocess.TimeoutExpired:
+        raise NoEngine(f"{failed} within {LONGEST_S} s") from None
+    if done.returncode:
+        why = done.stderr.strip().partition("\n")[0][:200] or f"exit status {done.returncode}"
+        raise NoEngine(f"{failed} ({why})")

@@ -1,0 +1,122 @@
+"""What breaks a policy, as a story that a visitor understands: found by a search, or given as a
+check.
+
+Decides: the words for what went wrong.
+May not know: pages, where the policy's code came from.
+"""
+
+from __future__ import annotations
+
+import tomllib
+from collections.abc import Sequence
+from typing import Any, NamedTuple
+
+from capray.browser.runtime.user_policy import Slip, slip_of
+from capray.errors import InputError
+from capray.measures.consistency.staleness import stale_reads
+from capray.measures.story_expectations import judge_answer, show_held
+from capray.record.record import Operation
+from capray.scenario.stories.steps import ASKS, Step, step_words
+from capray.scenario.stories.story import Story, story_from_dict, story_toml
+from capray.searching.api import Broken, withstands
+from capray.searching.claims import claim_named
+from capray.searching.counterexample import Find, read
+from capray.searching.evaluate import RUNS, complaint_of, run
+from capray.searching.finished_trial import Ended
+from capray.searching.generate import Schedule
+from capray.searching.story_conversion import story_of, with_letters
+from capray.theme import took
+
+OF_STALE_READS = ("linearizable", "regular", "no-lost-writes", "fresh-in-the-end")
+WORDS = {
+    "linearizable": "People are not told one truth: no single copy would have answered so",
+    "sequential": "People see the writes in different orders",
+    "regular": "Somebody reads what nobody should have read",
+    "no-lost-writes": "A write that was answered, or that somebody has read, is lost",
+    "fresh-in-the-end": "All is well again, and a machine still answers what is out of date",
+    "converges": "All is well again, and the copies never agree",
+    "eventual": "All is well again, and the machines still answer differently",
+    "answers": "Nothing is broken, and a machine gives no answer",
+    "answers-with-a-majority": "Most machines are there, and one of them gives no answer",
+}
+
+
+class Breach(NamedTuple):
+    """A story in TOML, without its policy, and what goes wrong in it."""
+
+    story: str
+    says: str
+
+
+def search_for(policy: str, claims: Sequence[str], nodes: int, **how: Any) -> Breach | None:
+    """The first schedule that breaks a claim, made small. `how`: as for `capray.search`.
+    Raises Slip where the policy's code raises."""
+    try:
+        withstands(policy, claims, nodes=nodes, **{"schedules": 0, **how})
+    except Broken as broken:
+        return _breach(broken.find, nodes)
+    return None
+
+
+def _breach(find: Find, nodes: int) -> Breach:
+    if find.claim == RUNS:  # there is no film of it: what led there is told beside the line
+        slip = slip_of(find.complaint)
+        steps = story_of(Schedule(find.scenario, find.seed), "", []).steps
+        led = "".join(f"\nafter: {step_words(step)}" for step in steps)
+        raise Slip(f"{slip}{led}", slip.line)
+    story = story_of(Schedule(_on_as_many(find, nodes), find.seed), "", [])
+    says = _in_words(find.claim, find.complaint, run(story.scenario(), story.seed), story)
+    setup = {name: value for name, value in story.setup.items() if name != "policy"}
+    told = Story(setup=setup, steps=story.steps, story=says, seed=story.seed)
+    return Breach(story_toml(told), says)
+
+
+def _on_as_many(find: Find, nodes: int) -> dict[str, Any]:
+    """A find's schedule on as many machines as were asked for, where it breaks there too: the
+    search has left out who is not needed."""
+    larger = {**find.scenario, "nodes": nodes}
+    try:
+        return larger if complaint_of(read(larger), find.seed, find.claim) else find.scenario
+    except InputError:  # a cut that names each machine
+        return find.scenario
+
+
+def fails(policy: str, check: str, claims: Sequence[str], seed: int | None = None) -> str:
+    """What a story in TOML has against a policy, or nothing: a claim that is broken, or an answer
+    that is not as its step expects. `seed`: in place of the story's."""
+    story = story_from_dict({**tomllib.loads(check), "policy": policy})
+    ended = run(story.scenario(), story.seed if seed is None else seed)
+    for claim in (*claims, *story.expect):
+        if complaint := claim_named(claim)[0](ended):
+            return _in_words(claim, complaint, ended, story)
+    for step in story.steps:
+        if step.do in ASKS and step.expect:
+            judged = judge_answer(step.expect, _asked_by(step, story, ended.record.history))
+            if not judged.holds:
+                words = step_words(step).partition(", expect")[0]
+                return f"The answer to “{words}” should be {step.expect}; it is: {judged.found}"
+    return ""
+
+
+def _asked_by(step: Step, story: Story, history: Sequence[Operation]) -> Operation:
+    names = story.node_names()
+    then = [op for op in history if (op.invoke, op.key) == (step.at_us, step.key)]
+    there = [op for op in then if op.node is not None and names[op.node] == step.on]
+    return next((op for op in there if op.f == step.do), then[0])
+
+
+def _in_words(claim: str, complaint: str, ended: Ended, story: Story) -> str:
+    history, names = ended.record.history, story.node_names()
+    stale = stale_reads(history) if claim in OF_STALE_READS else None
+    if not stale:
+        found = with_letters(complaint.splitlines()[0].removeprefix(f"not {claim}").lstrip(": "))
+        return WORDS.get(claim) or f"It does not keep “{claim}”" + f": {found}" * bool(found)
+    old, age_us = history[stale[0].position], stale[0].age_us
+    done = ("write", old.key, "ok", old.invoke - age_us)
+    newer = [
+        f"{show_held(op.value)} is written at {names[op.node or 0]}"
+        for op in history
+        if (op.f, op.key, op.type, op.complete) == done
+    ]
+    reads = f"{names[old.node or 0]} answers “{show_held(old.result)}”"
+    return f"{(newer or ['Something is written'])[0]}, but {took(age_us)} later {reads}"

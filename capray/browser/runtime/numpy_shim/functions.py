@@ -1,0 +1,190 @@
+"""numpy's functions, as far as capray calls them on its way from a story to films and measures."""
+
+from __future__ import annotations
+
+import builtins
+import math
+from bisect import bisect_left, bisect_right
+from collections.abc import Callable, Iterable, Sequence
+from contextlib import nullcontext
+from itertools import accumulate, pairwise
+from typing import Any
+
+from capray.browser.runtime.numpy_shim.arrays import Kind, Shape, asarray, each, ndarray
+
+NDArray = ndarray
+int32 = int64 = intp = uint64 = int
+float64, bool_ = float, bool
+
+
+class _Choice:
+    """`maximum` or `minimum`: of two arrays, or of all that came so far along the first axis."""
+
+    def __init__(self, does: Callable[[Any, Any], Any]) -> None:
+        self.does = does
+
+    def __call__(self, one: Any, other: Any, out: ndarray | None = None) -> Any:
+        found = each(self.does, one, other)
+        if out is None:
+            return found
+        out[:] = found
+        return out
+
+    def accumulate(self, given: ndarray) -> ndarray:
+        rows = accumulate(given, self.does if given.ndim == 1 else self)
+        return ndarray(asarray(list(rows)).values(), given.shape)
+
+
+maximum, minimum = _Choice(max), _Choice(min)
+
+
+# ---- making arrays -------------------------------------------------------------------------------
+def array(given: Any, dtype: Kind | None = None) -> ndarray:
+    return asarray(given, dtype).copy()
+
+
+ascontiguousarray = array
+
+
+def full(shape: int | Shape, value: Any, dtype: Kind | None = None) -> ndarray:
+    shape = (shape,) if isinstance(shape, int) else tuple(shape)
+    return ndarray([value if dtype is None else dtype(value)] * math.prod(shape), shape)
+
+
+def zeros(shape: int | Shape, dtype: Kind = float) -> ndarray:
+    return full(shape, 0, dtype)
+
+
+def ones(shape: int | Shape, dtype: Kind = float) -> ndarray:
+    return full(shape, 1, dtype)
+
+
+def arange(*ends: int, dtype: Kind | None = None) -> ndarray:
+    return asarray(range(*ends), dtype)
+
+
+def fromiter(given: Iterable[Any], dtype: Kind, count: int = -1) -> ndarray:
+    return ndarray(list(map(dtype, given)))
+
+
+def frombuffer(given: bytes, dtype: Kind) -> ndarray:
+    """Of one byte a value."""
+    if dtype is not bool:
+        raise TypeError("the stand-in for numpy reads bytes as flags only")
+    return fromiter(given, bool)
+
+
+def concatenate(parts: Sequence[Any]) -> ndarray:
+    arrays = [asarray(part) for part in parts]
+    values = [one for part in arrays for one in part.values()]
+    return ndarray(values, (sum(map(len, arrays)), *arrays[0].shape[1:]))
+
+
+def append(given: Any, more: Any) -> ndarray:
+    return ndarray(asarray(given).values() + asarray(more).values())
+
+
+def repeat(given: ndarray, counts: Any) -> ndarray:
+    return ndarray([one for some in each(lambda one, n: [one] * n, given, counts) for one in some])
+
+
+def array_split(given: ndarray, count: int) -> list[ndarray]:
+    each_has, longer = divmod(len(given), count)
+    ends = [part * each_has + min(part, longer) for part in range(count + 1)]
+    return [given[begin:end] for begin, end in pairwise(ends)]
+
+
+# ---- order ---------------------------------------------------------------------------------------
+def sort(given: Any) -> ndarray:
+    return ndarray(sorted(given))
+
+
+def argsort(given: Any, kind: str = "stable") -> ndarray:
+    values = list(given)
+    return ndarray(sorted(range(len(values)), key=values.__getitem__))
+
+
+def lexsort(keys: Sequence[ndarray]) -> ndarray:
+    return argsort(zip(*reversed(keys)))
+
+
+def unique(given: Any, return_inverse: bool = False) -> Any:
+    values = ndarray(sorted(set(asarray(given).values())))
+    return (values, searchsorted(values, given)) if return_inverse else values
+
+
+def searchsorted(line: Any, values: Any, side: str = "left") -> Any:
+    find, ordered = bisect_left if side == "left" else bisect_right, list(line)
+    return each(lambda one: find(ordered, one), values)
+
+
+# ---- counting ------------------------------------------------------------------------------------
+def shape(given: Any) -> Shape:
+    return asarray(given).shape
+
+
+def flatnonzero(given: Any) -> ndarray:
+    return ndarray(asarray(given).values()).nonzero()[0]
+
+
+def count_nonzero(given: Any) -> int:
+    return len(flatnonzero(given))
+
+
+def any(given: Any, axis: int | None = None) -> Any:
+    return asarray(given).any(axis)
+
+
+def argmin(given: Any) -> Any:
+    return asarray(given).argmin()
+
+
+def bincount(given: Any, weights: ndarray | None = None, minlength: int = 0) -> ndarray:
+    places = list(given)
+    counts = [0 if weights is None else 0.0] * max(minlength, max(places, default=-1) + 1)
+    for place, weight in zip(places, [1] * len(places) if weights is None else weights):
+        counts[place] += weight
+    return ndarray(counts)
+
+
+def cumsum(given: Any) -> ndarray:
+    return ndarray(list(accumulate(asarray(given).values(), initial=0))[1:])
+
+
+def diff(given: Any) -> ndarray:
+    values = list(given)
+    return ndarray([later - earlier for earlier, later in pairwise(values)])
+
+
+# ---- value by value ------------------------------------------------------------------------------
+def where(which: Any, one: Any, other: Any) -> Any:
+    return each(lambda is_one, yes, no: yes if is_one else no, which, one, other)
+
+
+def clip(given: Any, low: float, high: float) -> Any:
+    return minimum(maximum(given, low), high)
+
+
+def frompyfunc(does: Callable[..., Any], *_: int) -> Callable[..., Any]:
+    return lambda *given: each(does, *given)
+
+
+abs, exp = frompyfunc(builtins.abs), frompyfunc(math.exp)
+log = frompyfunc(lambda one: math.log(one) if one > 0 else math.nan if one else -math.inf)
+rint = frompyfunc(lambda one: float(round(one)))
+
+
+def interp(given: Any, at: Any, values: Any, left: float, right: float) -> Any:
+    xs, ys = list(at), list(values)
+
+    def between(x: float) -> Any:
+        if not xs[0] <= x < xs[-1]:
+            return left if x < xs[0] else right if x > xs[-1] else ys[-1]
+        i = bisect_right(xs, x) - 1
+        return (ys[i + 1] - ys[i]) / (xs[i + 1] - xs[i]) * (x - xs[i]) + ys[i]
+
+    return each(between, given)
+
+
+def errstate(**_: str) -> nullcontext[None]:
+    return nullcontext()

@@ -1,0 +1,120 @@
+"""A policy that is given as text: its class, its claims, and the line of a mistake in it.
+
+Decides: what such a text must hold, and how its mistakes are told.
+May not know: pages, exercises.
+"""
+
+from __future__ import annotations
+
+import ast
+import re
+import sys
+import warnings
+from collections.abc import Iterator
+from contextlib import contextmanager
+from types import ModuleType
+
+from capray.browser.runtime.loop_guard import AT, Loops, Stopped, reporting
+from capray.engines import watchdog
+from capray.errors import Failed, InputError, error_text, reason_of
+from capray.policies import load
+from capray.replica import Replica
+from capray.searching.claims import claim_named
+
+MODULE = "own_policy"  # as docs/own-policy.md names it: a story that is saved runs beside that file
+FILE = f"{MODULE}.py"
+LONGEST = 300  # characters of what a mistake says
+LOOPS = Loops()
+
+
+class Slip(Exception):
+    """What is wrong with the code, and where: its line, from 1 on; 0: at no line."""
+
+    def __init__(self, says: str, line: int = 0) -> None:
+        super().__init__(says)
+        self.line = line
+
+    def with_line(self) -> str:
+        return f"line {self.line}: {self}" if self.line else str(self)
+
+
+@contextmanager
+def guarded() -> Iterator[None]:
+    """Within it, whatever such code raises is a Slip, and so is that it never ends."""
+    before, watchdog.without_threads = watchdog.without_threads, LOOPS.begin
+    LOOPS.begin(lambda: None)
+    try:
+        with warnings.catch_warnings(record=True):
+            yield
+    except (Slip, InputError):
+        raise
+    except Stopped as stopped:
+        raise Slip(str(stopped), stopped.line) from None
+    except SyntaxError as error:
+        raise Slip(f"{type(error).__name__}: {error.msg}", error.lineno or 0) from None
+    except Failed as error:
+        raise slip_of(reason_of(str(error))) from None
+    except (Exception, SystemExit) as error:  # noqa: BLE001  whatever the code raises
+        raise slip_of(reason_of(error_text(error))) from None
+    finally:
+        watchdog.without_threads = before
+
+
+def slip_of(reason: str) -> Slip:
+    """Of a complaint that ends with its place, as `reason_of` gives it."""
+    place = re.search(r", (\S+\.py):(\d+)$", reason)
+    says = reason[: place.start()] if place else reason
+    return Slip(says[:LONGEST], int(place[2]) if place and place[1] == FILE else 0)
+
+
+def policy_in(code: str) -> str:
+    """Run this code as a module. Returns the name of its last policy. Raises Slip."""
+    module = sys.modules[MODULE] = ModuleType(MODULE)
+    vars(module).update({"__file__": FILE, AT: LOOPS.at})
+    load.cache_clear()
+    LOOPS.reached.clear()
+    with guarded():
+        tree = ast.parse(code, FILE)
+        _refuse_numpy(tree)
+        exec(compile(reporting(tree), FILE, "exec", dont_inherit=True), vars(module))  # noqa: S102
+        for part in reversed(tree.body):
+            policy = vars(module).get(part.name) if isinstance(part, ast.ClassDef) else None
+            if isinstance(policy, type) and issubclass(policy, Replica):
+                return _accepted(policy, part.lineno)
+    raise Slip("There is no policy here: it begins with  class Mine(Replica):")
+
+
+def _refuse_numpy(tree: ast.Module) -> None:
+    """What a page has under that name is a small part of it."""
+    for part in ast.walk(tree):
+        if isinstance(part, (ast.Import, ast.ImportFrom)):
+            names = [getattr(part, "module", None) or one.name for one in part.names]
+            if any(name.partition(".")[0] == "numpy" for name in names):
+                raise Slip("ModuleNotFoundError: No module named 'numpy'", part.lineno)
+
+
+def _accepted(policy: type[Replica], line: int) -> str:
+    """The name by which a scenario has it."""
+    missing = sorted(getattr(policy, "__abstractmethods__", ()))
+    needed = ("on_request", "on_message") if policy.MESSAGES else ("on_request",)
+    missing += [name for name in needed if getattr(policy, name) is getattr(Replica, name)]
+    if missing:
+        raise Slip(f"{policy.__name__} has no {' and no '.join(missing)}", line)
+    name = f"{MODULE}:{policy.__name__}"
+    try:
+        load(name)
+    except InputError as error:
+        raise Slip(str(error).removeprefix(f"policy: {name!r} is not accepted; "), line) from None
+    return name
+
+
+def claims_of(name: str) -> list[str]:
+    """Those parts of a policy's `claims`, between commas, that a search knows."""
+    known = []
+    for part in re.split(r"[,;]", load(name).claims):
+        try:
+            claim_named(part.strip())
+        except InputError:  # words for people
+            continue
+        known.append(part.strip())
+    return known

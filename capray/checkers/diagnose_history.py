@@ -1,0 +1,233 @@
+"""Common mistakes in recorded histories: would an invalid one be valid without them?
+
+Decides: which changes are tried, and the line that is said of each that helps.
+May not know: files, how a verdict is reached.
+Sources: Knossos' register models (a read of nil says nothing); jepsen.client (what timed out is
+`:info`; a `:fail` did not happen).
+
+Each change is tried by itself, first on the key that was refuted, then on the whole. What is said
+is what was found, no guess: with that change the history is valid.
+"""
+
+from __future__ import annotations
+
+import json
+import re
+from collections.abc import Callable, Iterator, Sequence
+from operator import attrgetter
+from typing import Any
+from unicodedata import normalize
+
+import msgspec
+
+from capray.checkers.specs.base import REGISTERS, Call, Model
+from capray.checkers.value_equality import canonical
+from capray.checkers.verdict import LONG_AGO_US, NEVER_US, end_of
+from capray.checkers.weak.jepsen_checks import asked_elsewhere
+from capray.errors import show_us
+from capray.record.record import Operation
+
+Ops = Sequence[Operation]
+Judge = Callable[[Ops, Any], bool]  # (operations, initial value): is it valid?
+_CLOCKS_MS = (1, 2, 5, 10, 20, 50)
+_MOST_INITIAL = 4
+_MOST_FAILED = 12
+_MOST_OPERATIONS = 100_000
+_ADDING = ("append", "add", "increment", "decrement", "enqueue")
+_FAIL = "fail is for what certainly did not happen, and what timed out is info"
+_NUMBER = re.compile(r"-?(?:0|[1-9][0-9]*)(?:\.[0-9]+)?")
+
+
+def excuses(
+    ops: Ops, model: Model, initial: Any, key: str | None, judge: Judge, real_time: bool = True
+) -> list[str]:
+    """A line for each change that makes the invalid `ops` valid. `key`: the one that was refuted.
+    `real_time`: the consistency that was asked for looks at the clock."""
+    if len(ops) > _MOST_OPERATIONS:
+        return []
+    one = [op for op in ops if op.key == key]
+
+    def helps(change: Callable[[Ops], Ops], start: Any = initial) -> bool:
+        return judge(change(one), start) and (len(one) == len(ops) or judge(change(ops), start))
+
+    changes = [*_as_numbers(one, helps), *_composed(one, helps), *_happened(one, model, helps)]
+    if real_time:
+        changes += _clocks(ops, helps)
+    if model.name in REGISTERS:
+        changes += [*_initial(one, initial, helps), *_unknown_reads(one, helps)]
+    else:
+        changes += _tried_again(one, max(op.process for op in ops) + 1, helps)
+    asked = asked_elsewhere(ops, model.name)
+    return [*changes, f"no more were asked than by {asked}"] if asked else changes
+
+
+Helps = Callable[..., bool]
+
+
+def _as_numbers(ops: Ops, helps: Helps) -> Iterator[str]:
+    """Text that is a number's."""
+    written = {
+        (_numeric(item), isinstance(item, str)): item for op in ops for item in _scalars(op.value)
+    }
+    read = [item for op in ops if op.type == "ok" for item in _scalars(op.result)]
+    pair = next(
+        (
+            (written[other], item)
+            for item in read
+            if (other := (_numeric(item), not isinstance(item, str))) in written
+        ),
+        None,
+    )
+    if pair is not None and helps(lambda some: [_numbers(op) for op in some]):
+        one, other = pair
+        yield f"text that is a number were one: {one!r} was written, and {other!r} was read"
+
+
+def _scalars(value: Any) -> Iterator[Any]:
+    if isinstance(value, (list, tuple)):
+        for item in value:
+            yield from _scalars(item)
+    elif isinstance(value, (str, int, float)) and not isinstance(value, bool):
+        yield value
+
+
+def _numeric(value: Any) -> Any:
+    if isinstance(value, (list, tuple)):
+        return [_numeric(item) for item in value]
+    if isinstance(value, str) and _NUMBER.fullmatch(value):
+        return canonical(float(value) if "." in value else int(value))
+    return canonical(value) if isinstance(value, float) else value
+
+
+def _numbers(op: Operation) -> Operation:
+    return msgspec.structs.replace(op, value=_numeric(op.value), result=_numeric(op.result))
+
+
+def _composed(ops: Ops, helps: Helps) -> Iterator[str]:
+    """Text whose accents stand apart from their letters, as some file systems and keyboards have
+    it."""
+
+    def plain(value: Any) -> Any:
+        if isinstance(value, (list, tuple)):
+            return [plain(item) for item in value]
+        return normalize("NFC", value) if isinstance(value, str) else value
+
+    def change(some: Ops) -> Ops:
+        return [
+            msgspec.structs.replace(op, value=plain(op.value), result=plain(op.result))
+            for op in some
+        ]
+
+    texts = {
+        item for op in ops for item in _scalars([op.value, op.result]) if isinstance(item, str)
+    }
+    if len(set(map(plain, texts))) < len(texts) and helps(change):
+        yield "accents were the same whether they are composed with their letter or stand apart"
+
+
+def _happened(ops: Ops, model: Model, helps: Helps) -> Iterator[str]:
+    """Updates that are told to have failed, and may have timed out."""
+    failed = [op for op in ops if op.type == "fail" and _updates(op, model)]
+    if not failed or not helps(lambda some: _unknown(some, None)):
+        return
+    for op in failed[:_MOST_FAILED]:
+        if helps(lambda some, op=op: _unknown(some, op)):
+            asked = "" if op.value is None else f" {op.value!r}"
+            why = f" ({op.error})" if op.error else ""
+            yield (
+                f"the {op.f}{asked} of process {op.process} at {op.invoke}, which is told to "
+                f"have failed{why}, had happened: {_FAIL}"
+            )
+            return
+    yield f"some of the {len(failed)} updates that are told to have failed had happened: {_FAIL}"
+
+
+def _tried_again(ops: Ops, process: int, helps: Helps) -> Iterator[str]:
+    """An update that a client's library sent twice; those that took longest are tried. `process`:
+    one that has asked nothing."""
+    updates = [op for op in ops if op.type == "ok" and op.f in _ADDING]
+    for op in sorted(updates, key=lambda op: op.invoke - (op.complete or 0))[:_MOST_FAILED]:
+        again = msgspec.structs.replace(op, process=process, result=None)
+        if helps(lambda some, again=again: sorted([*some, again], key=attrgetter("invoke"))):
+            asked = "" if op.value is None else f" {op.value!r}"
+            yield (
+                f"the {op.f}{asked} at {op.invoke} had happened twice: where a request is tried "
+                "again, each try is an operation, and one without an answer is info"
+            )
+            return
+
+
+def _updates(op: Operation, model: Model) -> bool:
+    call = Call(op.f, op.value, None, False)
+    return not model.problem(call) and not model.pure(model.prepare(call))
+
+
+def _unknown(ops: Ops, failed: Operation | None) -> Ops:
+    """The operations, with `failed` (None: all that failed) of unknown outcome."""
+    return [
+        msgspec.structs.replace(op, type="info", complete=None, result=None)
+        if op.type == "fail" and (failed is None or failed is op)
+        else op
+        for op in ops
+    ]
+
+
+def _clocks(ops: Ops, helps: Helps) -> Iterator[str]:
+    """Clocks that are a little apart, which is little beside the history's length."""
+    span = max((op.complete or op.invoke for op in ops), default=0) - min(
+        (op.invoke for op in ops), default=0
+    )
+    for apart_ms in _CLOCKS_MS:
+        if apart_ms * 4000 <= span and helps(lambda some, ms=apart_ms: widened(some, ms * 500)):
+            yield f"the clients' clocks were {show_us(apart_ms * 1000)} apart"
+            return
+
+
+def widened(ops: Ops, by_us: int) -> Ops:
+    """Each operation may have begun, and ended, so much earlier or later than told; those of one
+    process keep their order."""
+    last: dict[int, int] = {}
+    out = list(ops)
+    for i in sorted(range(len(ops)), key=lambda i: (ops[i].invoke, ops[i].complete or 0)):
+        op = ops[i]
+        begin = op.invoke - by_us
+        before = last.get(op.process)
+        if before is not None and (end := out[before].complete) is not None:
+            middle = ((ops[before].complete or 0) + op.invoke) // 2
+            out[before] = msgspec.structs.replace(out[before], complete=min(end, middle))
+            begin = max(begin, min(middle + 1, op.invoke))
+        complete = None if op.complete is None else op.complete + by_us
+        out[i] = msgspec.structs.replace(op, invoke=begin, complete=complete)
+        last[op.process] = i
+    return out
+
+
+def _initial(ops: Ops, initial: Any, helps: Helps) -> Iterator[str]:
+    """Values that were read before anything wrote them."""
+    begun = {canonical(op.value): op.invoke for op in reversed(ops) if op.f == "write"}
+    begun[canonical(initial)] = LONG_AGO_US
+    reads = [op for op in ops if op.f == "read" and op.type == "ok"]
+    early = [op for op in reads if end_of(op) < begun.get(canonical(op.result), NEVER_US)]
+    others = list({canonical(op.result): op.result for op in early}.values())
+    for value in others[:_MOST_INITIAL]:
+        if helps(lambda some: some, value):
+            yield (
+                f"the initial value were {json.dumps(value)}, not {json.dumps(initial)} (--initial)"
+            )
+
+
+def _unknown_reads(ops: Ops, helps: Helps) -> Iterator[str]:
+    if any(_reads_nothing(op) for op in ops) and helps(without_nil):
+        yield (
+            "a read of nil told nothing, as Knossos takes it; here it found no value "
+            "(--nil-unknown)"
+        )
+
+
+def _reads_nothing(op: Operation) -> bool:
+    return op.f == "read" and op.type == "ok" and op.result is None
+
+
+def without_nil(ops: Ops) -> list[Operation]:
+    """The operations but reads that answered nil."""
+    return [op for op in ops if not _reads_nothing(op)]

@@ -1,0 +1,47 @@
+"""Identifiers that must be given once: no answer comes twice, in any order.
+
+Decides: the verdict on a history of `generate`, the same at every consistency.
+May not know: files, budgets.
+Source: Jepsen's checker `unique-ids`, which Maelstrom's workload of that name uses.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Hashable, Sequence
+from typing import Any
+
+from capray.checkers.value_equality import canonical
+from capray.checkers.verdict import DISTINCT_ANSWERS, Evidence, Verdict, verdict_on
+from capray.record.record import Operation
+
+
+def distinct(
+    ops: Sequence[Operation], given: Any = None, consistency: str = "linearizable"
+) -> Verdict:
+    """The verdict; evidence is the first answer that had been given before. `given`: identifiers
+    that were taken before the history began."""
+    taken = frozenset(map(canonical, given or ()))
+    first: dict[tuple[str | None, Hashable], int] = {}
+    answered = [i for i, op in enumerate(ops) if op.type == "ok"]
+    for i in sorted(answered, key=lambda i: (ops[i].complete or 0, i)):
+        op = ops[i]
+        name = op.key, canonical(op.result)
+        if name[1] in taken or name in first:
+            proof = _again(ops, i, first.get(name))
+            return verdict_on(ops, consistency, DISTINCT_ANSWERS, proof)
+        first[name] = i
+    return verdict_on(ops, consistency, DISTINCT_ANSWERS)
+
+
+def _again(ops: Sequence[Operation], i: int, former: int | None) -> Evidence:
+    op = ops[i]
+    shown = [i] if former is None else [former, i]
+    before = "before the history began" if former is None else f"to process {ops[former].process}"
+    return Evidence(
+        problem=f"{op.result!r} was given to process {op.process}, and {before}",
+        key=op.key,
+        operations=shown,
+        offending=shown,
+        start_us=ops[shown[0]].invoke,
+        end_us=op.complete,
+    )

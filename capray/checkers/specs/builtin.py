@@ -1,0 +1,421 @@
+"""The table of models: registers, key-value pairs, counters, sets, lists, queues.
+
+Decides: legality and next state.
+May not know: time, concurrency, processes, how a search uses them.
+Sources: functions' names after Jepsen's workloads (register, cas-register, counter, set, queue,
+list-append on one object) and Porcupine's key-value test model (get / put / append, "" where
+nothing was put). The form of a model is contract.py's.
+"""
+
+from __future__ import annotations
+
+import importlib
+from collections.abc import Hashable, Iterable, Mapping
+from fractions import Fraction
+from typing import Any
+
+from capray.checkers.append_only_logs import LOG
+from capray.checkers.specs.base import ANY, ILLEGAL, SAME, Call, Model, Shape, State
+from capray.checkers.specs.jepsen import BANK, LOCK, UNIQUE_IDS, VERSIONED_REGISTER
+from capray.checkers.value_equality import canonical
+from capray.errors import wrong
+
+# ---- register, cas-register ----------------------------------------------------------------------
+
+
+def _register_prepare(call: Call) -> Call:
+    """A compare-and-set that compared and did not set (`result` false) is a check that the state
+    differs; else it needs its old value. A delete is a write of null."""
+    if call.f == "read":
+        return Call("read", None, canonical(call.result), call.known)
+    if call.f == "delete":
+        return Call("write", None, None, True)
+    if call.f == "write":
+        return Call("write", canonical(call.value), None, True)
+    pair = call.value
+    if not isinstance(pair, (list, tuple)) or len(pair) != 2:
+        raise wrong("value of a cas", pair, "[old, new]")
+    return Call("cas", canonical(pair), call.known and call.result is False, True)
+
+
+def _register_step(state: Any, call: Call) -> State:
+    if call.f == "write":
+        return call.value
+    if call.f == "read":
+        return state if call.known and state == call.result else ILLEGAL
+    old, new = call.value
+    if call.result:
+        return state if state != old else ILLEGAL
+    return new if state == old else ILLEGAL
+
+
+def _register_pure(call: Call) -> bool:
+    return call.f == "read" or (
+        call.f == "cas" and (bool(call.result) or call.value[0] == call.value[1])
+    )
+
+
+def _register_shape(call: Call) -> Shape | None:
+    if call.f == "write":
+        return Shape(ANY, call.value)
+    if call.f == "read":
+        return Shape(call.result, SAME)
+    old, new = call.value
+    return None if call.result else Shape(old, SAME if old == new else new)
+
+
+def _register_problem(call: Call) -> str:
+    pair = call.value
+    if call.f == "cas" and not (isinstance(pair, (list, tuple)) and len(pair) == 2):
+        return f"value: {pair!r} is not accepted; a cas takes [old, new]"
+    return ""
+
+
+# ---- kv ------------------------------------------------------------------------------------------
+
+
+def _text(value: Any) -> Any:
+    """A missing key reads as the empty string; what is put need not be text."""
+    return "" if value is None else canonical(value)
+
+
+def _kv_prepare(call: Call) -> Call:
+    if call.f == "get":
+        return Call("get", None, _text(call.result), call.known)
+    return Call(call.f, _text(call.value), None, True)
+
+
+def _kv_step(state: Any, call: Call) -> State:
+    if call.f == "get":
+        return state if call.known and state == call.result else ILLEGAL
+    return call.value if call.f == "put" else f"{state}{call.value}"
+
+
+def _kv_lost(state: State, call: Call) -> bool:
+    """Appends only lengthen."""
+    return state != call.result and not str(call.result).startswith(str(state))
+
+
+def _kv_problem(call: Call) -> str:
+    if call.f == "append" and not isinstance(call.value, (str, type(None))):
+        return f"value: {call.value!r} is not accepted; an append to kv takes text"
+    return ""
+
+
+# ---- counter -------------------------------------------------------------------------------------
+
+_SIGN = {"add": 1, "increment": 1, "decrement": -1}
+_CLOSE = Fraction(1, 10**9)  # stores add up floating-point numbers, each in an order of its own
+
+
+def _number(value: Any) -> int | Fraction:
+    """Whole numbers as they are, others exactly as they are written: sums must not depend on their
+    order. Nothing is 0."""
+    if isinstance(value, float):
+        return int(value) if value.is_integer() else Fraction(repr(value))
+    return 0 if value is None else value
+
+
+def _counter_prepare(call: Call) -> Call:
+    if call.f == "read":
+        return Call("read", None, _number(call.result), call.known)
+    amount = 1 if call.value is None else _number(call.value)
+    return Call("add", _SIGN[call.f] * amount, None, True)
+
+
+def _is_total(state: Any, answer: Any) -> bool:
+    return bool(
+        state == answer
+        or (
+            not (isinstance(state, int) and isinstance(answer, int))
+            and abs(state - answer) <= _CLOSE * max(1, abs(state))
+        )
+    )
+
+
+def _counter_step(state: Any, call: Call) -> State:
+    if call.f == "read":
+        return state if call.known and _is_total(state, call.result) else ILLEGAL
+    return state + call.value
+
+
+def _counter_lost(state: Any, call: Call) -> bool:
+    """Additions of what is not negative never lower it."""
+    return bool(state > call.result) and not _is_total(state, call.result)
+
+
+def _counter_problem(call: Call) -> str:
+    field, number = ("result", call.result) if call.f == "read" else ("value", call.value)
+    if isinstance(number, (int, float, type(None))) and not isinstance(number, bool):
+        return ""
+    return f"{field}: {number!r} is not accepted; a counter takes and gives numbers"
+
+
+# ---- set -----------------------------------------------------------------------------------------
+
+
+def _members(value: Any) -> frozenset[Hashable]:
+    return frozenset(map(canonical, value or ()))
+
+
+def _set_prepare(call: Call) -> Call:
+    """An answer that names a member twice (here: None) is no set's answer."""
+    if call.f == "read":
+        members = _members(call.result)
+        return Call(
+            "read", None, members if len(members) == len(call.result or ()) else None, call.known
+        )
+    if call.f == "contains":
+        return Call("contains", canonical(call.value), bool(call.result), call.known)
+    return Call(call.f, canonical(call.value), None, True)
+
+
+def _set_step(state: Any, call: Call) -> State:
+    if call.f == "read":
+        return state if call.known and state == call.result else ILLEGAL
+    if call.f == "contains":
+        return state if call.known and (call.value in state) is call.result else ILLEGAL
+    return state | {call.value} if call.f == "add" else state - {call.value}
+
+
+def _set_lost(state: Any, call: Call) -> bool:
+    """Additions never take a member away."""
+    if call.f == "contains":
+        return call.value in state and not call.result
+    return call.result is None or not state <= call.result
+
+
+_LOW = 64  # bits of a packed set's state below those of its elements
+
+
+def _packed_set() -> Model:
+    """A set whose states are whole numbers, a bit an element: of ten thousand elements it takes a
+    kilobyte, not a megabyte. The lowest bits are a checksum of the elements, since Python's hash of
+    2**n - 1 has 61 values only."""
+    number: dict[Hashable, int] = {}
+
+    def word(n: int) -> int:
+        return 1 << n + _LOW | hash((n, _LOW)) & (1 << _LOW) - 1
+
+    def packed(members: Iterable[Hashable]) -> int:
+        state = 0
+        for member in members:
+            state ^= word(number.setdefault(member, len(number)))
+        return state
+
+    def prepare(call: Call) -> Call:
+        plain = _set_prepare(call)
+        if call.f == "read":
+            held = None if plain.result is None else packed(plain.result)
+            return Call("read", None, held, plain.known)
+        n = number.setdefault(plain.value, len(number))
+        return Call(call.f, n, plain.result, plain.known)
+
+    def step(state: int, call: Call) -> State:
+        if call.f == "read":
+            return state if call.known and state == call.result else ILLEGAL
+        there = bool(state >> call.value + _LOW & 1)
+        if call.f == "contains":
+            return state if call.known and there is call.result else ILLEGAL
+        return state if there is (call.f == "add") else state ^ word(call.value)
+
+    def lost(state: int, call: Call) -> bool:
+        if call.f == "contains":
+            return bool(state >> call.value + _LOW & 1) and not call.result
+        return call.result is None or bool((state & ~call.result) >> _LOW)
+
+    def revives(remove: Call, call: Call) -> bool:
+        if call.f == "contains":
+            return bool(remove.value == call.value)
+        return call.result is None or not call.result >> remove.value + _LOW & 1
+
+    return MODELS["set"]._replace(
+        step=step,
+        start=lambda initial: packed(_members(initial)),
+        prepare=prepare,
+        lost=lost,
+        revives=revives,
+        packed=None,
+    )
+
+
+# ---- list-append, queue --------------------------------------------------------------------------
+
+
+def _list_problem(call: Call) -> str:
+    """Sets and lists are read whole."""
+    if call.f != "read" or isinstance(call.result, (list, tuple, type(None))):
+        return ""
+    return f"result: {call.result!r} is not accepted; a read gives a list of all that it found"
+
+
+def _items(value: Any) -> tuple[Hashable, ...]:
+    return tuple(map(canonical, value or ()))
+
+
+def _list_prepare(call: Call) -> Call:
+    if call.f == "read":
+        return Call("read", None, _items(call.result), call.known)
+    return Call("append", canonical(call.value), None, True)
+
+
+def _list_step(state: Any, call: Call) -> State:
+    if call.f == "read":
+        return state if call.known and state == call.result else ILLEGAL
+    return (*state, call.value)
+
+
+def _list_lost(state: Any, call: Call) -> bool:
+    """Appends only lengthen."""
+    return bool(call.result[: len(state)] != state)
+
+
+def _queue_prepare(call: Call) -> Call:
+    if call.f == "enqueue":
+        return Call("enqueue", canonical(call.value), None, True)
+    return Call("dequeue", None, canonical(call.result), call.known)
+
+
+def _queue_step(state: Any, call: Call) -> State:
+    """First in, first out; a dequeue that answers null found it empty."""
+    if call.f == "enqueue":
+        return (*state, call.value)
+    if not state:
+        return state if call.known and call.result is None else ILLEGAL
+    return state[1:] if not call.known or state[0] == call.result else ILLEGAL
+
+
+def _queue_pure(call: Call) -> bool:
+    return call.f == "dequeue" and call.known and call.result is None
+
+
+def _reads(call: Call) -> bool:
+    return call.f in ("read", "get", "contains")
+
+
+def _puts(call: Call) -> bool:
+    return call.f == "put"
+
+
+def _put_revives(put: Call, get: Call) -> bool:
+    """What is read after a put begins with what was put."""
+    return str(get.result).startswith(str(put.value))
+
+
+def _lowers(call: Call) -> bool:
+    return call.f == "add" and call.value < 0
+
+
+def _removes(call: Call) -> bool:
+    return call.f == "remove"
+
+
+def _remove_revives(remove: Call, call: Call) -> bool:
+    """What must go is what the answer does not have."""
+    if call.f == "contains":
+        return bool(remove.value == call.value)
+    return call.result is None or remove.value not in call.result
+
+
+_REGISTER = Model(
+    "register",
+    ("read", "write", "delete"),
+    None,
+    _register_step,
+    canonical,
+    _register_prepare,
+    _register_pure,
+    _register_shape,
+    problem=_register_problem,
+)
+_KV = Model(
+    "kv",
+    ("get", "put", "append"),
+    "",
+    _kv_step,
+    _text,
+    _kv_prepare,
+    _reads,
+    lost=_kv_lost,
+    reset=_puts,
+    revives=_put_revives,
+    problem=_kv_problem,
+)
+
+# The table of models: a new one is a record and a line here.
+MODELS: Mapping[str, Model] = {
+    model.name: model
+    for model in (
+        _REGISTER,
+        _REGISTER._replace(name="cas-register", functions=("read", "write", "cas", "delete")),
+        _KV,
+        _KV._replace(name="kv-append"),
+        Model(
+            "counter",
+            ("read", "add", "increment", "decrement"),
+            0,
+            _counter_step,
+            _number,
+            _counter_prepare,
+            _reads,
+            lost=_counter_lost,
+            reset=_lowers,
+            problem=_counter_problem,
+        ),
+        Model(
+            "set",
+            ("read", "add", "remove", "contains"),
+            None,
+            _set_step,
+            _members,
+            _set_prepare,
+            _reads,
+            lost=_set_lost,
+            reset=_removes,
+            revives=_remove_revives,
+            problem=_list_problem,
+            packed=_packed_set,
+        ),
+        Model(
+            "list-append",
+            ("read", "append"),
+            None,
+            _list_step,
+            _items,
+            _list_prepare,
+            _reads,
+            lost=_list_lost,
+            problem=_list_problem,
+        ),
+        Model(
+            "queue", ("enqueue", "dequeue"), None, _queue_step, _items, _queue_prepare, _queue_pure
+        ),
+        LOG,
+        LOCK,
+        BANK,
+        UNIQUE_IDS,
+        VERSIONED_REGISTER,
+    )
+}
+
+
+_ALSO = {"mutex": "lock"}  # as Knossos calls it
+
+
+def model_named(name: str) -> Model:
+    """A built-in model, or a user's own as `package.module:name`. Raises InputError naming what is
+    accepted."""
+    name = _ALSO.get(name, name)
+    if name in MODELS:
+        return MODELS[name]
+    module, colon, attribute = name.partition(":")
+    accepts = f"one of {', '.join(MODELS)}, or package.module:name of a capray.checkers.specs.builtin.Model"
+    if not colon:
+        raise wrong("model", name, accepts)
+    try:
+        model = getattr(importlib.import_module(module), attribute)
+    except (ImportError, AttributeError, ValueError):
+        raise wrong("model", name, accepts) from None
+    if not isinstance(model, Model):
+        raise wrong("model", name, accepts)
+    return model

@@ -1,0 +1,155 @@
+"""The model of a history, guessed from the names and the values of its operations.
+
+Decides: what is inferred where nobody names a model; which workloads no model judges.
+May not know: files, checkers.
+Sources: the workloads of jepsen.tests (adya, bank, causal, causal-reverse, cycle.append, cycle.wr,
+kafka, linearizable-register, long-fork), of jepsen.etcd (versioned registers) and of Maelstrom
+(broadcast, echo, g-counter, g-set, kafka, lin-kv, pn-counter, txn-*, unique-ids).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping, Sequence
+from typing import Any
+
+from capray.checkers.specs.builtin import MODELS
+from capray.checkers.specs.jepsen import balances
+from capray.errors import InputError
+from capray.record.record import Operation
+
+# What a model has that those before it do not: one of these in a history tells it from them.
+_TELLING: tuple[tuple[str, set[str]], ...] = (
+    ("register", {"read", "write"}),
+    ("cas-register", {"cas"}),
+    ("kv", {"get", "put"}),
+    ("queue", {"enqueue", "dequeue"}),
+    ("list-append", {"append"}),
+    ("log", {"poll"}),
+    ("counter", {"increment", "decrement"}),
+    ("set", {"remove", "contains"}),
+    ("lock", {"acquire", "release"}),
+    ("bank", {"transfer"}),
+    ("unique-ids", {"generate"}),
+)
+
+# An operation that only these workloads have, and what no model says of them.
+_UNJUDGED: Mapping[str, str] = {
+    "range": "the reports of etcd's robustness tests (range, txn): transactions over revisions",
+    "txn": "transactions as one object: `capray check` judges their isolation",
+    "broadcast": "Maelstrom's broadcast: it asks that messages arrive, not for an order",
+    "echo": "Maelstrom's echo",
+    "read-init": "Jepsen's causal",
+    "insert": "Jepsen's adya",
+    "drain": "Jepsen's total-queue: write each element that a drain gave as a dequeue",
+}
+
+
+def infer_model(ops: Sequence[Operation], file: str = "history") -> str:
+    """The built-in model whose functions these are. Raises InputError where no model, or more than
+    one, has them all, and where the values are those of another workload."""
+    functions = {op.f for op in ops}
+    for f, workload in _UNJUDGED.items():
+        if f in functions:
+            raise InputError(f"{file}: no built-in model judges {workload}; {_accepted()}")
+    happened = [op for op in ops if op.type != "fail"]
+    for is_of, workload in _SHAPES:
+        if functions <= {"read", "write"} and is_of(happened):
+            raise InputError(f"{file}: this is no register but {workload}; {_accepted()}")
+    if functions <= {"read", "write", "cas"} and _counts_versions(happened):
+        return "versioned-register"
+    if functions == {"append"} and _are_offsets([op.result for op in happened if op.type == "ok"]):
+        return "log"
+    if functions == {"read"} and any(map(_are_balances, _answers(happened))):
+        return "bank"
+    for name, some in _TELLING:
+        all_ = set(MODELS[name].functions)
+        if functions <= all_ and (functions & some or not functions):
+            return name
+    if functions <= {"read", "add"}:
+        return "set" if _adds_elements(happened) else "counter"
+    strange = sorted(functions - {f for model in MODELS.values() for f in model.functions})
+    way = f"; --columns read={strange[0]} says that one is a read, and so on" if strange else ""
+    raise InputError(
+        f"{file}: no model has the operations {', '.join(sorted(functions))}; {_accepted()}{way}"
+    )
+
+
+def _accepted() -> str:
+    return f"there are {', '.join(MODELS)}, and --model package.module:name for one of your own"
+
+
+# ---- by values -----------------------------------------------------------------------------------
+
+
+def _answers(ops: Sequence[Operation]) -> list[Any]:
+    return [op.result for op in ops if op.f == "read" and op.type == "ok"]
+
+
+def _are_balances(answer: Any) -> bool:
+    """Whether an answer has a number for each of several accounts."""
+    return isinstance(answer, dict) and len(answer) > 1 and balances(answer) is not None
+
+
+def _are_offsets(answers: Sequence[Any]) -> bool:
+    """Whether appends were told where their records are: a log that nobody read."""
+    return bool(answers) and {type(answer) for answer in answers} == {int}
+
+
+def _adds_elements(ops: Sequence[Operation]) -> bool:
+    return any(isinstance(answer, list) for answer in _answers(ops)) or any(
+        not isinstance(op.value, (int, float, type(None))) for op in ops if op.f == "add"
+    )
+
+
+def _is_micro_operation(item: Any) -> bool:
+    return (
+        isinstance(item, list)
+        and len(item) == 3
+        and isinstance(item[0], str)
+        and item[0].lstrip(":") in ("r", "w", "append")
+    )
+
+
+def _has_micro_operations(ops: Sequence[Operation]) -> bool:
+    """Are all values lists of `[:w key value]` and `[:r key value]`?"""
+    values = [op.result if op.f == "read" and op.type == "ok" else op.value for op in ops]
+    return bool(values) and all(
+        isinstance(value, list) and value and all(map(_is_micro_operation, value))
+        for value in values
+    )
+
+
+def _reads_all_writes(ops: Sequence[Operation]) -> bool:
+    """Are single values written, and lists of them read?"""
+    answers = [answer for answer in _answers(ops) if answer is not None]
+    written = [op.value for op in ops if op.f == "write"]
+    known = set(map(repr, written))
+    return (
+        bool(written)
+        and bool(answers)
+        and not any(isinstance(value, (list, dict)) for value in written)
+        and all(
+            isinstance(answer, list) and all(repr(item) in known for item in answer)
+            for answer in answers
+        )
+    )
+
+
+_SHAPES: tuple[tuple[Callable[[Sequence[Operation]], bool], str], ...] = (
+    (
+        _has_micro_operations,
+        "Jepsen's long-fork: its values are transactions (--model transactions)",
+    ),
+    (_reads_all_writes, "Jepsen's causal-reverse: a read gives all values written so far"),
+)
+
+
+def _counts_versions(ops: Sequence[Operation]) -> bool:
+    """Is every value a pair [version, value], its version unknown before the answer?"""
+    asked = [op.value for op in ops if op.f != "read"]
+    pairs = [*asked, *(answer for answer in _answers(ops) if answer is not None)]
+    return (
+        bool(asked)
+        and all(isinstance(pair, list) and len(pair) == 2 for pair in pairs)
+        and all(pair[0] is None for pair in asked)
+    )

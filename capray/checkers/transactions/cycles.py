@@ -1,0 +1,179 @@
+"""Circles of transactions of which each must come before the next.
+
+Decides: which transactions lie on a circle that a level forbids, and which circle is shown.
+May not know: keys, values, why a link is there.
+Sources: Tarjan, "Depth-first search and linear graph algorithms", 1972.
+
+Under snapshot isolation a transaction is two nodes, its beginning and its commit. It begins after
+the commit of what it saw or overwrote, and before the commit of what it did not see.
+Real time is a chain of marks, one for each completion, in place of a link for each pair.
+"""
+
+from __future__ import annotations
+
+from bisect import bisect_left
+from collections import defaultdict, deque
+from collections.abc import Iterable, Sequence
+from itertools import chain
+
+from capray.checkers.transactions.anomalies import REAL_TIME, RW, SESSION, Edge, Level
+from capray.checkers.verdict import NEVER_US, end_of
+from capray.record.record import Operation
+
+_LENGTHS = (2, 3, 4, 6, 10, 20)  # short circles are looked for first: most are
+_STEPS_AN_EDGE, _LEAST_STEPS = 4, 20_000  # of the search for the shortest
+
+
+class Graph:
+    """What must come before what, at one level, among some transactions. `after`: the nodes that
+    follow each; `times`: about when each was."""
+
+    def __init__(
+        self, ops: Sequence[Operation], members: Sequence[int], edges: Iterable[Edge], level: Level
+    ) -> None:
+        self.members, self.width = members, 1 + level.snapshots
+        self.begin = begin = {at: self.width * number for number, at in enumerate(members)}
+        self.after: list[list[int]] = [[] for _ in range(self.width * len(members))]
+        self.times: list[int] = []
+        for at in members:
+            if level.snapshots:
+                self.after[begin[at]].append(begin[at] + 1)
+                self.times.append(ops[at].invoke)
+            self.times.append(ops[at].complete or ops[at].invoke)
+        for edge in edges:
+            if edge[2] in level.links and edge[0] in begin and edge[1] in begin:
+                source, target = self.nodes_of(edge)
+                self.after[source].append(target)
+        if REAL_TIME in level.links:
+            self._mark_time(ops)
+
+    def nodes_of(self, edge: Edge) -> tuple[int, int]:
+        source, target, commit = self.begin[edge[0]], self.begin[edge[1]], self.width - 1
+        return (source, target + commit) if edge[2] == RW else (source + commit, target)
+
+    def _mark_time(self, ops: Sequence[Operation]) -> None:
+        ended = sorted((end_of(ops[at]), node) for at, node in self.begin.items())
+        ends, first = [end for end, _ in ended if end < NEVER_US], len(self.after)
+        self.after += [[mark + 1] for mark in range(first, first + len(ends) - 1)] + [[]]
+        self.times += ends or [0]
+        for mark, (_, node) in enumerate(ended[: len(ends)], first):
+            self.after[node].append(mark)
+        for at, node in self.begin.items():
+            if earlier := bisect_left(ends, ops[at].invoke):
+                self.after[first + earlier - 1].append(node)
+
+    def knots(self) -> list[list[int]]:
+        """The transactions of each part in which all nodes lie on circles with one another."""
+        marks = self.width * len(self.members)
+        return [
+            sorted({self.members[node // self.width] for node in part if node < marks})
+            for part in components(self.after)
+        ]
+
+
+def components(after: Sequence[Sequence[int]]) -> list[list[int]]:
+    """The strongly connected components that have more than one node."""
+    done = len(after) + 1
+    low, stack, found = [0] * len(after), list[int](), list[list[int]]()
+    for root in range(len(after)):
+        if low[root]:
+            continue
+        stack.append(root)
+        low[root] = 1
+        path = [(root, 1, iter(after[root]))]  # a node, its place on the stack, what is left to see
+        while path:
+            node, place, others = path[-1]
+            for other in others:
+                if not low[other]:
+                    stack.append(other)
+                    low[other] = len(stack)
+                    path.append((other, len(stack), iter(after[other])))
+                    break
+                low[node] = min(low[node], low[other])
+            else:
+                path.pop()
+                if low[node] < place:
+                    low[path[-1][0]] = min(low[path[-1][0]], low[node])
+                    continue
+                if len(stack) > place:
+                    found.append(stack[place - 1 :])
+                while len(stack) >= place:
+                    low[stack.pop()] = done
+    return found
+
+
+Place = tuple[int, bool]  # a transaction, and whether no rw may leave it, since one led there
+
+
+class Finder:
+    """Looks for circles within one knot. One step of real time is enough: where a circle has two,
+    a..b then c..d then a, b ended before a began or d before c did."""
+
+    def __init__(self, ops: Sequence[Operation], edges: Sequence[Edge], level: Level) -> None:
+        """`edges`: those within the knot that the level has."""
+        self.ops, self.level = ops, level
+        self.out: dict[int, list[Edge]] = defaultdict(list)
+        for edge in edges:
+            self.out[edge[0]].append(edge)
+        self.steps = _LEAST_STEPS + _STEPS_AN_EDGE * len(edges)
+
+    def shortest(self) -> list[Edge]:
+        """The shortest circle; where that takes too long to be sure of, a short one."""
+        starts = sorted(self.out, key=lambda at: self.ops[at].invoke)
+        best: list[Edge] = []
+        for length in (*_LENGTHS, len(starts) + 1):
+            for start in starts:
+                if self.steps <= 0 or len(best) == 2:
+                    break
+                best = self._through(start, len(best) - 1 if best else length, {}) or best
+            if best:
+                return _joined(best)
+        # Any will do. Who began later may close by the clock whatever an earlier one may: so no
+        # place needs to be seen twice.
+        seen: dict[Place, tuple[Place, Edge]] = {}
+        by_time = (self._through(start, NEVER_US, seen) for start in reversed(starts))
+        by_data = (self._through(start, NEVER_US, {}) for start in starts)
+        circles = chain(by_time if REAL_TIME in self.level.links else (), by_data)
+        return _joined(next(filter(None, circles)))
+
+    def _through(self, start: int, most: int, came: dict[Place, tuple[Place, Edge]]) -> list[Edge]:
+        """The shortest circle through a transaction, of at most so many links; none where there is
+        none. `came`: where the search has been, and by which way."""
+        home, ops = (start, False), self.ops
+        begins = ops[start].invoke if REAL_TIME in self.level.links else -NEVER_US
+        front = deque([(home, 1)])
+
+        def closed(place: Place, last: Edge) -> list[Edge]:
+            circle = [last]
+            while place != home:
+                place, edge = came[place]
+                circle.append(edge)
+            return circle[::-1]
+
+        while front:
+            place, length = front.popleft()
+            at, came_by_rw = place
+            if end_of(ops[at]) < begins:
+                return closed(place, (at, start, REAL_TIME, None))
+            for edge in self.out.get(at, ()):
+                self.steps -= 1
+                then = (edge[1], self.level.snapshots and edge[2] == RW)
+                if came_by_rw and edge[2] == RW:
+                    continue
+                if then == home:
+                    return closed(place, edge)
+                if then not in came and length < most:
+                    came[then] = (place, edge)
+                    front.append((then, length + 1))
+        return []
+
+
+def _joined(circle: Sequence[Edge]) -> list[Edge]:
+    """The same circle, with one link for several of a session in a row."""
+    turn = next(i for i, edge in enumerate(circle) if edge[2] != SESSION)
+    joined: list[Edge] = []
+    for edge in (*circle[turn:], *circle[:turn]):
+        if edge[2] == SESSION == (joined[-1][2] if joined else ""):
+            edge = (joined.pop()[0], edge[1], SESSION, None)
+        joined.append(edge)
+    return joined

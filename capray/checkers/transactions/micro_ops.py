@@ -1,0 +1,79 @@
+"""The steps of transactions, by the key that they touch.
+
+Decides: what a step is, and what is refused.
+May not know: what steps show.
+
+A step is ["r", key, value], ["w", key, value] or ["append", key, element], as Jepsen has them.
+Where values repeat it may name the row's version: ["r", key, value, version], and
+["w", key, value, version, replaced]; null is the row as it was at first.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Hashable, Sequence
+from typing import Any
+
+from capray.checkers.value_equality import canonical
+from capray.errors import InputError
+from capray.record.record import Operation
+
+READ, WRITE, APPEND = "r", "w", "append"
+_VERBS = {
+    colon + word: verb
+    for verb, words in {READ: "r read get", WRITE: "w write put", APPEND: "append a"}.items()
+    for word in words.split()
+    for colon in ("", ":")
+}
+Step = Sequence[Any]
+Use = tuple[int, str, Step]  # the transaction, the verb, the step
+
+
+class BadStep(InputError):
+    """A transaction that cannot be judged; `at` is its place in the history."""
+
+    def __init__(self, at: int, problem: str) -> None:
+        super().__init__(f"operation {at + 1}: {problem}")
+        self.at, self.problem = at, problem
+
+
+def verb_of(step: Any) -> str:
+    """READ, WRITE or APPEND; "" for what is no step."""
+    is_step = isinstance(step, (list, tuple)) and 2 <= len(step) <= 5 and isinstance(step[0], str)
+    verb = _VERBS.get(step[0], "") if is_step else ""
+    return verb if verb == READ or (verb and len(step) > 2) else ""
+
+
+def are_steps(value: Any) -> bool:
+    return isinstance(value, (list, tuple)) and bool(value) and bool(verb_of(value[0]))
+
+
+def steps_of(op: Operation) -> Any:
+    """The steps as they were answered, else as they were asked. A single read, write or append is
+    a transaction of one step."""
+    if are_steps(op.result):
+        return op.result
+    if op.f == "txn" or are_steps(op.value):
+        return () if op.value is None or (op.result == [] and not are_steps(op.value)) else op.value
+    verb = _VERBS.get(op.f.lower(), op.f)
+    return [[verb, op.key, op.result if verb == READ else op.value]]
+
+
+def by_key(ops: Sequence[Operation]) -> dict[Hashable, list[Use]]:
+    """What was done to each key, transaction after transaction; reads where their answers are
+    known. Raises BadStep."""
+    uses: dict[Hashable, list[Use]] = defaultdict(list)
+    for at, op in enumerate(ops):
+        steps, is_answered = steps_of(op), op.type == "ok"
+        if not isinstance(steps, (list, tuple)):
+            if not is_answered:
+                continue
+            raise BadStep(at, f"value: {steps!r} is not accepted; it takes a list of steps")
+        for step in steps:
+            verb = verb_of(step)
+            if not verb:
+                takes = "[r key value], [w key value] or [append key element]"
+                raise BadStep(at, f"step: {str(step)[:80]} is not accepted; it takes {takes}")
+            if verb != READ or (is_answered and len(step) > 2):
+                uses[canonical(step[1])].append((at, verb, step))
+    return uses

@@ -1,0 +1,52 @@
+"""Transactions on registers whose values repeat: is there one order of them in real time?
+
+Decides: strict serializability as the linearizability of one object that holds all registers.
+May not know: links, circles.
+Source: Herlihy and Wing, "Linearizability", TOPLAS 1990, section 3.3.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Hashable, Mapping, Sequence
+from typing import Any
+
+from msgspec.structs import replace
+
+from capray.checkers.linearizability.check import linearizable
+from capray.checkers.linearizability.evidence import explain
+from capray.checkers.specs.base import ILLEGAL, Call, Model
+from capray.checkers.transactions.micro_ops import READ, by_key
+from capray.checkers.value_equality import canonical
+from capray.checkers.verdict import Verdict
+from capray.record.record import Operation
+
+
+def in_real_time(ops: Sequence[Operation], first: Mapping[Hashable, Any], budget: int) -> Verdict:
+    """`first`: what each register holds at first."""
+    steps: list[list[tuple[bool, int, Hashable]]] = [[] for _ in ops]
+    uses = by_key(ops)
+    for place, key in enumerate(first):
+        for at, verb, step in uses[key]:
+            steps[at].append((verb == READ, place, canonical(step[2])))
+    whole = [
+        replace(op, f="txn", key=None, value=tuple(own), result=None) for op, own in zip(ops, steps)
+    ]
+    start = tuple(map(canonical, first.values()))
+    model = Model("transactions", ("txn",), start, _step, pure=_only_reads)
+    verdict = linearizable(whole, model, start, budget)
+    if evidence := explain(whole, model, start, verdict):
+        evidence.problem = "No order of the transactions in real time gives these answers"
+    return verdict
+
+
+def _step(state: tuple[Hashable, ...], call: Call) -> Any:
+    held = list(state)
+    for is_read, place, value in call.value:
+        if is_read and held[place] != value:
+            return ILLEGAL
+        held[place] = value
+    return tuple(held)
+
+
+def _only_reads(call: Call) -> bool:
+    return all(is_read for is_read, _, _ in call.value)

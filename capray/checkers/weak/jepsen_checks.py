@@ -1,0 +1,97 @@
+"""The checks of Jepsen and Maelstrom for banks, sets, counters and queues, weaker than one order of
+all.
+
+Decides: whether a history that is not linearizable has what those ask.
+May not know: files, how the verdict was reached.
+Sources: jepsen.tests.bank (each read has one total, no balance is negative). Jepsen's checkers
+`set-full` (an element that was acknowledged or read, and is missing in later reads to the end, is
+lost) and `total-queue` (nothing is lost, made up or given twice). Maelstrom's pn-counter (final
+reads hold all acknowledged additions, and any of the unknown).
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Callable, Hashable, Mapping, Sequence
+
+from capray.checkers.specs.jepsen import balances
+from capray.checkers.value_equality import canonical
+from capray.record.record import Operation
+
+Ops = Sequence[Operation]
+
+
+def asked_elsewhere(ops: Ops, model: str) -> str:
+    """What Jepsen or Maelstrom asks of such a history, if it holds; "" where it does not, or where
+    they ask nothing else."""
+    return WEAKER[model](ops) if model in WEAKER else ""
+
+
+def _reads(ops: Ops) -> list[Operation]:
+    return [op for op in ops if op.f == "read" and op.type == "ok"]
+
+
+def _bank(ops: Ops) -> str:
+    answers = [accounts for op in _reads(ops) if (accounts := balances(op.result))]
+    one_total = len({sum(one.values()) for one in answers}) == 1
+    if not one_total or any(amount < 0 for one in answers for amount in one.values()):
+        return ""
+    return "Jepsen's bank: all reads have one total, and no balance is negative"
+
+
+def _set(ops: Ops) -> str:
+    if any(op.f == "remove" for op in ops) or not _reads(ops):
+        return ""
+    known: dict[Hashable, int] = {}
+    for op in ops:
+        if op.type == "ok" and op.complete is not None:
+            for element in [op.value] if op.f == "add" else op.result or ():
+                name = canonical(element)
+                known[name] = min(op.complete, known.get(name, op.complete))
+    left = set(known)
+    for op in sorted(_reads(ops), key=lambda op: -op.invoke):
+        answer = set(map(canonical, op.result or ()))
+        if any(known[name] < op.invoke for name in left - answer):
+            return ""
+        left -= answer
+    return "Jepsen's set-full, and Maelstrom's g-set: no element is lost in the end"
+
+
+def _counter(ops: Ops) -> str:
+    adds = [op for op in ops if op.f != "read" and op.type != "fail"]
+    ended = max((op.complete or op.invoke for op in adds), default=0)
+    final = [op for op in _reads(ops) if op.final] or [
+        op for op in _reads(ops) if op.invoke > ended
+    ]
+    sums = [
+        (op.type, (1 if op.value is None else op.value) * (-1 if op.f == "decrement" else 1))
+        for op in adds
+    ]
+    sure = sum(amount for kind, amount in sums if kind == "ok")
+    low = sure + sum(min(amount, 0) for kind, amount in sums if kind == "info")
+    high = sure + sum(max(amount, 0) for kind, amount in sums if kind == "info")
+    if not final or not all(low <= (op.result or 0) <= high for op in final):
+        return ""
+    return "Maelstrom's pn-counter: the final reads hold all that was added"
+
+
+def _queue(ops: Ops) -> str:
+    enqueued = [op for op in ops if op.f == "enqueue" and op.type != "fail"]
+    tried = Counter(canonical(op.value) for op in enqueued)
+    sure = Counter(canonical(op.value) for op in enqueued if op.type == "ok")
+    out = Counter(
+        canonical(op.result)
+        for op in ops
+        if op.f == "dequeue" and op.type == "ok" and op.result is not None
+    )
+    if not out or out - tried or sure - out:
+        return ""
+    return "Jepsen's total-queue: all that went in came out once, in whatever order"
+
+
+WEAKER: Mapping[str, Callable[[Ops], str]] = {
+    "bank": _bank,
+    "set": _set,
+    "counter": _counter,
+    "queue": _queue,
+}

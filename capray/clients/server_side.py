@@ -1,0 +1,104 @@
+"""A server that clients on other machines ask.
+
+Decides: how a call becomes a request of the policy's replica, and its reply an answer.
+May not know: policies, libraries.
+- The replica cannot tell who asks, but by `Request.session`.
+- A client that hangs up gets no answer; what it asked may still take effect.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import Any
+
+from msgspec.structs import replace
+
+from capray.clients.messages import Answer, Call
+from capray.replica.membership import Change
+from capray.replica.messages import Request
+from capray.replica.replica import REPLY, SEND, Replica
+from capray.replica.status_text import Doing
+from capray.replica.validation import tell_of_connection
+
+FIRST_CALL = 1 << 40  # requests of other machines are numbered from here, the node's own below
+
+
+class Served(Replica):
+    """A policy's replica, with calls handed to it and its replies sent back."""
+
+    def __init__(self, replica: Replica) -> None:
+        super().__init__(replica.node, replica.nodes, replica.settings, replica.stream)
+        self.replica = replica
+        self.effects = replica.effects
+        self.calls: dict[int, tuple[int, int]] = {}  # request -> client's machine, its call
+        self.taken = FIRST_CALL
+
+    def _awake(self) -> Replica:
+        self.replica.now, self.replica.clock_set_us = self.now, self.clock_set_us
+        self.replica.kernel_phase = self.kernel_phase
+        self.replica.first_members = self.first_members
+        return self.replica
+
+    def _send_answers(self) -> None:
+        """Turn replies to calls, among the effects just recorded, into messages."""
+        if not self.calls:
+            return
+        for at, effect in enumerate(self.effects):
+            if effect[0] == REPLY and effect[1] in self.calls:
+                client, call = self.calls.pop(effect[1])
+                self.effects[at] = (SEND, client, Answer(call, effect[2], effect[3], effect[4]))
+
+    def call_synced(self, method: Callable[..., None], *about: Any) -> None:
+        """A method that the replica has asked for when the disk is done."""
+        self._awake()
+        method(*about)
+        self._send_answers()
+
+    def on_start(self) -> None:
+        self._awake().on_start()
+
+    def on_restart(self, journal: list[Any]) -> None:
+        self._awake().on_restart(journal)
+
+    def on_join(self, wiped: bool) -> None:
+        self._awake().on_join(wiped)
+
+    def on_change(self, change: Change) -> None:
+        self._awake().on_change(change)
+
+    def on_request(self, request: Request) -> None:
+        self._awake().on_request(request)
+        self._send_answers()
+
+    def on_message(self, src: int, message: Any) -> None:
+        replica = self._awake()
+        if type(message) is Call:
+            self.taken += 1
+            self.calls[self.taken] = src, message.request.id
+            replica.on_call(src, replace(message.request, id=self.taken))
+        else:
+            replica.on_message(src, message)
+        self._send_answers()
+
+    def on_timer(self, name: Any) -> None:
+        self._awake().on_timer(name)
+        self._send_answers()
+
+    def on_connected(self, peer: int, name: str = "") -> None:
+        if peer < self.nodes or name:
+            tell_of_connection(self._awake().on_connected, peer, name)
+            self._send_answers()
+
+    def on_disconnected(self, peer: int, name: str = "") -> None:
+        if peer < self.nodes or name:
+            tell_of_connection(self._awake().on_disconnected, peer, name)
+        else:
+            self.calls = {taken: call for taken, call in self.calls.items() if call[0] != peer}
+            self._awake().on_hang_up(peer)
+        self._send_answers()
+
+    def peek(self, key: str) -> Any:
+        return self.replica.peek(key)
+
+    def doing(self) -> Doing | None:
+        return self.replica.doing()

@@ -1,0 +1,302 @@
+"""The lesson as a short loop, an SVG that any browser plays, for the manual.
+
+Decides: which steps are shown, for how long, and what stands still at the end.
+May not know: how a story was run. All that is shown is in what `capray play` shows of it: who
+asked, what they were told, which messages were stopped, what each machine holds.
+
+It begins with what came out, for who looks for two seconds: who was told ok. Then it tells from the
+cut on how that came about, until the network is healed. Who wants less motion sees the last picture
+alone.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping, Sequence
+from html import escape
+from textwrap import wrap
+from typing import Any, NamedTuple
+
+from capray.report.figures.static.canvas import Drawing
+from capray.theme import DARK, FONT, LIGHT, LOOK, Cast, listed
+
+CLOSING = "One truth, or an answer for everybody. Not both."
+FIRST_S, CUT_S, ASKED_S, TOLD_S, LAST_S = 4.0, 1.5, 0.9, 2.0, 3.0  # seconds that a picture stays
+EDGE = 20  # between the card's edge and what is in it
+R, LINE = 35, 126  # a machine's radius, and the height at which machines stand
+LEFT, RIGHT = 62, 46  # room for words above the outermost machines
+SOON_US, LATE_US = 2_000, 1_000_000  # sent at once; as good as never arrived
+TELLS = {"ok": ("✓ ok", "answered"), "fail": ("✗ refused", "cut"), "info": ("no answer", "cut")}
+STILL = "@media (prefers-reduced-motion: reduce) { .frame { display: none } .last { opacity: 1 !important } }"
+
+Film = Mapping[str, Any]
+Told = tuple[str, str, str]  # what was asked, what was told, and its colour
+
+
+class Picture(NamedTuple):
+    """One picture of the loop: its words, the instant that it shows, what stands above the machines
+    of each store, the requests whose messages fly, and what each store kept in the end."""
+
+    seconds: float
+    words: str
+    at: int
+    told: Sequence[Mapping[int, Told]]
+    asks: Sequence[Mapping[str, Any] | None] = ()
+    ends: Sequence[tuple[str, str]] = ()
+
+
+def draw_lesson(
+    shown: Mapping[str, Any], wide: bool = True, colours: Mapping[str, str] = LIGHT
+) -> str:
+    """`shown`: what `capray play` shows of a story, as plain data."""
+    loop = Loop(shown, wide, colours)
+    for picture in pictures(shown):
+        loop.add(picture)
+    return loop.svg(str(shown["title"]))
+
+
+# ---- which pictures ------------------------------------------------------------------------------
+def pictures(shown: Mapping[str, Any]) -> list[Picture]:
+    """From the cut until the network is healed: each request first as it is asked, then as it was
+    answered."""
+    films = [store["film"] for store in shown["stores"]]
+    kinds = [scene["do"] for scene in shown["scenes"]]
+    first, healed = kinds.index("cut"), kinds.index("heal") if "heal" in kinds else len(kinds)
+    scenes = shown["scenes"][first:healed]
+    ends = [scene["at"] for scene in shown["scenes"][first + 1 : healed + 1]]
+    told: list[dict[int, Told]] = [{} for _ in films]
+    writes: list[dict[int, Told]] = [{} for _ in films]
+    out: list[Picture] = []
+    settled = int(shown["until"])
+    for scene, end in zip(scenes, [*ends, shown["until"]]):
+        settled = end - 1
+        asks = [_request_of(film, scene) for film in films]
+        if any(asks):
+            question = _question(scene, asks)
+            for words, ask in zip(told, asks):
+                if ask:
+                    words[ask["node"]] = (question, "…", "faint")
+            before = [dict(words) for words in told]
+            out.append(Picture(ASKED_S, _caption(scene), scene["at"] - 1, before, asks))
+            for words, kept, film, ask in zip(told, writes, films, asks):
+                if ask:
+                    words[ask["node"]] = _reply(film, ask, question)
+                    if ask["f"] == "write":
+                        kept[ask["node"]] = words[ask["node"]]
+        lasts = TOLD_S if any(asks) else CUT_S
+        out.append(Picture(lasts, _caption(scene), settled, [dict(words) for words in told]))
+    outcomes = [_outcome(film) for film in films]
+    last = Picture(LAST_S, CLOSING, settled, writes, ends=outcomes)
+    return [last._replace(seconds=FIRST_S, words=str(shown["title"])), *out, last]
+
+
+def _request_of(film: Film, scene: Mapping[str, Any]) -> Mapping[str, Any] | None:
+    """The request of a step."""
+    asked = (op for op in film["asked"] if op["at"] == scene["at"] and op["f"] == scene["do"])
+    return next(asked, None)
+
+
+def _question(scene: Mapping[str, Any], asks: Sequence[Mapping[str, Any] | None]) -> str:
+    """`seat = ann` for a write, `whose seat?` for a read."""
+    value = next(ask.get("value") for ask in asks if ask)
+    return f"whose {scene['key']}?" if value is None else f"{scene['key']} = {value}"
+
+
+def _caption(scene: Mapping[str, Any]) -> str:
+    """What the author says of a step, up to the first comma or full stop."""
+    return re.split(r"[,.;:]", scene["remark"] or scene["words"])[0] + "."
+
+
+def _reply(film: Film, ask: Mapping[str, Any], question: str) -> Told:
+    """What stands above a machine once it has answered."""
+    if ask["f"] == "read" and ask["type"] == "ok":
+        result = str(ask.get("result"))
+        return (
+            (f"{question} {result}'s", "out of date", "said")
+            if ask.get("stale")
+            else (question, result, "answered")
+        )
+    too = any(
+        (one["f"], one["type"], one["key"]) == ("write", "ok", ask["key"])
+        and one["at"] < ask["at"]
+        and one.get("side") not in (None, ask.get("side"))
+        for one in film["asked"]
+    )
+    if ask["type"] == "ok" and too:  # the other side was told yes before
+        return question, "✓ ok, too", "said"
+    return question, *TELLS[ask["type"]]
+
+
+def _outcome(film: Film) -> tuple[str, str]:
+    """Whose writes were accepted while the network was cut, and the colour of that."""
+    writes = [op for op in film["asked"] if op.get("side") and op["f"] == "write"]
+    told = [str(op["value"]) for op in writes if op["type"] == "ok"]
+    if len(told) < 2:
+        return f"Only {told[0]} was told ok" if told else "Nobody was told ok", "ink"
+    said = listed(told)
+    return f"{said[0].upper()}{said[1:]} were {'both' if len(told) == 2 else 'all'} told ok", "said"
+
+
+def _holds(film: Film, node: int, key: str, at: int) -> list[str]:
+    """What a machine holds of a key at an instant: several values where it kept them all."""
+    look = [one for one in film["looks"][node] if one[0] <= at][-1]
+    value = look[4].get(key, [])
+    return sorted(map(str, value if isinstance(value, list) else [value]))
+
+
+# ---- how they are drawn --------------------------------------------------------------------------
+class Loop:
+    """The pictures one after another, in a card."""
+
+    def __init__(self, shown: Mapping[str, Any], wide: bool, colours: Mapping[str, str]) -> None:
+        self.stores, self.key, self.colours = shown["stores"], shown["keys"][0], dict(colours)
+        self.wide = wide
+        self.panel, self.high, self.top = (366, 198, 48) if wide else (332, 204, 50)
+        self.total = sum(picture.seconds for picture in pictures(shown))
+        self.begun = 0.0
+        self.cast, self.dark = Cast(), self.colours["paper"] == DARK["paper"]
+        self.frames: list[str] = []
+
+    def add(self, picture: Picture) -> None:
+        """One more picture."""
+        lines = [picture.words] if self.wide else wrap(picture.words, 30)
+        out = Drawing(self.panel, self.colours)
+        for i, line in enumerate(lines):
+            down = (24 if len(lines) == 1 else 16) + 23 * i
+            out.text(0, line, 24 if self.wide else 18, weight=700, down=down)
+        for i in range(len(self.stores)):
+            x, y = (i * (self.panel + 44), self.top) if self.wide else (0, self.top + i * self.high)
+            out.parts.append(f'<g transform="translate({x} {y})">{self._store(picture, i)}</g>')
+        start, end = self.begun / self.total, (self.begun + picture.seconds) / self.total
+        last = picture.words == CLOSING
+        times, values = (f"0;{start:.4f};{end:.4f}", "0;1;0")
+        if last:
+            times, values = f"0;{start:.4f}", "0;1"
+        elif not self.begun:
+            times, values = f"0;{end:.4f}", "1;0"
+        motion = _animated("opacity", self.total, times, values, 'calcMode="discrete"')
+        kind = "last" if last else "frame"
+        self.frames.append(
+            f'<g class="{kind}" opacity="{int(last)}">{motion}{"".join(out.parts)}</g>'
+        )
+        self.begun += picture.seconds
+
+    def _store(self, picture: Picture, number: int) -> str:
+        """The machines of one store, in a row as the cut groups them."""
+        store = self.stores[number]
+        film, out = store["film"], Drawing(self.panel, self.colours)
+        xs, cut = _places(film, self.panel)
+        if not any(one["groups"] and one["at"] <= picture.at for one in film["faults"]):
+            cut = None
+        out.text(0, store["title"], 17 if self.wide else 15.5, weight=700, down=20)
+        if cut is None:
+            out.path(f"M{xs[0]:.0f} {LINE}H{xs[-1]:.0f}", "missing", 3)
+        else:
+            left = max(x for x in xs if x < cut) + R
+            out.path(f"M{left:.0f} {LINE}H{cut - 12:.0f}", "missing", 3)
+            out.path(f"M{cut + 12:.0f} {LINE}H{xs[-1]:.0f}", "missing", 3)
+            out.text(cut, "cut", 13, "cut", 600, "middle", 42)
+            out.path(f"M{cut:.0f} 49V{LINE + 38}", "cut", 3, 'stroke-dasharray="7 6"')
+        ask = picture.asks[number] if picture.asks else None
+        out.parts += self._messages(film, ask, xs, cut, picture.seconds) if ask else []
+        for node, x in enumerate(xs):
+            self._machine(out, film, node, x, picture.at)
+            if node in picture.told[number]:
+                asked, answer, colour = picture.told[number][node]
+                out.text(x, asked, 14, "faint", anchor="middle", down=48)
+                out.text(x, answer, 18, colour, 700, "middle", 70)
+        stopped = ask is not None and cut is not None and self._is_stopped(film, ask)
+        if stopped and not picture.ends:
+            out.text(0, "● a message that the cut stops", 14, "cut", down=185)
+        if picture.ends:
+            said, colour = picture.ends[number]
+            out.text(0, said, 16 if self.wide else 15, colour, 700, down=185)
+        return "".join(out.parts)
+
+    def _machine(self, out: Drawing, film: Film, node: int, x: float, at: int) -> None:
+        """A machine with what it holds, in the colour of that value."""
+        value = "+".join(_holds(film, node, self.key, at))
+        fill, edge = self.colours["paper"], self.colours["missing"]
+        if value:
+            fill, edge = LOOK.people[self.cast(value)][2 * self.dark :][:2]
+        ink = self.colours["ink"]
+        out.parts.append(
+            f'<circle cx="{x:.0f}" cy="{LINE}" r="{R}" fill="{fill}" stroke="{edge}" stroke-width="3"/>'
+        )
+        for down, said, size, colour in (
+            (-14, film["names"][node], 15, ink),
+            (9, value, 20, ink),
+        ):
+            look = f'font-size="{size}" font-weight="700" fill="{colour}" text-anchor="middle"'
+            out.parts.append(f'<text x="{x:.0f}" y="{LINE + down}" {look}>{escape(said)}</text>')
+
+    def _is_stopped(self, film: Film, ask: Mapping[str, Any]) -> bool:
+        """Whether the cut stops what the asked machine sends."""
+        return any(
+            arrived is None or arrived > ask["at"] + LATE_US
+            for sent, arrived, src, *_ in film["messages"]
+            if src == ask["node"] and ask["at"] <= sent < ask["at"] + SOON_US
+        )
+
+    def _messages(
+        self,
+        film: Film,
+        ask: Mapping[str, Any],
+        xs: Sequence[float],
+        cut: float | None,
+        seconds: float,
+    ) -> list[str]:
+        """What the asked machine sends at once: it arrives, or stops at the cut."""
+        src, at = ask["node"], ask["at"]
+        sent = [one for one in film["messages"] if one[2] == src and at <= one[0] < at + SOON_US]
+        out = []
+        for dst, (_, arrived, *_) in {one[3]: one for one in reversed(sent)}.items():
+            stopped = cut is not None and (arrived is None or arrived > at + LATE_US)
+            to = xs[dst]
+            if stopped and cut is not None:
+                to = cut + (9 if xs[src] > cut else -9)
+            start, end = self.begun / self.total, (self.begun + 0.8 * seconds) / self.total
+            values = f"{xs[src]:.0f};{xs[src]:.0f};{to:.0f};{to:.0f}"
+            motion = _animated("cx", self.total, f"0;{start:.4f};{end:.4f};1", values)
+            colour = self.colours["cut" if stopped else "ink"]
+            out.append(f'<circle cx="{to:.0f}" cy="{LINE}" r="7" fill="{colour}">{motion}</circle>')
+        return out
+
+    def svg(self, title: str) -> str:
+        """The whole loop."""
+        many = len(self.stores)
+        inside = many * (self.panel + 44) - 44 if self.wide else self.panel
+        width, high = (
+            inside + 2 * EDGE,
+            self.top + self.high * (1 if self.wide else many) + EDGE + (4 if self.wide else -2),
+        )
+        card, rule = self.colours["card"], self.colours["rule"]
+        return (
+            f'<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 {width} {high}" width="{width}" '
+            f'height="{high}" font-family="{FONT}" role="img"><title>{escape(title)}</title>'
+            f'<style>{STILL}</style><rect x=".5" y=".5" width="{width - 1}" height="{high - 1}" rx="10" '
+            f'fill="{card}" stroke="{rule}"/>'
+            f'<g transform="translate({EDGE} {EDGE - 4})">{"".join(self.frames)}</g></svg>'
+        )
+
+
+def _places(film: Film, width: int) -> tuple[list[float], float | None]:
+    """Where machines stand, side by side as the first cut groups them, and where that cut is."""
+    cut = next((one for one in film["faults"] if one["groups"]), None)
+    groups = cut["groups"] if cut else [range(len(film["names"]))]
+    step = (width - LEFT - RIGHT) / (len(film["names"]) - 1 + 0.55 * (len(groups) - 1))
+    xs, x, line = [0.0] * len(film["names"]), float(LEFT), None
+    for i, group in enumerate(groups):
+        if i:
+            x += 0.55 * step
+            line = x - 0.775 * step
+        for node in group:
+            xs[node], x = x, x + step
+    return xs, line
+
+
+def _animated(what: str, total: float, times: str, values: str, more: str = "") -> str:
+    """A change that is repeated with the loop."""
+    when = f' keyTimes="{times}"' if times else ""
+    more = f" {more}" if more else ""
+    return f'<animate attributeName="{what}"{more} dur="{total:g}s" repeatCount="indefinite"{when} values="{values}"/>'

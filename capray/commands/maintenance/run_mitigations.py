@@ -1,0 +1,205 @@
+"""Runs what the incidents' files say was tried, and keeps the numbers beside them:
+
+    python -m capray.commands.maintenance.run_mitigations [NAME ...] [--check]
+
+Decides: under which outages and load each thing is tried.
+May not know: how the numbers are shown.
+Each is told as the incident's own story. Then its set-up meets, under load and with several seeds,
+a cut around its leader, and that leader's death.
+"""
+
+from __future__ import annotations
+
+import argparse
+import json
+import sys
+from collections.abc import Mapping, Sequence
+from functools import cache
+from statistics import fmean
+from typing import Any
+
+import msgspec
+
+from capray.atomic_write import replace_file
+from capray.commands.support.narrate_story import run_here, tell
+from capray.errors import InputError, duration_us, wrong
+from capray.measures.inputs.phases import is_ok
+from capray.measures.measure import measure
+from capray.measures.story_expectations import Seen, judge
+from capray.play.films.verdict import NOBODY_ASKED
+from capray.play.site.incidents import file_of, incidents
+from capray.play.site.mitigations import (
+    SEEDS,
+    WAITED_US,
+    WRITES_A_SECOND,
+    Outage,
+    Run,
+    Tried,
+    all_tried,
+    helps_of,
+    kept_file,
+    settings_of,
+)
+from capray.policies import load
+from capray.record.record import Record
+from capray.report.prose.story import Line, Told
+from capray.scenario.parse_settings import fields_of
+from capray.scenario.scenario import from_dict
+from capray.scenario.stories.story import Story, story_from_dict
+from capray.scenario.toml_format import read_toml
+from capray.theme import percent, took
+
+SETTLED_US = 10_000_000  # an outage begins no sooner, nor before the story's first step
+SOON_US = 15_000_000  # most stores have got over a machine's death by then
+SLOW_US = 1_500_000  # of a later answer it is said how late it came
+PLACE = ("policy", "link", "disk")  # what a set-up keeps of its story, beside nodes and settings
+
+
+def runs_of(name: str) -> list[Run]:
+    """Run all that an incident's file says was tried. Raises InputError."""
+    raw = read_toml(file_of(name))
+    helps = helps_of(raw)
+    if helps is None:
+        raise wrong("incident", name, "one whose file has [helps]")
+    steps = story_from_dict(raw).steps
+    at_us = max(SETTLED_US, steps[0].at_us if steps else 0)
+    lengths = [duration_us(length, "outages") for length in helps.outages]
+    return [_run(one, at_us, lengths) for one in all_tried(raw, helps)]
+
+
+def _run(tried: Tried, at_us: int, lengths: Sequence[int]) -> Run:
+    story = story_from_dict(tried.raw)
+    record = run_here(story.scenario(), story.seed)
+    seen = Seen(record, measure(record), story.node_names())
+    told = tell(story, record, seen.measurement)
+    setup, leads = json.dumps(_setup(story, tried.raw), sort_keys=True), record.roles is not None
+    return Run(
+        name=tried.name,
+        came=came_of(tried.watch, told, seen),
+        wrong=told.wrong or ("both were told yes" if NOBODY_ASKED in told.verdict else ""),
+        outages=[_cut(setup, at_us, length) for length in lengths],
+        leads=leads,
+        again_us=_new_leader(setup, at_us) if lengths and leads else None,
+        answered=_others_answer(setup, at_us) if lengths and not leads else None,
+    )
+
+
+def came_of(watch: str, told: Told, seen: Seen) -> str:
+    """What came of a story's request at a time (`12s`), of a measure, or what a node holds in the
+    end (`C holds x`). Raises InputError."""
+    if watch[0].isdecimal():
+        at_us = duration_us(watch, "watch")
+        lines = [line for line in told.lines if (line.kind, line.at_us) == ("request", at_us)]
+        if not lines:
+            raise wrong("watch", watch, "the time of a request, a measure, or NODE holds KEY")
+        return answer_of(lines[-1])
+    if " holds " in watch:
+        return judge(f"{watch} = 0", seen).found
+    column = watch if watch in seen.measurement else f"{watch}_us"
+    if column not in seen.measurement:
+        raise wrong("watch", watch, "a measure of `capray run --all`")
+    value = seen.measurement[column]
+    if column.endswith("_us"):
+        return "never" if value is None else took(value) if value else "0 s"
+    return percent(value) if "availability" in column or "share" in column else f"{value or 0:,}"
+
+
+def answer_of(line: Line) -> str:
+    """What a request was told, in the few words of a cell."""
+    answer = line.answer.partition(" (")[0]
+    if line.wrong:
+        return f"{answer}, {'and ' * (answer == 'ok')}{line.wrong}"
+    is_late = line.took_us is not None and line.took_us > SLOW_US and answer == "ok"
+    return f"ok after {took(line.took_us or 0)}" if is_late else answer
+
+
+def _setup(story: Story, raw: Mapping[str, Any]) -> dict[str, Any]:
+    """A story's cluster as it is at first, with clients beside its nodes."""
+    known = fields_of(load(raw["policy"]).Settings)
+    settings = {k: v for k, v in settings_of(raw).items() if k in known or f"{k}_us" in known}
+    nodes = raw.get("members") or story.nodes
+    patience = {k: v for k, v in raw.get("workload", {}).items() if k == "deadline"}
+    return {
+        **{name: raw[name] for name in PLACE if name in raw},
+        "nodes": nodes,
+        "settings": settings,
+        "workload": {"rate": 2 * WRITES_A_SECOND / nodes, **patience},
+    }
+
+
+def _trials(setup: str, fault: dict[str, Any], more: dict[str, Any]) -> list[Record]:
+    plain = json.loads(setup)
+    plain["workload"] |= more.pop("workload", {})
+    scenario = from_dict({**plain, "faults": [fault], **more})
+    return [run_here(scenario, seed) for seed in range(SEEDS)]
+
+
+@cache  # many incidents share a set-up
+def _cut(setup: str, at_us: int, for_us: int) -> Outage:
+    fault = {"kind": "partition", "shape": "isolate-leader", "at_us": at_us, "for_us": for_us}
+    rows = [measure(record) for record in _trials(setup, fault, {})]
+
+    def mean(column: str) -> float:
+        return round(fmean(row.get(column) or 0 for row in rows), 4)
+
+    unanswered = round(1 - mean("availability_during"), 4)
+    stale = mean("stale_share_ordered_during")
+    return Outage(mean("lost_writes"), stale, unanswered, conflicts=mean("conflicts") > 0)
+
+
+def _death(setup: str, at_us: int, for_us: int, workload: dict[str, Any]) -> list[Record]:
+    fault = {"kind": "crash-host", "at_us": at_us, "for_us": 0}
+    return _trials(setup, fault, {"duration_us": at_us + for_us, "workload": workload})
+
+
+@cache
+def _new_leader(setup: str, at_us: int) -> int | None:
+    """With one key, so that a store with a leader for each has one."""
+    for for_us in (SOON_US, WAITED_US):
+        records = _death(setup, at_us, for_us, {"keys": 1, "rate": 7})
+        waits = [measure(record).get("failover_write_us") for record in records]
+        if None not in waits:
+            return round(fmean(wait or 0 for wait in waits))
+    return None
+
+
+@cache
+def _others_answer(setup: str, at_us: int) -> float:
+    asked = [
+        op
+        for record in _death(setup, at_us, SOON_US, {"rate": 7})
+        for op in record.history
+        if op.invoke >= at_us and not op.final and op.node not in record.faults[0].nodes
+    ]
+    return round(fmean(map(is_ok, asked)), 4)
+
+
+def as_kept(runs: Sequence[Run]) -> str:
+    """The text of the file: a line for each run."""
+    return "[\n" + ",\n".join(msgspec.json.encode(run).decode() for run in runs) + "\n]\n"
+
+
+def main(words: Sequence[str] | None = None) -> int:
+    """Run the incidents that are named, or all. Returns the exit status."""
+    parser = argparse.ArgumentParser(description="Run what helps against each incident.")
+    parser.add_argument("names", nargs="*", metavar="NAME", help="incidents; without any, all")
+    parser.add_argument("--check", action="store_true", help="write nothing: 1 where any differs")
+    given, differ = parser.parse_args(words), False
+    try:
+        for name in given.names or incidents():
+            if name not in incidents():
+                raise wrong("incident", name, "a name that docs/incidents.md has")
+            text, kept = as_kept(runs_of(name)), kept_file(file_of(name))
+            if not kept.exists() or kept.read_text(encoding="utf-8") != text:
+                differ = True
+                print(f"{kept.name}: {'differs' if given.check else 'written'}", flush=True)
+                if not given.check:
+                    replace_file(kept, text)
+    except InputError as error:
+        print(f"{name}: {error}", file=sys.stderr)
+        return 2
+    return int(differ and given.check)
+
+
+if __name__ == "__main__":
+    sys.exit(main())

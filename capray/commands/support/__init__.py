@@ -1,0 +1,1 @@
+"""Code that several commands share, such as their options and the runner of experiment scripts."""

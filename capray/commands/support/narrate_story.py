@@ -1,0 +1,238 @@
+"""A story's lines: each request with its answer, each fault, and whether all came as expected.
+
+Decides: the words and the order in which a person reads a story.  May not know: how a trial runs.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+from itertools import pairwise
+from typing import Any
+
+import msgspec
+
+from capray.commands.terminal.transaction_lines import with_transactions
+from capray.engines.trial_jobs import run_local
+from capray.errors import Failed
+from capray.measures.consistency.wrong_answers import LOST, OLD
+from capray.measures.inputs.leadership_spans import leading, reigns_of
+from capray.measures.inputs.phases import due, is_ok, kind_of
+from capray.measures.inputs.replica_values import held_at
+from capray.measures.inputs.transaction_ledger import as_asked
+from capray.measures.inputs.trial_data import LOCKS
+from capray.measures.story_expectations import READS, Seen, answered, judge, judge_answer, show_held
+from capray.play.films import anomalies as judging
+from capray.play.films.remote_clients import without_news
+from capray.play.films.verdict import verdict_of
+from capray.record.record import FaultWindow, Operation, Record
+from capray.report.prose.story import Line, Told, cut_words, seconds
+from capray.scenario.membership_changes import CHANGES
+from capray.scenario.partition_shapes import SHAPES
+from capray.scenario.scenario import Scenario
+from capray.scenario.stories.steps import ASKS, Step, step_words
+from capray.scenario.stories.story import Story, asked_by
+
+BEGUN = {
+    "link": "worse links:",
+    "partition": "cut",
+    "crash-process": "crash",
+    "crash-host": "power lost at",
+}
+ENDED = {
+    "link": "links as before:",
+    "crash-process": "up again:",
+    "crash-host": "up again:",
+    "pause": "goes on:",
+}
+ENDED["wipe"] = "back, with an empty disk:"
+ORDER = {"fault": 0, "leader": 1, "clients": 2, "request": 3, "instant": 3}  # at one instant
+MOST_LEADERS = 12  # that are told one by one
+
+
+def tell(story: Story, record: Record, measurement: Mapping[str, Any]) -> Told:
+    """What happened in a story's trial, and whether it was expected.
+
+    Raises InputError for a sentence that is none.
+    """
+    seen = Seen(record, measurement, story.node_names())
+    machines = (*seen.names, *story.people())
+    operations = operations_of(story, record)
+    asked = without_news(record)
+    found = judging.judge(asked)
+    wrong = {id(asked.history[i]): OLD for i in found.stale}
+    wrong |= {id(asked.history[i]): LOST for i in found.lost}
+    marks = [step.at_us for step, _ in operations]
+    marks += [at for fault in record.faults for at in (fault.at, fault.until) if at is not None]
+    lines = [
+        _with_held(
+            _request(step, operation, seen, wrong.get(id(operation), "")), operation, seen, marks
+        )
+        for step, operation in operations
+    ]
+    lines = with_transactions(lines, [op for _, op in operations], record, seen.names)
+    lines += [_instant(step, seen) for step in story.steps if step.do == "expect"]
+    lines += [line for fault in record.faults for line in _fault(fault, machines)]
+    lines += _leaders(record, seen.names)
+    lines += _exits(record, seen.names)
+    told = {id(operation) for _, operation in operations}
+    lines += _clients(_of_others(story, record, told), record)
+    lines.sort(key=lambda line: (line.at_us, ORDER[line.kind]))
+    verdict = verdict_of(record, found, seen.names)
+    expect = [judge(one, seen) for one in story.expect]
+    if story.claim:
+        from capray.searching.counterexample import claimed
+
+        expect.append(claimed(story, record.seed))
+    return Told(
+        lines=lines, expect=expect, truth=verdict.truth, wrong=verdict.wrong, verdict=verdict.line
+    )
+
+
+def run_here(scenario: Scenario, seed: int) -> Record:
+    """The record of a trial in this process. Raises Failed where its policy did."""
+    [(_, outcome, _)] = run_local([(0, scenario, seed)])
+    if not isinstance(outcome, Record):
+        raise Failed(str(outcome))
+    return outcome
+
+
+def operations_of(story: Story, record: Record) -> list[tuple[Step, Operation]]:
+    """Each request of a story's steps, with what became of it."""
+    asked: dict[tuple[Any, ...], list[Operation]] = {}
+    for op in record.history:
+        asked.setdefault((op.invoke, *as_asked(op), op.session), []).append(op)
+    people = story.people()
+    out = []
+    for step in story.steps:
+        if step.do in ASKS:
+            f, value = asked_by(step)
+            who = people.index(step.who) if step.who else None
+            there = asked[step.at_us, f, step.key, value, who]
+            node = None if step.who or step.on == "leader" else story.node(step.on)
+            place = next(i for i, op in enumerate(there) if node in (None, op.node))
+            out.append((step, there.pop(place)))
+    return out
+
+
+def _request(step: Step, operation: Operation, seen: Seen, wrong: str) -> Line:
+    word = answered(operation)
+    if word == "ok":
+        reads = READS.get(operation.f)
+        answer = "ok" if reads is None else show_held(reads(operation.result))
+    else:
+        answer = word if operation.error in (None, "timeout") else f"{word} ({operation.error})"
+    node = seen.names[operation.node or 0]
+    return Line(
+        at_us=step.at_us,
+        kind="request",
+        said=step_words(step) + (f" ({node})" if step.on == "leader" else ""),
+        node=node,
+        key="" if step.do in ("lock", "unlock") else step.key,
+        answer=answer,
+        wrong=wrong,
+        took_us=None if operation.complete is None else operation.complete - operation.invoke,
+        judged=judge_answer(step.expect, operation) if step.expect else None,
+    )
+
+
+def _instant(step: Step, seen: Seen) -> Line:
+    judged = judge(step.expect, seen, step.at_us)
+    return Line(at_us=step.at_us, kind="instant", said=step_words(step), judged=judged)
+
+
+def _fault(fault: FaultWindow, names: Sequence[str]) -> Iterator[Line]:
+    """What a fault does when it begins and when it ends, with the nodes that it met."""
+    where = ",".join(names[node] for node in fault.nodes) or cut_words(fault, names)
+    if fault.shape == "unplug":
+        yield Line(at_us=fault.at, kind="fault", said=f"unplugged: {where}")
+        if fault.until is not None:
+            yield Line(at_us=fault.until, kind="fault", said=f"plugged in again: {where}")
+        return
+    if fault.shape in SHAPES:
+        where = f"{fault.shape}: {where}"
+    if fault.kind in CHANGES and fault.until == fault.at:
+        came = f", refused: {fault.note}" if fault.note else ""
+        said = f"{fault.kind} {where.replace(',', ' by ')}{came}"
+        yield Line(at_us=fault.at, kind="fault", said=said)
+        return
+    yield Line(at_us=fault.at, kind="fault", said=f"{BEGUN.get(fault.kind, fault.kind)} {where}")
+    if fault.until is not None:
+        said = (
+            "healed" if fault.groups else f"{ENDED.get(fault.kind, f'{fault.kind} ends:')} {where}"
+        )
+        yield Line(at_us=fault.until, kind="fault", said=said)
+
+
+def _exits(record: Record, names: Sequence[str]) -> Iterator[Line]:
+    """Each process that ended by itself, and why."""
+    for event in record.members:
+        if event.what == "exits":
+            said = f"{names[event.node]} exits: {event.why}"
+            yield Line(at_us=event.at, kind="fault", said=said)
+
+
+def _leaders(record: Record, names: Sequence[str]) -> Iterator[Line]:
+    """Each time that a node takes the lead, or takes itself to have it; and where its server stops
+    though the machine runs on."""
+    reigns = sorted(reigns_of(record))
+    for begins, _, node in reigns[:MOST_LEADERS]:
+        yield Line(at_us=begins, kind="leader", said=f"{names[node]} leads")
+    for _, ends, node in reigns[:MOST_LEADERS]:
+        if (ends, node, "down") in (record.roles or ()):
+            yield Line(at_us=ends, kind="leader", said=f"the server on {names[node]} stops")
+    if more := reigns[MOST_LEADERS:]:
+        yield Line(at_us=more[0][0], kind="leader", said=f"the lead changes {len(more)} times more")
+
+
+def _of_others(story: Story, record: Record, told: set[int]) -> list[Operation]:
+    """What no step asks. A lock that a step's person asked for is told already: what that person's
+    library asked again, or noted, is no request of another client."""
+    people = story.people()
+    named = {people.index(step.who) for step in story.steps if step.who}
+    return [
+        op
+        for op in record.history
+        if id(op) not in told
+        and not op.final
+        and not (op.f == "lost" or (op.f in (*LOCKS, "txn") and op.session in named))
+    ]
+
+
+def _clients(others: Sequence[Operation], record: Record) -> Iterator[Line]:
+    """What the clients that no step names got, from one fault's beginning or end to the next."""
+    turned = {t for fault in record.faults for t in (fault.at, fault.until) if t is not None}
+    turns = sorted({0, *turned, record.end})
+    for start, end in pairwise(turns):
+        asked = [op for op in others if start <= due(op) < end]
+        counts = []
+        for kind in ("read", "write"):
+            ok = [is_ok(op) for op in asked if kind_of(op) == kind]
+            counts += [f"{sum(ok)} of {len(ok)} {kind}s"] if ok else []
+        if counts:
+            said = f"until {seconds(end)} all other clients: {', '.join(counts)} answered in time"
+            yield Line(at_us=start, kind="clients", said=said)
+
+
+def _with_held(line: Line, op: Operation, seen: Seen, marks: Sequence[int]) -> Line:
+    """A request's line with what the nodes hold then, and who leads. `marks`: when requests are
+    made, and faults begin or end."""
+    if not line.key:
+        return line
+    record, names = seen.record, seen.names
+    before = min((at for at in marks if at > line.at_us), default=record.end)
+    answered_at = op.complete if op.type == "ok" else None
+    at = judging.looked_at(op.f, op.value, op.invoke, answered_at, before)
+    held = held_at(record, line.key, at)
+    return msgspec.structs.replace(
+        line,
+        leaders=[names[node] for node in leading(record, at)],
+        held=None
+        if held is None
+        else {names[node]: show_held(held[node]) for node in sorted(held)},
+    )
+
+
+def told_in_the_end(record: Record, measurement: Mapping[str, Any]) -> str:
+    """The last line of a story whose nodes have no names of their own."""
+    names = Story(setup={"nodes": record.nodes}).node_names()
+    return verdict_of(record, judging.judge(without_news(record)), names).line

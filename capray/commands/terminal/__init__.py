@@ -1,0 +1,1 @@
+"""Format the results of commands for the terminal, and set the exit code."""

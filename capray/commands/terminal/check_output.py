@@ -1,0 +1,162 @@
+"""An answer of `capray check` as it is printed: the verdict, what a user lost, how to see more.
+
+Decides: the lines, their colours, which of them stand there for one file and for many.
+May not know: how a history is judged, which requests are shown (capray.report.prose.violation).
+"""
+
+from __future__ import annotations
+
+import json
+import sys
+from collections.abc import Mapping, Sequence
+from typing import Any, TextIO
+
+import msgspec
+from rich.console import Console
+from rich.text import Text
+
+from capray.checkers.append_only_logs import ONE_LOG
+from capray.checkers.linearizability.check import DEFAULT_BUDGET
+from capray.checkers.linearizability.evidence import text
+from capray.checkers.transactions.micro_ops import steps_of
+from capray.checkers.verdict import Evidence
+from capray.record.record import Operation
+from capray.report.prose.violation import Told
+from capray.theme import TERMINAL, encodes, took
+
+GUILTY = "\u25b6"
+_VALID = {
+    "linearizable": " One copy could have given all these answers.",
+    "strict-serializable": " One transaction at a time could have given all these answers.",
+    ONE_LOG: " Nothing is missing, twice or out of order.",
+}
+_GAVE_UP = "Nothing wrong was found, but the search gave up."
+
+
+def print_answer(
+    checked: Any,
+    told: Told | None,
+    proof: str,
+    is_one: bool,
+    out: TextIO | None = None,
+    is_drawn: bool = False,
+) -> None:
+    """Print what was found of a history. `told`: why it is invalid; `proof`: the formal evidence,
+    where it was asked for; `is_one`: no other file is checked; `is_drawn`: a figure was asked
+    for."""
+    console = Console(file=out or sys.stdout, highlight=False, soft_wrap=True, markup=False)
+    ascii = not encodes(console.encoding, GUILTY)
+    for line in _lines(checked, told, proof, ascii):
+        console.print(line)
+    if is_one or told is not None:
+        more = ("  Picture: --figure FILE.html" * (not is_drawn), "  Proof: --proof")
+        see = "".join(more) if told is not None and not proof else ""
+        console.print(Text(_size(checked) + see, TERMINAL["faint"]))
+
+
+def _lines(checked: Any, told: Told | None, proof: str, ascii: bool) -> list[Text]:
+    lines = [Text(line, TERMINAL["answer"]) for line in _answer(checked, told)]
+    if checked.note and (told is None or not checked.note.startswith("key ")):
+        lines.append(Text(checked.note))
+    if checked.strongest is not None and checked.levels is not None:
+        wide = max(22, *map(len, checked.levels))
+        lines.append(Text(f"  strongest that holds: {checked.strongest}"))
+        lines += [Text(f"    {level:<{wide}} {status}") for level, status in checked.levels.items()]
+    if told is not None:
+        lines += [Text(), *_table(told, ascii), Text()]
+    if told is not None and told.circle:
+        lines.append(Text("Each must come before the next, and the last before the first."))
+    if told is not None and sum((checked.anomalies or {}).values()) > 1:
+        found = ", ".join(f"{name} {count:,}" for name, count in checked.anomalies.items())
+        lines.append(Text(f"Found, at least: {found}."))
+    lines += [Text(f"It would be valid if {excuse}") for excuse in checked.valid_if]
+    if proof:
+        lines += map(Text, proof.splitlines())
+    return lines
+
+
+def _answer(checked: Any, told: Told | None) -> list[str]:
+    """`h.jsonl: valid`, which scripts look for, and what that means."""
+    level = "linearizable" if checked.consistency == "ladder" else checked.consistency
+    if checked.verdict == "valid":
+        return [f"{checked.file}: valid ({level}).{_VALID.get(level, '')}"]
+    if checked.verdict == "unknown" and checked.anomalies is not None and checked.note:
+        return [f"{checked.file}: unknown ({level}). Strongest that holds: {checked.strongest}."]
+    if checked.verdict == "unknown":
+        longer = max(10 * DEFAULT_BUDGET, 10 * checked.states)
+        return [
+            f"{checked.file}: unknown ({level}). {_GAVE_UP}",
+            f"Search for longer: --budget {longer}",
+        ]
+    problem = told.problem if told is not None else checked.note
+    return [
+        f"{checked.file}: invalid (not {level}). {problem}",
+        *filter(None, [told and told.one_copy]),
+    ]
+
+
+def _table(told: Told, ascii: bool) -> list[Text]:
+    """A line for each request, the guilty one marked."""
+    clocks = max(len(one.when) for one in told.requests)
+    wide = max(len(one.asked) for one in told.requests)
+    mark = ">" if ascii else GUILTY
+    lines = []
+    for number, one in enumerate(told.requests):
+        line = Text(
+            f"{mark if number == told.guilty else ' '} {one.when:>{clocks}}  {one.asked:{wide}}   "
+        )
+        lines.append(line.append(one.answer, TERMINAL["stale"] if one.wrong else None))
+    return lines
+
+
+def _size(checked: Any) -> str:
+    held = json.dumps(checked.initial, ensure_ascii=False)
+    at_first = "" if checked.initial is None else f", {held} at first"
+    keys = _count(checked.keys, "key")
+    size = f"{_count(checked.ops, 'request')}, {keys} ({checked.model}{at_first})"
+    if checked.anomalies is not None:
+        size = f"{_count(checked.ops, 'transaction')}, {keys}{at_first}"
+    return f"{size}, in {took(1000 * checked.check_ms)}."
+
+
+def formal(checked: Any, ops: Sequence[Operation], names: Mapping[int, str]) -> str:
+    """The evidence as the checker has it: with which model, from which value, the smallest window
+    that fails."""
+    held = {"model": repr(checked.model), "initial": json.dumps(checked.initial)}
+    sources = ", ".join(f"{name} {held[name]} {source}" for name, source in checked.sources.items())
+    states = f", {checked.states} states" if checked.states else ""
+    lines = [f"Proof ({checked.consistency}{states}; {sources})"]
+    if checked.evidence is not None and checked.evidence.anomaly:
+        lines += _whole(checked.evidence, ops)
+    elif checked.evidence is not None:
+        lines += ["  " + row for row in text(ops, checked.evidence, names=names).splitlines()]
+    return "\n".join(lines)
+
+
+def _whole(evidence: Evidence, ops: Sequence[Operation]) -> list[str]:
+    """Transactions with all their steps, by their places in the history, and each one's link."""
+    links = {
+        one.before: f" --{one.why}{'' if one.key is None else f' {one.key}'}--> {one.after}"
+        for one in evidence.circle
+    }
+    return [f"  {evidence.problem}"] + [
+        f"  {at}: process {ops[at].process} {ops[at].type} [{ops[at].invoke}, {ops[at].complete}] "
+        f"{json.dumps(steps_of(ops[at]), ensure_ascii=False)}{links.get(at, '')}"
+        for at in links or evidence.operations
+    ]
+
+
+def as_json(checked: Any, out: TextIO) -> str:
+    """One line of JSON, in signs that `out` can write."""
+    row = msgspec.to_builtins(checked)
+    some = {
+        name: value
+        for name, value in row.items()
+        if value not in (None, "", []) or name == "initial"
+    }
+    written = (getattr(out, "encoding", None) or "utf-8").lower().startswith("utf")
+    return json.dumps(some, ensure_ascii=not written, separators=(",", ":"))
+
+
+def _count(number: int, noun: str) -> str:
+    return f"{number:,} {noun}" + ("" if number == 1 else "s")

@@ -1,0 +1,99 @@
+"""What `capray compare` prints: what changed in a sentence, two rows of dots, the changes.
+
+Decides: columns, colours, what stands there in a terminal without them.
+May not know: how anything was compared.
+"""
+
+from __future__ import annotations
+
+import sys
+from pathlib import Path
+
+from rich.console import Console
+from rich.text import Text
+
+from capray.commands.terminal.trial_table import NO_PAGE
+from capray.commands.terminal.wrap_and_progress import columns, wrapped
+from capray.report.partition_summary import Served, Store
+from capray.report.prose.comparison import DASH, MINUS, Versus
+from capray.theme import TERMINAL, dots, encodes, mark, percent
+
+KINDS = ("writes", "reads")
+DOTS = 10
+SURE = "(95% sure)"
+_WITHOUT = str.maketrans({MINUS: "-", DASH: "-"})  # in a terminal that has only ASCII
+
+
+def print_versus(told: Versus, page: Path | None = None) -> None:
+    """Print what changed. `page`: where it was drawn."""
+    console = Console(file=sys.stdout, highlight=False, soft_wrap=True, markup=False)
+    ascii, width = not encodes(console.encoding, mark("stale")), columns()
+    lines = [Text(line, TERMINAL["answer"]) for line in wrapped(told.said, width)]
+    if told.cut is not None:
+        table = _stores(told.cut.stores, ascii, KINDS)
+        lines += [Text(), *(table if len(table[0]) <= width else _stores(told.cut.stores, ascii))]
+    if told.changes:
+        lines += [Text(), *_changes(told, width)]
+    unchanged = f" Unchanged: {told.same}." if told.same else ""
+    ends = [*wrapped(told.ran + unchanged, width), NO_PAGE if page is None else f"Open it: {page}"]
+    lines += [Text(), *(Text(line, TERMINAL["faint"]) for line in ends)]
+    for line in lines:
+        if ascii:
+            line.plain = line.plain.translate(_WITHOUT)
+        console.print(line)
+
+
+def _stores(stores: tuple[Store, ...], ascii: bool, kinds: tuple[str, ...] = ()) -> list[Text]:
+    """How many were answered, ten requests of each kind, and what was wrong, of each."""
+    wide = max(len(store.name) for store in stores) + 2
+    is_lost = any(store.lost for store in stores)
+    head = f"{'':{wide}}answered   {''.join(kind.ljust(DOTS + 2) for kind in kinds)}out of date"
+    lines = [Text(head + "  writes lost" * is_lost, TERMINAL["faint"])]
+    for store in stores:
+        line = Text(f"{store.name:{wide}}{percent(store.answered):>8}   ")
+        for kind in kinds:
+            line.append_text(
+                _ten([(side.machines, getattr(side, kind)) for side in store.sides], ascii)
+            )
+            line.append("  ")
+        line.append(f"{percent(store.stale):>11}", TERMINAL["stale"] if store.stale else None)
+        if is_lost:
+            line.append(f"{percent(store.lost):>13}", TERMINAL["stale"] if store.lost else None)
+        lines.append(line)
+    return lines
+
+
+def _ten(sides: list[tuple[int, Served]], ascii: bool) -> Text:
+    """Ten requests of one kind, of all sides together; blank where nobody asked."""
+    if not any(served.asked for _, served in sides):
+        return Text(" " * DOTS)
+    machines = sum(count for count, _ in sides)
+    answered, wrong = (
+        sum(count * getattr(served, name) for count, served in sides) / machines
+        for name in ("answered", "wrong")
+    )
+    counts = dots(DOTS, answered, wrong)
+    line = Text(mark("answered", ascii) * counts.answered)
+    line.append(mark("stale", ascii) * counts.stale, TERMINAL["stale"])
+    return line.append(mark("missing", ascii) * counts.missing)
+
+
+def _changes(told: Versus, width: int) -> list[Text]:
+    """The changes, each with the range that holds it: beside it, or in a line of its own."""
+    one, other = (name if len(name) <= 18 else name[:17] + "." for name in told.names)
+    wide = max(len(change.name) for change in told.changes)
+    first = max(len(one), *(len(change.first) for change in told.changes)) + 2
+    second = max(len(other), *(len(change.second) for change in told.changes)) + 2
+    size = max(len("change"), *(len(change.change) for change in told.changes)) + 2
+    ranges = max(len(change.between) for change in told.changes)
+    is_beside = wide + first + second + size + 2 + max(ranges, len(SURE)) <= width
+    head = f"{'':{wide}}{one:>{first}}{other:>{second}}{'change':>{size}}"
+    lines = [Text(head + f"  {SURE}" * bool(ranges and is_beside), TERMINAL["faint"])]
+    for change in told.changes:
+        line = Text(f"{change.name:{wide}}{change.first:>{first}}{change.second:>{second}}")
+        lines.append(line.append(f"{change.change:>{size}}"))
+        if change.between and is_beside:
+            line.append(f"  {change.between}", TERMINAL["faint"])
+        elif change.between:
+            lines.append(Text(f"{SURE} {change.between}".rjust(len(head)), TERMINAL["faint"]))
+    return lines

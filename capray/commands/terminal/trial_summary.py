@@ -1,0 +1,188 @@
+"""A trial as `capray run` prints it: twelve lines, or with --all every measure.
+
+Decides: what belongs to which, and how measures are written. Which of them have a line of their own
+stands beside each measure (capray.measures.definition).
+May not know: how measures are computed.
+"""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+
+import msgspec
+
+from capray.commands.terminal.fault_notes import asked_of, fault_notes, never_begun, note_of
+from capray.commands.terminal.trial_table import NO_PAGE, page_of
+from capray.commands.terminal.wrap_and_progress import columns
+from capray.errors import show_us
+from capray.measures.definition import Definition
+from capray.measures.inputs.phases import column
+from capray.measures.measure import DEFINED, DEFINITIONS
+from capray.play.prose.transaction_outcomes import remarks
+from capray.record.record import Record
+from capray.report.prose.trial import in_words, trial_of
+from capray.report.prose.trial_faults import Asked
+from capray.scenario.scenario import Scenario
+from capray.theme import database_name, encodes, mark
+
+if TYPE_CHECKING:
+    from rich.console import Console
+
+Measurement = Mapping[str, Any]
+LATENCIES = {
+    "reads, median": ("p50", "read"),
+    "99 %": ("p99", "read"),
+    "writes, median": ("p50", "write"),
+    "99 % ": ("p99", "write"),
+}
+PHASES = ("", "before", "during", "after")
+MOST_TOLD = 1_000_000  # requests: of more a trial is not told in words
+VERDICTS_FIRST = (
+    "Transactions",
+    "Inconsistency",
+    "Clients that go elsewhere",
+    "Availability",
+    "Cost and volume",
+)
+
+
+def describe(
+    answer: Mapping[str, Any],
+    record: Record,
+    every: bool = False,
+    scenario: Scenario | None = None,
+    out: Path | None = None,
+) -> None:
+    """Print a trial (`policy nodes seed engine digest measurement`): what broke and what people
+    met, in LINES lines; or, with `every`, also its faults, those of the scenario that never began
+    too, and all of its measures. `out`: the directory that has its page."""
+    from rich.console import Console
+
+    console = Console(file=sys.stdout, highlight=False, soft_wrap=True)
+    if every or len(record.history) > MOST_TOLD:
+        _whole(console, answer, record, scenario)
+        return
+    trial = trial_of(record, Asked() if scenario is None else asked_of(scenario, record))
+    settings = {} if scenario is None else msgspec.structs.asdict(scenario.policy_settings)
+    policy = record.policy.rpartition(":")[2]  # of one's own it is the class
+    name = database_name(policy, settings, record.nodes)
+    notes = [] if scenario is None else fault_notes(scenario, record)
+    ascii = not encodes(console.encoding, mark("stale"))
+    measurement = answer["measurement"]
+    notes += remarks(measurement)
+    page = NO_PAGE if out is None else f"Open it: {out / 'report.html'}"
+    for line in page_of(trial, name, record, measurement, notes, columns(), ascii, page):
+        console.print(line)
+
+
+def _whole(
+    console: Console, answer: Mapping[str, Any], record: Record, scenario: Scenario | None
+) -> None:
+    """Print all that there is."""
+    from rich.table import Table
+
+    run_as = ", ".join(f"{name} {answer[name]}" for name in ("seed", "engine", "digest"))
+    console.print(f"[bold]{answer['policy']}[/bold] on {answer['nodes']} nodes, {run_as}")
+    for line in (*faults(record), *(never_begun(scenario, record) if scenario else ())):
+        console.print("  " + line)
+    if len(record.history) <= MOST_TOLD:
+        asked = Asked() if scenario is None else asked_of(scenario, record)
+        console.print(in_words(trial_of(record, asked)), style="bold")
+    measurement: Measurement = answer["measurement"]
+    _by_heading(console, measurement, record)
+    table = Table("measure", "value")
+    for name, value in measurement.items():
+        if value is not None:
+            table.add_row(name, shown(name, value))
+    console.print(table)
+
+
+def _by_heading(console: Console, measurement: Measurement, record: Record) -> None:
+    """Print the most important measures by phase, side and region, and those of the whole trial."""
+    from rich.table import Table
+    from rich.text import Text
+
+    phases = PHASES if record.faults else PHASES[:1]
+    parts = [(["", *(phase or "whole trial" for phase in phases)], by_phase(measurement, phases))]
+    if record.regions:
+        regions = by_region(measurement, record.regions)
+        parts.append((["latency of clients in", *LATENCIES], regions))
+    parts.append((["", ""], ((said, [cell]) for said, cell in once(measurement))))
+    for heads, lines in parts:
+        table = Table(*heads, box=None, pad_edge=False, show_header=any(heads))
+        for said, cells in lines:
+            table.add_row(Text(said), *cells)
+        console.print(table)
+        console.print()
+
+
+def faults(record: Record) -> list[str]:
+    """Each fault as it happened, and what it touched."""
+    out = []
+    for window in record.faults:
+        until = "never" if window.until is None else show_us(window.until)
+        sides = " | ".join(",".join(map(str, group)) for group in window.groups or [window.nodes])
+        touched = ", ".join(f"{count} {how}" for how, count in window.touched.items()) or "nothing"
+        what = " ".join(filter(None, (window.kind, window.shape, sides)))
+        note = f" ({text})" if (text := note_of(window, record)) else ""
+        when = f"from {show_us(window.at)} to {until}"
+        out.append(f"{what} {when}; messages touched: {touched}{note}")
+    return out
+
+
+def by_phase(measurement: Measurement, phases: Sequence[str]) -> Iterator[tuple[str, list[str]]]:
+    """The lines that say something, each with a cell for each phase. Where the sides are a majority
+    and a minority, the largest is the majority."""
+    for said, name in _lines(DEFINITIONS, measurement):
+        names = [name.replace("*", f"_{phase}" if phase else "") for phase in phases]
+        majority = names[0].replace("_largest", "_majority")
+        twice = name.endswith("_largest") and measurement.get(majority) is not None
+        if "*" in name and not twice and any(measurement.get(one) is not None for one in names):
+            yield said, [shown(one, measurement.get(one)) for one in names]
+
+
+def by_region(measurement: Measurement, regions: Sequence[str]) -> Iterator[tuple[str, list[str]]]:
+    """Each region that has clients, with a cell for each of LATENCIES."""
+    for region in regions:
+        asked = LATENCIES.values()
+        names = [column(f"region_latency_{at}_us", side=region, kind=kind) for at, kind in asked]
+        if any(measurement.get(name) is not None for name in names):
+            yield region, [shown(name, measurement.get(name)) for name in names]
+
+
+def once(measurement: Measurement) -> Iterator[tuple[str, str]]:
+    """The other lines that say something, each with its value."""
+    for heading in VERDICTS_FIRST:
+        for said, name in _lines(DEFINED[heading], measurement):
+            if "*" not in name and censored(measurement, name):
+                yield said, "not within the trial"
+            elif "*" not in name and measurement.get(name) is not None:
+                yield said, shown(name, measurement[name])
+
+
+def _lines(
+    definitions: Iterable[Definition], measurement: Measurement
+) -> Iterator[tuple[str, str]]:
+    """What columns are called, and the columns, but for what another measure says better."""
+    for one in definitions:
+        if not one.unless or measurement.get(one.unless) is None:
+            yield from one.lines.items()
+
+
+def censored(measurement: Measurement, name: str) -> bool:
+    """Whether what is measured had not come when the trial ended."""
+    return bool(measurement.get(name.removesuffix("_us") + "_censored"))
+
+
+def shown(name: str, value: object) -> str:
+    """A measure's value, as a person writes it; a dash for null."""
+    if value is None:
+        return "-"
+    if isinstance(value, bool):
+        return "yes" if value else "no"
+    if name.endswith("_us") and isinstance(value, int):
+        return show_us(value)
+    return f"{value:.4g}" if isinstance(value, float) else str(value)

@@ -1,0 +1,249 @@
+"""Fleets of actors side by side, from the driver: each a network actor and its node actors.
+
+Decides: how many fleets there are and on which machines, which fleet is given which trial, what is
+run again when a process dies, and when a trial is given up.
+May not know: windows, messages, measures.
+- Trials wait in one queue, the largest clusters and the costliest first. The fleet with the least to
+  do is given the next (list scheduling, longest first: Graham 1969).
+- A fleet holds no more than its share of the trials in flight and answers when the driver asks, so
+  that what has ended and is not yet measured stays bounded.
+- A trial that processes died under again and again is run by itself, in a task: if that dies too, the
+  trial has failed.
+"""
+
+from __future__ import annotations
+
+import time
+from collections import deque
+from collections.abc import Iterable, Iterator
+from functools import cached_property
+from itertools import count
+from typing import Any
+
+import msgspec
+import ray
+from ray.exceptions import RayError, RayTaskError
+
+from capray.engines.actors.network_actor import PLACED, SUSPECT, NetworkActor
+from capray.engines.ray_cluster import machines
+from capray.engines.tasks import TaskRun, endings, first_line
+from capray.engines.trial_jobs import (
+    DEFAULT_IN_FLIGHT,
+    Ending,
+    Job,
+    Outcome,
+    Then,
+    apply_then,
+    cost,
+)
+from capray.errors import Failure, InputError
+from capray.record.record import Record
+from capray.scenario.scenario import Scenario
+
+# what one fleet keeps busy: its network actor a little less than one, its node actors together a
+# little more
+CPUS_A_FLEET = 2
+CALLS = 2  # asked of a fleet at once, so that it need not wait for the driver
+STARTS = 5  # of a fleet, without any trial ending in between
+
+_opened = count(1)
+_record_decoder = msgspec.msgpack.Decoder(Record)
+
+
+class Fleet:
+    """One network actor and its node actors, from the driver's side."""
+
+    def __init__(
+        self, nodes_per_actor: int = 1, placement: str = "pack", title: str = "", machine: str = ""
+    ) -> None:
+        """`machine`: the Ray id of the machine to start on; empty: wherever Ray likes."""
+        self.nodes_per_actor = nodes_per_actor
+        self.placement = placement
+        self.title = title
+        self.machine = machine
+        self.restarts = 0
+        self.given: dict[int, Job] = {}
+        self.fresh: list[Job] = []  # given, but not yet sent
+        self.calls: deque[Any] = deque()
+        self.network = self._start()
+
+    def _start(self) -> Any:
+        from ray.util.scheduling_strategies import NodeAffinitySchedulingStrategy
+
+        title = self.title + (f" start {self.restarts + 1}" if self.restarts and self.title else "")
+        options: dict[str, Any] = {"name": title.replace("{}", "network")} if title else {}
+        if self.machine:
+            options["scheduling_strategy"] = NodeAffinitySchedulingStrategy(self.machine, soft=True)
+        return (
+            ray.remote(NetworkActor)
+            .options(**PLACED, **options)
+            .remote(self.nodes_per_actor, self.placement, title)
+        )
+
+    def load(self) -> float:
+        """What it still has to do."""
+        return sum(cost(scenario) for _, scenario, _ in self.given.values())
+
+    def take(self, job: Job) -> None:
+        """It is this fleet's to run."""
+        self.given[job[0]] = job
+        self.fresh.append(job)
+
+    def ask(self, in_flight: int) -> None:
+        """Send what is new, and keep CALLS calls under way as long as there is anything to do."""
+        while self.given and len(self.calls) < CALLS:
+            self.calls.append(self.network.work.remote(self.fresh, in_flight))
+            self.fresh = []
+
+    def restart(self) -> list[Job]:
+        """Its network actor is dead or out of reach: another one takes its place. Returns what it
+        had been given."""
+        lost = list(self.given.values())
+        self.given, self.fresh, self.calls = {}, [], deque()
+        self.restarts += 1
+        self.machine = ""  # its own may be gone
+        self.close()
+        self.network = self._start()
+        return lost
+
+    def run(self, jobs: Iterable[Job], in_flight: int = DEFAULT_IN_FLIGHT) -> Iterator[Ending]:
+        """Run every job on this fleet alone."""
+        return endings(FleetRun([self], jobs, in_flight))
+
+    def close(self) -> None:
+        """End the actors."""
+        if ray.is_initialized():
+            ray.kill(self.network)
+
+
+class Fleets:
+    """Several fleets side by side, over the cluster's machines by their processors. Serves any
+    number of runs; `close` ends the actors."""
+
+    def __init__(
+        self, number: int = 0, nodes_per_actor: int = 1, placement: str = "pack", title: str = ""
+    ) -> None:
+        """`number` 0: as many as the cluster's processors allow."""
+        self.asked = number, nodes_per_actor, placement, title
+
+    @cached_property
+    def fleets(self) -> list[Fleet]:
+        """Its fleets, whose actors start when they are first asked for."""
+        number, nodes_per_actor, placement, title = self.asked
+        places, turn = plan(number), next(_opened)
+        if title:
+            # the names of an earlier sweep of this process may not be free yet
+            title += " {}" + (f" sweep {turn}" if turn > 1 else "")
+        several = title and len(places) > 1
+        return [
+            Fleet(nodes_per_actor, placement, title + (f" fleet {i}" if several else ""), machine)
+            for i, machine in enumerate(places)
+        ]
+
+    def run(
+        self, jobs: Iterable[Job], in_flight: int = DEFAULT_IN_FLIGHT, then: Then | None = None
+    ) -> Iterator[Ending]:
+        """Run every job; yield (key, outcome, rounds) as each ends, in no fixed order. Raises
+        InputError where the actors do not stay alive."""
+        return endings(FleetRun(self.fleets, jobs, in_flight, then))
+
+    def close(self) -> None:
+        """End the actors."""
+        for fleet in vars(self).get("fleets", ()):  # none were started before they were asked for
+            fleet.close()
+
+
+def plan(number: int = 0) -> list[str]:
+    """The machine (its Ray id) of each fleet: one for each CPUS_A_FLEET processors of a machine, at
+    least one in all; or so many as asked, each where most processors are left for it."""
+    processors = {
+        str(machine["NodeID"]): float(machine["Resources"].get("CPU", 0)) for machine in machines()
+    }
+    number = number or max(1, sum(int(count // CPUS_A_FLEET) for count in processors.values()))
+    fleets = dict.fromkeys(processors, 0)
+    out = []
+    for _ in range(number):
+        where = max(
+            processors, key=lambda machine: processors[machine] / (fleets[machine] + 1), default=""
+        )
+        if where:
+            fleets[where] += 1
+        out.append(where)
+    return out
+
+
+class FleetRun:
+    """Jobs on some fleets."""
+
+    def __init__(
+        self,
+        fleets: list[Fleet],
+        jobs: Iterable[Job],
+        in_flight: int = DEFAULT_IN_FLIGHT,
+        then: Then | None = None,
+    ) -> None:
+        """At most `in_flight` at once, over all fleets; `then` is applied to each record here."""
+        self.fleets = fleets
+        # clusters of one size together, the largest first, of each size the costliest
+        first = lambda job: (-job[1].hosts, -cost(job[1]), job[0])
+        self.waiting = deque(sorted(jobs, key=first))
+        self.share = max(1, in_flight // len(fleets))
+        self.then = then
+        self.deaths: dict[int, int] = {}
+        self.failures = 0  # of fleets, since a trial last ended
+        self.alone = TaskRun([], 1, then)  # trials that may be what kills the actors
+
+    def ask(self) -> list[Any]:
+        """Give each next trial to the fleet with the least to do that still has room. Returns the
+        calls under way."""
+        # a few more than it may run at once: it goes on without asking
+        ahead = self.share + self.share // 8 + 1
+        while self.waiting:
+            roomy = [fleet for fleet in self.fleets if len(fleet.given) < ahead]
+            if not roomy:
+                break
+            min(roomy, key=Fleet.load).take(self.waiting.popleft())
+        for fleet in self.fleets:
+            fleet.ask(self.share)
+        return [fleet.calls[0] for fleet in self.fleets if fleet.calls] + self.alone.ask()
+
+    def take(self, call: Any) -> Iterator[Ending]:
+        """The trials that have ended. Raises InputError where the actors do not stay alive."""
+        if call in self.alone.running:
+            yield from self.alone.take(call)
+            return
+        fleet = next(fleet for fleet in self.fleets if fleet.calls and fleet.calls[0] == call)
+        try:
+            answer = ray.get(fleet.calls.popleft())
+        except RayTaskError:
+            raise  # ours, not a machine's
+        except RayError as error:
+            self._replace(fleet, error)
+            return
+        for key, record, text, rounds, given_back in answer:
+            job = fleet.given.pop(key, None)
+            if job is not None and given_back:
+                self.alone.waiting.append(job)
+            elif job is not None:
+                self.failures = 0
+                yield key, self._outcome(job[1], record, text), rounds
+
+    def _outcome(self, scenario: Scenario, record: bytes, failure: str) -> Outcome:
+        if failure:
+            return Failure(failure)
+        return apply_then(scenario, _record_decoder.decode(record), self.then)
+
+    def _replace(self, fleet: Fleet, error: RayError) -> None:
+        """A fleet is dead: start it anew, and run again what it had been given."""
+        self.failures += 1
+        if self.failures >= STARTS * len(self.fleets):
+            raise InputError(
+                f"engine: the actors do not stay alive ({first_line(error)}); what was finished is kept"
+            )
+        time.sleep(0.1 * self.failures)
+        for job in fleet.restart():
+            self.deaths[job[0]] = self.deaths.get(job[0], 0) + 1
+            if self.deaths[job[0]] >= SUSPECT:
+                self.alone.waiting.append(job)
+            else:
+                self.waiting.appendleft(job)

@@ -1,0 +1,131 @@
+"""What transactions did to people, in words: money from nothing, a payment made twice, ...
+
+Decides: what counts as a harm, which tries did it, and in which order harms are told.
+May not know: how they are shown.
+
+Not every anomaly harms: a transfer in place reads a balance that then changes, and all is well.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterator, Sequence
+from typing import NamedTuple
+
+from capray.checkers.transactions import isolation
+from capray.measures.inputs.transaction_ledger import Books, has_written, last_books, tries_in
+from capray.record.record import Operation, Record
+
+LOST, TWICE, CREATED, VANISHED = "lost", "twice", "created", "vanished"
+OVERWRITTEN, OVERDRAWN, NOBODY = "overwritten", "overdrawn", "nobody"
+FORK, STALE = "long fork", "stale read"
+# harm -> what is said of one, and of several; the worst first
+SAID = {
+    LOST: ("1 confirmed transaction is gone", "{:,} confirmed transactions are gone"),
+    TWICE: ("1 payment was made twice", "{:,} payments were made twice"),
+    CREATED: ("money worth {:,} came from nothing",) * 2,
+    VANISHED: ("money worth {:,} vanished",) * 2,
+    OVERWRITTEN: ("1 payment overwrote another", "{:,} payments overwrote others"),
+    OVERDRAWN: ("1 account fell below zero", "{:,} accounts fell below zero"),
+    NOBODY: ("nobody was on call", "{:,} times nobody was on call"),
+    FORK: ("readers saw two changes in opposite orders",) * 2,
+    STALE: ("a reader missed what was done before",) * 2,
+}
+
+
+class Harm(NamedTuple):
+    """One of SAID: how much of it, and the tries that did it, or met it."""
+
+    what: str
+    size: int
+    tries: Sequence[Operation]
+
+    @property
+    def said(self) -> str:
+        """`1 payment was made twice`."""
+        return SAID[self.what][self.size > 1].format(self.size)
+
+    @property
+    def at_us(self) -> int:
+        """When the first of those tries ended."""
+        return min((int(one.value["ended_us"]) for one in self.tries), default=0)
+
+
+def harms(record: Record) -> list[Harm]:
+    """All of a trial, the worst first; none where it has no transactions."""
+    tries = tries_in(record.history)
+    return [*in_the_books(record, tries), *_of_readers(tries)] if tries else []
+
+
+def in_the_books(record: Record, tries: Sequence[Operation]) -> list[Harm]:
+    """Those that the store shows in the end, or has shown."""
+    books = last_books(record)
+    kept = [one for one in tries if one.value["id"] in books.transactions]
+    pays = [one for one in kept if one.value["do"] == "pay"]
+    lost = lost_among(tries, books.transactions)
+    again = _repeated(pays)
+    blind = _overwriting(record, pays)
+    accounts = {row for one in pays for row in one.value["rows"]}
+    grown = sum(books.now[row] - books.first[row] for row in accounts)
+    below = [
+        (one, step[1]) for one in pays for step in one.result if step[0] == "w" and step[2] < 0
+    ]
+    last = _last_to_leave(kept, books)
+    found = (
+        Harm(LOST, len(lost), lost),
+        Harm(TWICE, len({one.value["first_try"] for one in again}), again),
+        Harm(CREATED, grown, blind),
+        Harm(VANISHED, -grown, blind),
+        Harm(OVERWRITTEN, 0 if grown else len(blind), blind),
+        Harm(OVERDRAWN, len({row for _, row in below}), [one for one, _ in below]),
+        Harm(NOBODY, len(last), last),
+    )
+    return [harm for harm in found if harm.size > 0]
+
+
+def lost_among(tries: Sequence[Operation], kept: set[int]) -> list[Operation]:
+    """The tries that were confirmed, and are not among these transactions."""
+    confirmed = (one for one in tries if one.type == "ok" and has_written(one))
+    return [one for one in confirmed if one.value["id"] not in kept]
+
+
+def _repeated(pays: Sequence[Operation]) -> list[Operation]:
+    """Those of which an earlier try was done too."""
+    made, again = Counter[int](), []
+    for one in pays:
+        made[one.value["first_try"]] += 1
+        if made[one.value["first_try"]] > 1:
+            again.append(one)
+    return again
+
+
+def _overwriting(record: Record, pays: Sequence[Operation]) -> list[Operation]:
+    """Those that changed an account by something else than their amount."""
+    changed = {
+        (one.order[2], one.key): one.value - one.superseded[0]
+        for one in record.versions or ()
+        if one.kind == "apply" and len(one.order) == 3
+    }
+    return [
+        one
+        for one in pays
+        if [changed[one.value["id"], row] for row in one.value["rows"]]
+        != [-one.value["amount"], one.value["amount"]]
+    ]
+
+
+def _last_to_leave(kept: Sequence[Operation], books: Books) -> list[Operation]:
+    """Of each two doctors who have both left, the later."""
+    leaves = [one for one in kept if one.value["do"] == "leave"]
+    by_pair = {frozenset(one.value["rows"]): one for one in leaves}
+    return [one for pair, one in by_pair.items() if all(books.now.get(row) == 0 for row in pair)]
+
+
+def _of_readers(tries: Sequence[Operation]) -> Iterator[Harm]:
+    """What those saw who only check, as far as the checker's shortest evidence is about them."""
+    if any(one.value["do"] == "check" for one in tries):
+        shown = [one.evidence for one in isolation(tries, guess=False).levels if one.evidence]
+        for what in (FORK, STALE):
+            told = [tries[i] for one in shown if one.anomaly == what for i in one.operations]
+            if checks := [one for one in told if one.value["do"] == "check"]:
+                yield Harm(what, 1, checks)

@@ -1,0 +1,1 @@
+"""Metrics of inconsistency, such as stale reads, lost writes and divergence between replicas."""

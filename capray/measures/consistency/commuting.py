@@ -1,0 +1,179 @@
+"""Inconsistency where updates commute (counters, sets): the updates that each read had seen.
+
+Decides: what a replica had included when it answered; which of the columns read from a history
+(docs/measures.md) such a trial has.
+May not know: policies.
+Sources: docs/measures.md; capray.checkers.weak.commuting.
+
+One update never overwrites another there. So a read is stale iff it lacks an update that had been
+acknowledged before it was invoked; its age counts from the earliest such acknowledgement, and it is
+as many versions behind as it lacks. Null: Gamma and the counts of session violations (of registers;
+capray.checkers.weak.commuting has the levels), and everything where what a read saw is not known.
+"""
+
+from __future__ import annotations
+
+from bisect import bisect_right
+from collections.abc import Mapping
+from typing import Any
+
+from capray.checkers.linearizability.counters import is_update
+from capray.checkers.value_equality import canonical
+from capray.checkers.verdict import Verdict
+from capray.checkers.weak.commuting import merged_levels, merged_linearizable, what_was_seen
+from capray.checkers.weak.sessions import GUARANTEES
+from capray.measures.consistency.inconsistency import staleness_of
+from capray.measures.consistency.stale_by_version import ordered_columns
+from capray.measures.consistency.staleness import StaleRead
+from capray.measures.inputs.phases import Calendar
+from capray.measures.inputs.trial_data import Observed
+from capray.measures.inputs.version_intervals import KeyHoldings, restarts_of
+from capray.measures.service.availability import Row
+from capray.record.record import Operation, Record
+
+BUDGET = 20_000
+DEFINITIONS = ()  # its columns are those of capray.measures.consistency.inconsistency
+
+
+def measure(seen: Observed) -> Row:
+    """The columns of capray.measures.consistency.inconsistency where updates commute; those of
+    capray.measures.consistency.stale_by_version say the same there."""
+    if not merges(seen.keys):
+        return {}
+    row, stale = _measure(seen.record, seen.calendar, BUDGET)
+    ages = None if stale is None else {one.position: one.age_us for one in stale}
+    return {**row, **ordered_columns(seen, ages, "replacement")}
+
+
+def merges(keys: Mapping[str, KeyHoldings] | None) -> bool:
+    """Whether a trial's updates commute."""
+    return keys is not None and any(holdings.merges for holdings in keys.values())
+
+
+def kind_of(history: list[Operation]) -> str:
+    """`set` where reads answer lists, else `counter`."""
+    return (
+        "set"
+        if any(isinstance(op.result, (list, tuple)) for op in history if op.f == "read")
+        else "counter"
+    )
+
+
+class _Line:
+    """One key on one replica: the updates in the order it told of them, and its states: since when,
+    their total, from which update to which. A replica that was restarted begins with none, and
+    tells again what it has."""
+
+    def __init__(self) -> None:
+        self.positions: list[int] = []
+        self.since = [0]
+        self.states = [(0, 0, 0)]  # total, from, to
+
+    def include(self, at: int, position: int, value: Any) -> None:
+        self.positions.append(position)
+        total, start, end = self.states[-1]
+        self.since.append(at)
+        self.states.append((total + (value if isinstance(value, int) else 0), start, end + 1))
+
+    def restart(self, at: int) -> None:
+        self.since.append(at)
+        self.states.append((0, len(self.positions), len(self.positions)))
+
+    def explains(self, read: Operation) -> list[int] | None:
+        """The updates of the latest state within the read's interval that adds up to its answer."""
+        assert read.complete is not None
+        for k in range(bisect_right(self.since, read.complete) - 1, -1, -1):
+            total, start, end = self.states[k]
+            if total == (read.result or 0):
+                return self.positions[start:end]
+            if self.since[k] < read.invoke:
+                break
+        return None
+
+
+def seen_by_replicas(record: Record) -> dict[int, list[int]]:
+    """For each ok read the updates that its node's replica had included when it answered. A witness
+    for capray.checkers.weak.commuting, to be verified; reads that no state explains are left out."""
+    asked = {
+        (op.key, canonical(op.value)): i for i, op in enumerate(record.history) if is_update(op)
+    }
+    back = restarts_of(record)
+    lines: dict[tuple[int, str | None], _Line] = {}
+    for version in record.versions or ():
+        if version.kind != "merge":
+            continue
+        while back.get(version.node) and version.at >= back[version.node][-1]:
+            at = back[version.node].pop()
+            for (node, _), line in lines.items():
+                if node == version.node and version.at == at:
+                    line.restart(at)
+        position = asked.get((version.key, canonical(version.value)))
+        if position is not None:
+            lines.setdefault((version.node, version.key), _Line()).include(
+                version.at, position, version.value
+            )
+    states = {}
+    for i, op in enumerate(record.history):
+        if op.f == "read" and op.type == "ok" and op.node is not None:
+            state = lines.get((op.node, op.key), _Line()).explains(op)
+            if state is not None:
+                states[i] = state
+    return states
+
+
+def verdicts(record: Record, budget: int) -> dict[str, Verdict]:
+    """The verdicts of capray.checkers.weak.commuting on a trial whose updates commute."""
+    return merged_levels(record.history, *witness_of(record), budget)
+
+
+def measure_merged(record: Record, calendar: Calendar, budget: int = BUDGET) -> Row:
+    """In place of the columns of registers: see the head of this file. For programs written for
+    earlier versions."""
+    return _measure(record, calendar, budget)[0]
+
+
+def _measure(record: Record, calendar: Calendar, budget: int) -> tuple[Row, list[StaleRead] | None]:
+    kind, witness = witness_of(record)
+    stale = stale_merged(record.history, what_was_seen(record.history, kind, witness))
+    row: Row = {
+        "linearizable": merged_linearizable(record.history, kind, witness, budget).status,
+        **staleness_of(record.history, stale, calendar),
+        **dict.fromkeys(("gamma_us", "lost_writes_provable")),
+        **dict.fromkeys([f"{name}_violations" for name in GUARANTEES]),
+    }
+    return row, stale
+
+
+def stale_in(record: Record) -> list[StaleRead]:
+    """The stale reads of a trial whose updates commute; none where what they saw is not known."""
+    return stale_merged(record.history, what_was_seen(record.history, *witness_of(record))) or []
+
+
+def witness_of(record: Record) -> tuple[str, dict[int, list[int]] | None]:
+    """`set` or `counter`; and what the reads of a counter had seen."""
+    kind = kind_of(record.history)
+    return kind, seen_by_replicas(record) if kind == "counter" else None
+
+
+def stale_merged(
+    history: list[Operation], seen: Mapping[int, Any] | None
+) -> list[StaleRead] | None:
+    """The reads that lack an update acknowledged before they were invoked; None where what they saw
+    is not known."""
+    if seen is None:
+        return None
+    done: dict[str | None, list[tuple[int, int]]] = {}
+    for i, op in enumerate(history):
+        if is_update(op) and op.complete is not None:
+            done.setdefault(op.key, []).append((op.complete, i))
+    stale = []
+    for i, own in seen.items():
+        had = set(own)
+        lacks = [
+            end
+            for end, at in done.get(history[i].key, ())
+            if end < history[i].invoke and at not in had
+        ]
+        if lacks:
+            stale.append(StaleRead(i, history[i].invoke - min(lacks), len(lacks)))
+    return stale

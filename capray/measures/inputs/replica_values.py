@@ -1,0 +1,94 @@
+"""The values that each replica held at one instant, as people read them; and the logs at the end.
+
+Decides: which of a replica's versions are its newest then.  May not know: policies.
+"""
+
+from __future__ import annotations
+
+from itertools import chain
+from typing import Any
+
+import msgspec
+
+from capray.measures.inputs.leadership_spans import leading
+from capray.measures.inputs.phases import CRASHES, nodes_with
+from capray.measures.inputs.transaction_ledger import books_of, is_try
+from capray.measures.inputs.version_intervals import Tombstone, holdings
+from capray.record.record import Record
+
+DOWN = CRASHES
+__all__ = ["held_at", "is_down", "leading"]
+
+
+def held_at(record: Record, key: str, at_us: int) -> dict[int, list[Any]] | None:
+    """The newest values of `key` on each replica at `at_us`: none, one, or siblings.
+
+    A replica whose process is down holds nothing to anyone, and is left out.
+    Null where the policy does not tell its versions.
+    """
+    if any(is_try(op) and key in op.value["rows"] for op in record.history):
+        return _row_at(record, key, at_us)
+    if not record.versions:
+        return None
+    known = [one for one in record.versions if one.at <= at_us and one.key in (key, "")]
+    asked = [op for op in record.history if op.key == key and op.invoke <= at_us]
+    part = msgspec.structs.replace(record, versions=known, history=asked)
+    of_key = (holdings(part) or {}).get(key)
+    replicas = record.placement.get(key, range(record.nodes))
+    up = [node for node in replicas if not is_down(record, node, at_us)]
+    held = {node: [] if of_key is None else _plain(of_key.newest(node)) for node in up}
+    counted = any(
+        op.key == key and op.f == "read" and _is_number(op.result) for op in record.history
+    )
+    if of_key is not None and of_key.merges and counted:  # its updates are a counter's
+        return {node: [sum(values)] for node, values in held.items()}
+    return held
+
+
+def _row_at(record: Record, row: str, at_us: int) -> dict[int, list[Any]] | None:
+    """The same of a row of transactions; null where nobody ever wrote or read it."""
+    steps = (step for op in record.history if is_try(op) for step in op.result)
+    read = (step[2] for step in steps if step[1] == row and step[3] is None)
+    written = (one.superseded[0] for one in record.versions or () if one.key == row)
+    first = next(chain(read, written), None)
+    up = [node for node in record.placement["k0"] if not is_down(record, node, at_us)]
+    held = {node: [books_of(record, node, at_us).now.get(row, first)] for node in up}
+    return None if first is None else held
+
+
+def logs_at_end(record: Record) -> dict[str | None, dict[int, Any]]:
+    """Each log at the end, by offset: that of the replica whose last record is of the newest leader
+    and, of those, the furthest."""
+    logs: dict[tuple[str, int], dict[int, tuple[int, Any]]] = {}
+    for one in record.versions or ():
+        if not one.key:  # back from a crash, it tells again what it has
+            logs = {place: log for place, log in logs.items() if place[1] != one.node}
+            continue
+        log, (offset, epoch) = logs.setdefault((one.key, one.node), {}), one.order
+        if one.kind == "merge":
+            log[offset] = epoch, one.value
+        elif log.get(offset) == (epoch, one.value):  # a branch that was cut off
+            del log[offset]
+    furthest: dict[str | None, tuple[int, int, int]] = {}
+    for (key, node), log in logs.items():
+        last = max(log, default=-1)
+        place = (log[last][0] if log else -1, last, node)
+        furthest[key] = max(place, furthest.get(key, place))
+    return {
+        key: {offset: value for offset, (_, value) in logs[str(key), node].items()}
+        for key, (_, _, node) in furthest.items()
+    }
+
+
+def _is_number(value: Any) -> bool:
+    return isinstance(value, int) and not isinstance(value, bool)
+
+
+def _plain(values: list[Any]) -> list[Any]:
+    """Without tombstones, in an order of their own."""
+    return sorted((one for one in values if not isinstance(one, Tombstone)), key=str)
+
+
+def is_down(record: Record, node: int, at_us: int) -> bool:
+    """Whether a node's process is down at an instant."""
+    return any(a <= at_us < b for a, b in nodes_with(record.faults, CRASHES).get(node, ()))

@@ -1,0 +1,1 @@
+"""Metrics of the service that clients received, such as availability, latency and failover time."""

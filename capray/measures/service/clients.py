@@ -1,0 +1,130 @@
+"""Clients that know several servers: their time without service, their moves, and their sessions'
+broken promises.
+
+Decides: these measures, for each group of clients by its name.
+May not know: libraries, policies.
+
+- A client's gap counts from the first fault's begin to its last request.
+- Of a group the median client counts, the lower of two in the middle.
+- The store's order says which value is older. A read is held against operations that ended before
+  it began (Terry et al., "Session guarantees for weakly consistent replicated data", PDIS 1994).
+
+client_availability: share of requests answered in time during the faults, by any server
+client_gap: the median client's longest time without an answer
+client_moves: how often another server than before answered the median client
+client_monotonic_reads: reads older than what the client had read at any server [Terry et al. 1994]
+client_read_your_writes: reads older than what the client had written at any server
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterable, Mapping
+from itertools import pairwise
+
+from capray.checkers.value_equality import canonical
+from capray.checkers.verdict import NEVER_US
+from capray.measures.definition import Definition, defined
+from capray.measures.inputs.phases import Calendar, column, is_ok, kind_of
+from capray.measures.inputs.trial_data import Observed
+from capray.measures.inputs.version_intervals import KeyHoldings
+from capray.measures.service.availability import Row, quantile, share
+from capray.record.record import Operation
+
+DEFINITIONS = defined(
+    __doc__,
+    Definition("client_availability", "H"),
+    Definition("client_gap", "H", how="us"),
+    Definition("client_moves", "H", how="count"),
+    Definition("client_monotonic_reads", "V", how="count"),
+    Definition("client_read_your_writes", "V", how="count"),
+    since="2026-12-20",
+)
+
+
+def measure(seen: Observed) -> Row:
+    """Each group's columns; none where clients stand beside the nodes."""
+    groups: dict[str, list[list[Operation]]] = defaultdict(list)
+    asked: dict[int, list[Operation]] = defaultdict(list)
+    for operation in seen.history if seen.record.visitors else ():
+        if operation.session is not None and not operation.final:
+            asked[operation.session].append(operation)
+    for number, visitor in enumerate(seen.record.visitors):
+        groups[visitor.group].append(asked[number])
+    row: Row = {}
+    for group, clients in groups.items():
+        row.update(_group(group, clients, seen.keys or {}, seen.calendar))
+    return row
+
+
+def _group(
+    group: str, clients: list[list[Operation]], keys: Mapping[str, KeyHoldings], calendar: Calendar
+) -> Row:
+    begins, heals = calendar.begins, calendar.heals
+    asked = [operation for client in clients for operation in client]
+    during = [op for op in asked if (begins or 0) <= op.invoke < (heals or NEVER_US)]
+    broken = [_broken_promises(client, keys) for client in clients]
+    row: Row = {
+        column("client_availability", "during", group): share(sum(map(is_ok, during)), len(during)),
+        column("client_moves", side=group): _median(map(_moves, clients)),
+        column("client_monotonic_reads", side=group): sum(reads for reads, _ in broken),
+        column("client_read_your_writes", side=group): sum(writes for _, writes in broken),
+    }
+    for kind in ("read", "write"):
+        gaps = [_gap(client, kind == "read", begins or 0) for client in clients]
+        row[column("client_gap_us", side=group, kind=kind)] = _median(
+            gap for gap in gaps if gap is not None
+        )
+    return row
+
+
+def _median(values: Iterable[int]) -> int | None:
+    return quantile(sorted(values), 500)
+
+
+def _gap(client: list[Operation], reads: bool, since: int) -> int | None:
+    """The longest time without an answer to a client's reads, or to its writes."""
+    own = [op for op in client if (kind_of(op) == "read") == reads]
+    mine = [op for op in own if (op.complete or NEVER_US) >= since]
+    if not mine:
+        return None
+    answered = sorted(op.complete for op in mine if op.type == "ok" and op.complete is not None)
+    points = [since, *answered, max(op.invoke for op in mine)]
+    return max(b - a for a, b in pairwise(points))
+
+
+def _moves(client: list[Operation]) -> int:
+    """How often another server answered than the time before."""
+    nodes = [operation.node for operation in client if operation.type == "ok"]
+    return sum(a != b for a, b in pairwise(nodes))
+
+
+def _broken_promises(client: list[Operation], keys: Mapping[str, KeyHoldings]) -> tuple[int, int]:
+    """How many reads broke monotonic reads, and how many read-your-writes."""
+    reads = writes = 0
+    by_key: dict[str, list[Operation]] = defaultdict(list)
+    for operation in client:
+        if operation.type == "ok" and operation.key is not None and operation.key in keys:
+            by_key[operation.key].append(operation)
+    for key, operations in by_key.items():
+        ends = sorted(operations, key=lambda op: (op.complete or 0, op.invoke))
+        newest = {True: -1, False: -1}  # the place in the store's order of what was read, written
+        waiting = iter(ends)
+        ended = next(waiting, None)
+        for operation in sorted(operations, key=lambda op: op.invoke):
+            while ended is not None and (ended.complete or 0) < operation.invoke:
+                is_read = ended.f == "read"
+                newest[is_read] = max(newest[is_read], _place(keys[key], ended))
+                ended = next(waiting, None)
+            if operation.f == "read":
+                place = _place(keys[key], operation)
+                reads += place < newest[True]
+                writes += place < newest[False]
+    return reads, writes
+
+
+def _place(held: KeyHoldings, operation: Operation) -> int:
+    """The place of what was read or written in the store's order; -1 for nothing."""
+    value = operation.result if operation.f == "read" else operation.value
+    number = held.number.get(canonical(value))
+    return -1 if number is None or value is None else held.rank[number]

@@ -1,0 +1,28 @@
+"""The time until a store takes writes again once its faults are over.
+
+first_write: from heal to the first ok of a write made after it, at any node
+"""
+
+from __future__ import annotations
+
+from capray.checkers.verdict import NEVER_US
+from capray.measures.definition import Definition, defined
+from capray.measures.inputs.trial_data import Observed
+from capray.measures.service.availability import Row
+
+DEFINITIONS = defined(
+    __doc__,
+    Definition("first_write", "H", how="us", line="first write, after heal"),
+    since="2026-12-20",
+)
+
+
+def measure(seen: Observed) -> Row:
+    """first_write_us, and whether it did not come; null where nothing healed, or nobody wrote."""
+    ops, heal = seen.history, seen.calendar.heals
+    asked = ops.of["write"] & (ops.invoke >= (NEVER_US if heal is None else heal))
+    if heal is None or not asked.any():
+        return {"first_write_us": None, "first_write_censored": None}
+    first = int(ops.complete[asked & ops.ok].min(initial=NEVER_US))
+    never = first == NEVER_US
+    return {"first_write_us": None if never else first - heal, "first_write_censored": never}

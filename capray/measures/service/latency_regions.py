@@ -1,0 +1,60 @@
+"""The latency of clients, by region.
+
+Decides: which client is in which region, and these quantiles, by the region's name.
+May not know: links, policies.
+
+A client is in the region of its node; a client outside of every cut is in the first region.
+
+region_latency: latency of each region's clients, whole trial
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+import numpy as np
+
+from capray.measures.definition import Definition, defined
+from capray.measures.inputs.history_columns import HistoryColumns, Times, with_columns
+from capray.measures.inputs.phases import column
+from capray.measures.inputs.trial_data import Observed
+from capray.measures.service.availability import Row, boots, once_booted, quantile
+from capray.record.record import VisitorPlace
+
+DEFINITIONS = defined(
+    __doc__,
+    Definition("region_latency", "H", how="us"),
+    since="2026-12-20",
+)
+
+
+def measure(seen: Observed) -> Row:
+    """Each region's columns; none where the link has no regions."""
+    if not seen.from_boot or not seen.record.regions:
+        return {}
+    ops = with_columns(once_booted(seen.history, boots(seen.history, seen.calendar)))
+    regions = seen.record.regions
+    home = _nodes_beside(ops, seen.record.visitors) % len(regions)
+    waited = ops.complete - ops.due
+    row: Row = {}
+    for number, name in enumerate(regions[: seen.record.nodes]):  # a region beyond has no node
+        for kind in ("read", "write"):
+            mine = np.sort(waited[ops.of[kind] & ops.ok & (home == number)]).tolist()
+            for share in (500, 990):
+                stem = f"region_latency_p{share // 10}_us"
+                row[column(stem, side=name, kind=kind)] = quantile(mine, share)
+    return row
+
+
+def _nodes_beside(ops: HistoryColumns, visitors: Sequence[VisitorPlace]) -> Times:
+    """The node that each operation's client stands beside."""
+    if not visitors:
+        return ops.node
+    places = [max(visitor.beside, 0) for visitor in visitors]
+    return np.array(
+        [
+            node if op.session is None else places[op.session]
+            for op, node in zip(ops, ops.node.tolist())
+        ],
+        np.int64,
+    )

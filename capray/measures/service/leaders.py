@@ -1,0 +1,125 @@
+"""Changes of leader, and time without one.
+
+Decides: when a node counts as leading.
+May not know: policies, messages.
+
+A node leads from when it announces that it does until it announces something else or dies; and of
+that time only while it and a majority of the nodes, itself counted, reach each other.
+So a node cut off with a minority leads nobody, whatever it believes.
+
+leader_changes: how often a node began to lead, the first time left out, the same one again counted
+    [etcd_server_leader_changes_seen_total]
+no_leader: time, after the first leader, without one that reached a majority and was reached by it
+    [etcd_server_has_leader]
+"""
+
+from __future__ import annotations
+
+from bisect import bisect_left, bisect_right
+from collections.abc import Callable, Iterator
+from itertools import accumulate, pairwise
+
+from capray.measures.definition import Definition, defined
+from capray.measures.inputs.leadership_spans import reigns_of
+from capray.measures.inputs.phases import (
+    FAILED_KINDS,
+    PHASES,
+    Calendar,
+    Span,
+    column,
+    covering,
+    span_of,
+)
+from capray.measures.inputs.trial_data import Observed
+from capray.measures.service.availability import Row
+from capray.record.record import Record
+
+DEFINITIONS = defined(
+    __doc__,
+    Definition("leader_changes", "C", how="count", line="changes of leader"),
+    Definition("no_leader", "C", how="us", line="time without a leader"),
+    since="2026-12-18",
+)
+CHANGES, WITHOUT = "leader_changes", "no_leader_us"
+
+
+def measure(seen: Observed) -> Row:
+    """`measure_leaders`, of a trial."""
+    return measure_leaders(seen.record, seen.calendar)
+
+
+def measure_leaders(record: Record, calendar: Calendar) -> Row:
+    """How often another reign began after the first, and how long nobody led since then, by phase;
+    null where the policy has no leaders."""
+    if record.roles is None:
+        return {column(name, phase): None for name in (CHANGES, WITHOUT) for phase in PHASES}
+    reigns = sorted(reigns_of(record))
+    alone = list(leaderless(record))
+    row: Row = {}
+    for phase in PHASES:
+        inside = [not phase or phase in cell.phases for cell in calendar.cells]
+        begun = sum(inside[bisect_right(calendar.edges, a)] for a, _, _ in reigns[1:])
+        until = _time_inside(inside, calendar.edges, record.end)
+        without = sum(until(b) - until(a) for a, b in alone)
+        row[column(CHANGES, phase)], row[column(WITHOUT, phase)] = begun, without
+    return row
+
+
+def _time_inside(inside: list[bool], edges: list[int], end: int) -> Callable[[int], int]:
+    """How much of a phase had passed at an instant; `inside`: which stretches between the edges
+    belong to it."""
+    starts = [0, *edges]
+    spans = pairwise([*starts, end])
+    lengths = [max(0, min(b, end) - a) if own else 0 for own, (a, b) in zip(inside, spans)]
+    passed = [0, *accumulate(lengths)]
+
+    def until(at: int) -> int:
+        number = bisect_right(edges, at)
+        part = min(at, end) - starts[number] if inside[number] else 0
+        return passed[number] + max(0, part)
+
+    return until
+
+
+def leaderless(record: Record) -> Iterator[Span]:
+    """When nobody led, from the first leader on; the whole trial where there was none."""
+    reigns = list(reigns_of(record))
+    since = min((a for a, _, _ in reigns), default=0)
+    reach = _Reach(record)
+    led = sorted(span for a, b, node in reigns for span in reach.spans(node, a, b))
+    for a, b in [*led, (record.end, record.end)]:
+        if a > since:
+            yield since, a
+        since = max(since, b)
+
+
+class _Reach:
+    """Which nodes reach each other, from one beginning or end of a fault to the next."""
+
+    def __init__(self, record: Record) -> None:
+        self.nodes, self.faults = record.nodes, record.faults
+        spans = [span_of(fault) for fault in record.faults]
+        passes = [(a, b) for _, a, b in record.whole]
+        self.edges = sorted({edge for span in (*spans, *passes) for edge in span})
+        pausing = covering(passes, self.edges)  # faults that are not in force for a while
+        self.in_force = [
+            set(faults) - {record.whole[i][0] for i in paused}
+            for faults, paused in zip(covering(spans, self.edges), pausing)
+        ]
+
+    def spans(self, node: int, start: int, end: int) -> Iterator[Span]:
+        """The parts of a time in which a node and a majority reached each other."""
+        first, last = bisect_right(self.edges, start), bisect_left(self.edges, end)
+        for a, b in pairwise([start, *self.edges[first:last], end]):
+            if 2 * (self.nodes - len(self._missed(node, a))) > self.nodes:
+                yield a, b
+
+    def _missed(self, node: int, at: int) -> set[int]:
+        """The nodes that a node does not reach, or that do not reach it; all where it is down."""
+        missed: set[int] = set()
+        number = bisect_right(self.edges, at) - 1
+        for fault in [self.faults[i] for i in self.in_force[number]] if number >= 0 else ():
+            missed.update(a + b - node for a, b in fault.blocked if node in (a, b))
+            if fault.kind in FAILED_KINDS:
+                missed.update(range(self.nodes) if node in fault.nodes else fault.nodes)
+        return missed

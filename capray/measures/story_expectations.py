@@ -1,0 +1,297 @@
+"""Sentences about a record, and whether they hold: `linearizable`, `lost_writes = 0`, ...
+
+Decides: which sentences there are, and what each means.
+May not know: scenarios, how a measure is computed.
+A duration still open at the trial's end is longer than any.
+"""
+
+from __future__ import annotations
+
+import json
+import math
+import operator
+import re
+from collections.abc import Callable, Mapping, Sequence
+from difflib import get_close_matches
+from itertools import pairwise
+from typing import Any, NamedTuple
+
+import msgspec
+
+from capray.checkers import CHECKERS
+from capray.checkers.check import check
+from capray.errors import duration_us, show_us, wrong
+from capray.measures.inputs.leadership_spans import leading, reigns_of
+from capray.measures.inputs.replica_values import held_at
+from capray.measures.measure import current_name
+from capray.measures.service.leaders import leaderless
+from capray.record.record import Operation, Record
+
+COMPARED = {
+    "=": operator.eq,
+    "!=": operator.ne,
+    "<": operator.lt,
+    "<=": operator.le,
+    ">": operator.gt,
+    ">=": operator.ge,
+}
+NOTHING = "nothing"
+DOWN = ("connection refused", "host down")  # what a client is told beside a node that is down
+UNSENT = "timeout expired"  # no host answered its connection: it did not happen, either
+# what answers with values -> those of its result; a log's come with their offsets
+READS: dict[str, Callable[[Any], Any]] = {
+    "read": lambda found: found,
+    "poll": lambda found: [value for _, value in found],
+}
+OF_SESSIONS = ("read-your-writes", "monotonic-reads", "monotonic-writes", "writes-follow-reads")
+SENTENCES = (
+    "linearizable (or another consistency, or not linearizable), no acknowledged write is lost, "
+    "the last read of x at A is 1, A holds x = 1, A leads, a leader within 3s, "
+    "every node answers in the end, "
+    "or a measure: gap_write < 3s"
+)
+STALE = re.compile("stale_reads|stale_share|staleness_max")
+_MEASURE = re.compile(r"(\w+) *(!=|<=|>=|=|<|>) *(.+)")
+_LAST = re.compile(
+    r"the (?:last )?(?P<f>read|write|delete|poll|send)(?: of (?P<key>\S+))?(?: at (?P<node>\S+))?"
+    r" is (?P<answer>.+)"
+)
+_HOLDS = re.compile(r"(?P<node>\S+) holds (?P<key>\S+) *= *(?P<value>.+)")
+
+
+class Seen(NamedTuple):
+    """A record with its measures, as sentences see it."""
+
+    record: Record
+    measurement: Mapping[str, Any]
+    names: Sequence[str]  # of the nodes
+
+
+class Judged(msgspec.Struct, frozen=True, kw_only=True):
+    """A sentence, whether it holds, and what was found."""
+
+    expect: str
+    holds: bool
+    found: str
+
+
+def judge(sentence: str, seen: Seen, at_us: int | None = None) -> Judged:
+    """Does a sentence hold of a record; where it is about an instant, at `at_us`?
+
+    Raises InputError for what is no sentence.
+    """
+    for form, answer in FORMS:
+        if parts := form.fullmatch(sentence.strip()):
+            holds, found = answer(parts, seen, at_us)
+            return Judged(expect=sentence, holds=holds, found=found)
+    raise wrong("expect", sentence, SENTENCES)
+
+
+def answered(operation: Operation) -> str:
+    """What a client got: ok, refused (it did not happen) or no answer (nobody can say)."""
+    if operation.type == "ok":
+        return "ok"
+    is_told = operation.type == "fail" and operation.error not in ("timeout", UNSENT)
+    return "refused" if is_told else "no answer"
+
+
+def judge_answer(expect: str, operation: Operation) -> Judged:
+    """Does an answer come as expected: a word of `answered`, `not ok`, or what was read?"""
+    word = answered(operation)
+    found = word
+    if word == "ok" and operation.f in READS:
+        found = show_held(READS[operation.f](operation.result))
+    if expect in ("ok", "refused", "no answer", "not ok"):
+        holds = word == expect or (expect == "not ok" and word != "ok")
+        holds = holds or (expect == "refused" and operation.error == UNSENT)
+    elif operation.f in READS:
+        holds = word == "ok" and found == _tidy(expect)
+    else:
+        raise wrong("expect", expect, f"ok, refused, no answer or not ok, of a {operation.f}")
+    return Judged(expect=expect, holds=holds, found=found)
+
+
+def show_held(value: Any) -> str:
+    """A value, or siblings, as expectations write them."""
+    if value is None or value == []:
+        return NOTHING
+    if isinstance(value, (list, tuple)):
+        return ",".join(sorted(show_held(one) for one in value))
+    return str(value)
+
+
+def _tidy(text: str) -> str:
+    """`3, 2` is `2,3`; quotation marks are only for reading."""
+    if text.startswith('"'):
+        return str(json.loads(text))
+    return ",".join(sorted(part.strip() for part in text.split(",")))
+
+
+# ---- the sentences -------------------------------------------------------------------------------
+Answer = tuple[bool, str]
+
+
+def _consistency(parts: re.Match[str], seen: Seen, at_us: int | None) -> Answer:
+    history: Sequence[Operation] = seen.record.history
+    if parts["level"] in OF_SESSIONS:
+        history = by_visitor(history)
+    verdict = check(history, parts["level"])
+    level, status = parts["level"], verdict.status
+    found = {"valid": level, "invalid": f"not {level}"}.get(status, "unknown: budget spent")
+    holds = status == ("invalid" if parts["not"] else "valid")
+    if not holds and verdict.evidence is not None:
+        found += f": {verdict.evidence.problem}"
+    return holds, found
+
+
+def by_visitor(history: Sequence[Operation]) -> Sequence[Operation]:
+    """Operations asked one after another, at whichever server, as one client's session. A named
+    client's operations are its session. Where any overlap, sessions stay as they are: those of
+    clients beside their servers."""
+    asked: dict[int | None, list[Operation]] = {}
+    for operation in history:
+        asked.setdefault(operation.session, []).append(operation)
+    for one in asked.values():
+        if any(a.complete is None or a.complete > b.invoke for a, b in pairwise(one)):
+            return history
+    return [
+        msgspec.structs.replace(operation, process=-1 if who is None else who)
+        for who, one in asked.items()
+        for operation in one
+    ]
+
+
+def _lost(parts: re.Match[str], seen: Seen, at_us: int | None) -> Answer:
+    lost = seen.measurement.get("lost_writes")
+    some = parts["no"] is None
+    return lost is not None and (lost > 0) == some, f"{'unknown' if lost is None else lost} lost"
+
+
+def _last(parts: re.Match[str], seen: Seen, at_us: int | None) -> Answer:
+    node = None if parts["node"] is None else node_number(parts["node"], seen.names)
+    f = {"send": "append"}.get(parts["f"], parts["f"])
+    asked = [
+        op
+        for op in seen.record.history
+        if op.f == f and parts["key"] in (None, op.key) and node in (None, op.node)
+    ]
+    if not asked:
+        return False, f"no such {parts['f']}"
+    judged = judge_answer(parts["answer"], asked[-1])
+    return judged.holds, judged.found
+
+
+def _holds(parts: re.Match[str], seen: Seen, at_us: int | None) -> Answer:
+    held = held_at(seen.record, parts["key"], seen.record.end if at_us is None else at_us)
+    if held is None:
+        return False, "this policy does not tell what its replicas hold"
+    node = node_number(parts["node"], seen.names)
+    shown = show_held(held[node]) if node in held else "no replica of it there, or down"
+    return shown == _tidy(parts["value"]), shown
+
+
+def _leads(parts: re.Match[str], seen: Seen, at_us: int | None) -> Answer:
+    leaders = leading(seen.record, seen.record.end - 1 if at_us is None else at_us)
+    named = ",".join(seen.names[node] for node in leaders) or "nobody"
+    return node_number(parts["node"], seen.names) in leaders, f"{named} leads"
+
+
+def _leader_within(parts: re.Match[str], seen: Seen, at_us: int | None) -> Answer:
+    """From an instant on, or each time that there is none."""
+    record = seen.record
+    if record.roles is None:
+        return False, "this policy has no leaders"
+    first = min((begins for begins, _, _ in reigns_of(record)), default=record.end)
+    alone = dict.fromkeys([(0, first), *leaderless(record)])
+    if at_us is not None:
+        alone = {(at_us, until): None for since, until in alone if since <= at_us < until}
+    since, until = max(alone, key=lambda span: span[1] - span[0], default=(0, 0))
+    if until == record.end and until > since:
+        return False, f"none from {show_us(since)} on"
+    holds = until - since <= duration_us(parts["within"], "expect a leader within")
+    return holds, f"a leader after {show_us(until - since)}"
+
+
+def _all_answer(parts: re.Match[str], seen: Seen, at_us: int | None) -> Answer:
+    """In the end: by the last reads, or else each node's last request. A node that is down is not
+    meant; one whose connection was reset is there."""
+    history = seen.record.history
+    asked = [op for op in history if op.final] or {op.node: op for op in history}.values()
+    there = {op.node for op in asked if op.node is not None and op.error not in DOWN}
+    answered = {op.node for op in asked if op.type == "ok" or "reset" in (op.error or "")}
+    silent = [seen.names[node] for node in sorted(there - answered)]
+    return not silent, f"{', '.join(silent) or 'nobody'} does not"
+
+
+def _measure(parts: re.Match[str], seen: Seen, at_us: int | None) -> Answer:
+    given, compared, text = parts.groups()
+    name = current_name(given)
+    column = name if name in seen.measurement else f"{name}_us"
+    column = _by_order(column, seen.measurement)
+    if column not in seen.measurement:
+        known = [one.removesuffix("_us") for one in seen.measurement]
+        close = ", ".join(get_close_matches(name, known, 3)) or "availability, lost_writes"
+        raise wrong("expect", name, f"a measure, such as {close}")
+    value = seen.measurement[column]
+    if value is None and seen.measurement.get(column.removesuffix("_us") + "_censored"):
+        return compared in (">", ">=", "!="), "not within the trial"
+    if value is None or text == "null":
+        same = value is None and text == "null"
+        holds = {"=": same, "!=": not same}.get(compared, False)
+        return holds, show_measure(column, value)
+    wanted = _wanted(text, value, column)
+    return bool(COMPARED[compared](value, wanted)), show_measure(column, value)
+
+
+def _by_order(column: str, measurement: Mapping[str, Any]) -> str:
+    """A column of stale reads by the store's own order, where that is known: what a history alone
+    proves is less than what is so."""
+    name = STALE.match(column)
+    ordered = f"{name[0]}_ordered{column[name.end() :]}" if name else column
+    return ordered if measurement.get(ordered) is not None else column
+
+
+def _wanted(text: str, like: Any, column: str) -> Any:
+    """The value that a measure is compared with, of the measure's own kind."""
+    if column.endswith("_us"):
+        return duration_us(text, f"expect {column.removesuffix('_us')}")
+    if isinstance(like, bool):
+        return {"true": True, "false": False}.get(text, text)
+    if isinstance(like, str):
+        return text
+    try:
+        return float(text)
+    except ValueError:
+        raise wrong(f"expect {column}", text, "a number") from None
+
+
+def show_measure(column: str, value: Any) -> str:
+    """A measure's value as expectations write it."""
+    if value is None:
+        return "not measured"
+    if column.endswith("_us"):
+        return show_us(value)
+    if isinstance(value, bool):
+        return str(value).lower()
+    return f"{value:.4g}" if isinstance(value, float) and math.isfinite(value) else str(value)
+
+
+def node_number(name: str, names: Sequence[str]) -> int:
+    """A node's number from its name or number.  Raises InputError."""
+    if name in names:
+        return list(names).index(name)
+    if name.isdecimal() and int(name) < len(names):
+        return int(name)
+    raise wrong("node", name, ", ".join(names))
+
+
+FORMS: tuple[tuple[re.Pattern[str], Callable[[re.Match[str], Seen, int | None], Answer]], ...] = (
+    (re.compile(rf"(?P<not>not )?(?P<level>{'|'.join(map(re.escape, CHECKERS))})"), _consistency),
+    (re.compile(r"(?P<no>no )?acknowledged writes? (?:is|are) lost"), _lost),
+    (_LAST, _last),
+    (_HOLDS, _holds),
+    (re.compile(r"a leader within (?P<within>.+)"), _leader_within),
+    (re.compile(r"every node answers in the end"), _all_answer),
+    (re.compile(r"(?P<node>\S+) leads"), _leads),
+    (_MEASURE, _measure),
+)

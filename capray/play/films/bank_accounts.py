@@ -1,0 +1,148 @@
+"""A film's accounts: what each server shows of them, who has which locked, and their sum.
+
+Decides: which rows a page shows, and when their sum is wrong; a transaction as a film has it.
+May not know: how any of it is drawn.
+"""
+
+from __future__ import annotations
+
+from bisect import bisect_right
+from collections.abc import Sequence
+from typing import TYPE_CHECKING, NamedTuple
+
+import msgspec
+from msgspec.structs import replace
+
+from capray.measures.inputs.transaction_ledger import as_asked, is_try, primary_at
+from capray.play.prose.transaction_outcomes import Fate, fates, orders
+from capray.policies.common.transactions.database import HOLDER
+from capray.record.record import Record
+from capray.scenario.scenario import Scenario
+from capray.scenario.stories.steps import TRANSACTIONS
+from capray.scenario.stories.story import Story
+from capray.scenario.transactions import applications
+
+if TYPE_CHECKING:
+    from capray.play.films.film import Asked, Film, Look
+
+ROWS = "accounts"  # the key under which a machine shows all of them
+MOST = 4  # rows that a page shows; of more, those that are named first
+
+
+class Sheet(NamedTuple):
+    """The rows at one server from `at` on: each one's value, and who has it locked ("": nobody)."""
+
+    at: int
+    values: list[int]
+    holders: list[str]
+    total: str  # what they come to: `100`, `1 on call`; empty where there are more than are shown
+    is_wrong: bool
+
+
+class Bank(msgspec.Struct, frozen=True, kw_only=True):
+    """`sheets`: by node, none of one without a copy; `primaries`: from when on whose count."""
+
+    rows: list[str]
+    on_call: bool
+    sheets: list[list[Sheet]]
+    primaries: list[tuple[int, int]]
+
+    def sheet(self, node: int, at: int) -> Sheet:
+        """A server's at an instant."""
+        own = self.sheets[node]
+        return own[max(0, bisect_right(own, at, key=lambda sheet: sheet.at) - 1)]
+
+
+def rows_of(story: Story) -> list[str]:
+    """The rows that a story's transactions name."""
+    keys = [step.key for step in story.steps if step.do in TRANSACTIONS]
+    return list(dict.fromkeys(row for key in keys for row in key.split(",")))
+
+
+def peeked(story: Story) -> list[str]:
+    """What a camera asks each machine for, to have its sheets."""
+    return [key for row in rows_of(story)[:MOST] for key in (row, HOLDER + row)]
+
+
+def with_money(film: Film, story: Story, scenario: Scenario, record: Record) -> Film:
+    """A film with the words of its transactions, and with the accounts that its steps name."""
+    if not applications(scenario):
+        return film
+    each, whole = fates(record), orders(record)
+    asked = [
+        _in_words(shown, as_asked(one), each[one.value["id"]], whole.get(one.value["id"]))
+        if is_try(one)
+        else shown
+        for shown, one in zip(film.asked, record.history)
+    ]
+    if not rows_of(story):
+        return replace(film, asked=asked)
+    bank = _bank(film, story, scenario, record)
+    looks = [
+        [replace(look, holds={**look.holds, ROWS: _joined(one)}) for look, one in zip(own, sheets)]
+        or own
+        for own, sheets in zip(film.looks, bank.sheets)
+    ]
+    keepers = {**(film.judged.keepers or {}), ROWS: scenario.placement(ROWS)}
+    judged = replace(film.judged, keepers=keepers)
+    first = bank.primaries[0][1]  # where people stand before they have asked anybody
+    people = [replace(one, stands=[(0, first), *one.stands[1:]]) for one in film.people]
+    return replace(film, asked=asked, looks=looks, judged=judged, people=people, bank=bank)
+
+
+def shown_at(film: Film, op: Asked, before: int) -> int:
+    """When the accounts are looked at for a step, of which the next is at `before`: as a check
+    found them; else once all that came of it is there."""
+    if film.bank and op.f == "check" and op.ended and op.node is not None:
+        for sheet in reversed(film.bank.sheets[op.node]):
+            held = dict(zip(film.bank.rows, sheet.values))
+            if sheet.at <= op.ended and all(held.get(row, it) == it for _, row, it, _ in op.result):
+                return max(sheet.at, op.at)
+    return before - 1
+
+
+def _in_words(
+    shown: Asked, asked: tuple[str, str | None, int | None], fate: Fate, whole: Fate | None
+) -> Asked:
+    f, key, amount = asked
+    why = "" if shown.ended is None else fate.more
+    return replace(
+        shown,
+        f=f,
+        key=key,
+        value=amount,
+        why=why,
+        then=why,
+        fate=fate,
+        all_tries=whole,
+    )
+
+
+def _joined(sheet: Sheet) -> str:
+    return "·".join(map(str, sheet.values))
+
+
+def _bank(film: Film, story: Story, scenario: Scenario, record: Record) -> Bank:
+    named, how = rows_of(story), next(iter(applications(scenario).values()))
+    rows, on_call = named[:MOST], how.work == "on_call"
+    opening: Sequence[int] = [how.opening(row) for row in rows]
+    people = dict(enumerate(story.people(), scenario.nodes))
+
+    def sheet(look: Look) -> Sheet:
+        values = [look.holds.get(row, first) for row, first in zip(rows, opening)]
+        holders = [people.get(look.holds.get(HOLDER + row, -1), "") for row in rows]
+        total = sum(values)
+        if len(named) > MOST:
+            return Sheet(look.at, values, holders, "", False)
+        if on_call:
+            return Sheet(look.at, values, holders, f"{total} on call", not total)
+        return Sheet(look.at, values, holders, str(total), total != sum(opening))
+
+    servers = scenario.placement(ROWS)
+    turns = sorted({0, *(at for at, _, _ in record.roles or ())})
+    return Bank(
+        rows=rows,
+        on_call=on_call,
+        sheets=[list(map(sheet, own)) * (n in servers) for n, own in enumerate(film.looks)],
+        primaries=[(at, primary_at(record, at)) for at in turns],
+    )

@@ -1,0 +1,231 @@
+"""With what a story ends: whether one truth was told, and how far that reaches.
+
+Decides: the words of the terminal's last line, a table's last row, the player's figure and its
+moral.
+May not know: how any of them is drawn.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+from typing import NamedTuple
+
+import msgspec
+
+from capray.measures.applications.bank_anomalies import harms
+from capray.measures.applications.locks import at_once, holds
+from capray.measures.inputs.phases import is_ok
+from capray.measures.inputs.trial_data import LOCKS
+from capray.play.films.anomalies import Findings
+from capray.play.films.remote_clients import without_news
+from capray.play.films.write_outcomes import FEW, both_told_yes, cut_at, is_whole
+from capray.record.record import FaultWindow, Operation, Record
+from capray.theme import listed, took
+
+YES, NO, OPEN = "yes", "no", "open"
+TRUTH, IN_TURN = "One truth told?", "One at a time?"
+NOBODY_ASKED = "Nobody has asked yet"
+
+
+class Verdict(msgspec.Struct, frozen=True, kw_only=True):
+    """`truth`: YES, NO, or OPEN where the answers do not decide it; `answer`: to `question`, in a
+    few words; `reach`: what that does not cover, in a sentence, or empty; `moral`: all of it as one
+    text. `figure`: from when on the answer so far is which, with its truth; the last is `answer`'s.
+    `rivals`: the positions of each two writes that were both told yes, and cannot both stand."""
+
+    question: str
+    truth: str
+    answer: str
+    reach: str
+    moral: str
+    figure: list[tuple[int, str, str]]
+    rivals: list[tuple[int, int]]
+
+    @property
+    def wrong(self) -> str:
+        """What speaks against one truth: `1 write was lost`; empty where nothing does."""
+        return self.answer.partition(": ")[2]
+
+    @property
+    def line(self) -> str:
+        """`One truth told? No: 1 write was lost`."""
+        return f"{self.question} {self.answer}{f'. {self.reach}' if self.reach else ''}"
+
+
+class Fault(NamedTuple):
+    """What speaks against one truth from `at` on, in the figure's words and in the answer's."""
+
+    at: int
+    short: str
+    said: str
+
+
+class Doubt(NamedTuple):
+    """Two were told yes at `at`; `until` a read decided it, null where none has."""
+
+    at: int
+    until: int | None
+    writes: tuple[int, int]
+    said: str
+
+
+def verdict_of(
+    whole: Record, found: Findings, names: Sequence[str], gone: Mapping[int, int] = {}
+) -> Verdict:
+    """The verdict on a trial up to its end. `found`: of its record without news; `gone`: by
+    position there, since when a lost write is so."""
+    record = without_news(whole)
+    faults, doubts = [*_shared_locks(whole), *_faults(record, found, gone)], list(_doubts(record))
+    faults[:0] = [Fault(harm.at_us, "no", harm.said) for harm in harms(record)]
+    undecided = [doubt for doubt in doubts if doubt.until is None]
+    unserved = _unserved(record)
+    if faults:
+        truth, reach = NO, ""
+        answer = f"No: {faults[0].said}"
+    elif undecided:
+        truth, answer, reach = OPEN, NOBODY_ASKED, undecided[0].said
+    elif found.judged.linearizable == "unknown":
+        truth, answer, reach = OPEN, "Nobody can say", ""
+    else:
+        truth, answer, reach = YES, "Yes", unserved or _unasked(record, names)
+    only_locks = bool(record.history) and all(op.f in LOCKS for op in record.history)
+    return Verdict(
+        question=IN_TURN if only_locks else TRUTH,
+        truth=truth,
+        answer=answer,
+        reach=reach,
+        moral=_moral(truth, answer, reach, not unserved, only_locks),
+        figure=_figure(faults, doubts, found.judged.linearizable == "unknown"),
+        rivals=[doubt.writes for doubt in doubts],
+    )
+
+
+def _shared_locks(record: Record) -> Iterator[Fault]:
+    by_lock = holds(record.history, record.end)
+    pairs = [(lock, *pair) for lock, held in by_lock.items() for pair in at_once(held)]
+    if pairs:
+        together = took(sum(us for *_, us in pairs))
+        since, lock = min((later.since, lock) for lock, _, later, _ in pairs)
+        yield Fault(since, f"no: two had {lock}", f"two had the lock for {together}")
+
+
+def _faults(record: Record, found: Findings, gone: Mapping[int, int]) -> Iterator[Fault]:
+    """What speaks against one truth, the worst first."""
+    broken = found.judged.broken
+    if found.lost:
+        since = min(gone.get(i, record.end) for i in found.lost)
+        yield Fault(
+            since, f"no: {len(found.lost)} lost", f"{_counted(len(found.lost), 'write')} lost"
+        )
+    if found.unread:
+        said = f"{_counted(len(found.unread), 'update')} lost to others"
+        yield Fault(_first_answer(record, found.unread), "no", said)
+    if found.stale:
+        said = f"{_counted(len(found.stale), 'read')} out of date"
+        yield Fault(_first_answer(record, found.stale), "no", said)
+    if found.versions:
+        said = "two versions, and both were kept"
+        yield Fault(_first_answer(record, found.versions), "no: two versions", said)
+    if found.judged.linearizable == "invalid":
+        yield Fault(
+            broken.at if broken else record.end, "no", "some answers contradicted one another"
+        )
+
+
+def _counted(count: int, what: str) -> str:
+    """`1 write was`, `1,146 writes were`."""
+    return f"{count:,} {what}{' was' if count == 1 else 's were'}"
+
+
+def _first_answer(record: Record, positions: frozenset[int]) -> int:
+    return min(record.history[i].complete or record.end for i in positions)
+
+
+def _doubts(record: Record) -> Iterator[Doubt]:
+    """A read decides between two who were told yes, unless the cut between them is still there."""
+    for first, second in both_told_yes(record):
+        one, other = record.history[first], record.history[second]
+        cut = cut_at(record, other.invoke)
+        reads = (
+            op.complete
+            for op in record.history[second:]
+            if (op.f, op.key, op.type) == ("read", other.key, "ok")
+            and (cut is None or cut is not cut_at(record, op.invoke))
+        )
+        said = f"The writes of {one.value} and {other.value} were both told yes."
+        yield Doubt(other.complete or other.invoke, next(reads, None), (first, second), said)
+
+
+def _figure(
+    faults: Sequence[Fault], doubts: Sequence[Doubt], unknown: bool
+) -> list[tuple[int, str, str]]:
+    """The answer so far, each time that it changes."""
+
+    def so_far(at: int) -> tuple[str, str]:
+        if known := [one.short for one in faults if one.at <= at]:
+            return known[0], NO
+        if any(one.at <= at and (one.until is None or at < one.until) for one in doubts):
+            return NOBODY_ASKED.lower(), OPEN
+        return ("not known", OPEN) if unknown and not faults else ("yes", YES)
+
+    turns = {0, *(one.at for one in faults)}
+    turns |= {at for one in doubts for at in (one.at, one.until or 0)}
+    figure: list[tuple[int, str, str]] = []
+    for at in sorted(turns):
+        if not figure or figure[-1][1:] != so_far(at):
+            figure.append((at, *so_far(at)))
+    return figure
+
+
+# ---- how far a yes reaches -----------------------------------------------------------------------
+def _unserved(record: Record) -> str:
+    """Who was turned away, or kept waiting for as long as the network was cut; empty where nobody
+    was. Of many, those do not count who asked while the machines were still starting."""
+    asked = [op for op in record.history if not op.final]
+    if len(asked) > FEW:
+        since = min((op.invoke for op in asked if is_ok(op)), default=0)
+        since = max(since, min((fault.at for fault in record.faults), default=0))
+        asked = [op for op in asked if op.invoke >= since]
+    if missing := sum(not is_ok(op) for op in asked):
+        were = "was" if missing == 1 else "were"
+        return f"{missing:,} of {len(asked):,} requests {were} not answered."
+    waited = any(
+        (cut := cut_at(record, op.invoke)) and cut.until and (op.complete or 0) >= cut.until
+        for op in asked
+    )
+    return "Somebody had to wait until the network healed." if waited else ""
+
+
+def _unasked(record: Record, names: Sequence[str]) -> str:
+    """Why all were served and told one truth though the network was cut; empty where it was not."""
+    cuts = [fault for fault in record.faults if len(fault.groups) > 1]
+    whole = [cut for cut in cuts if is_whole(cut)]
+    for cut in whole:
+        asked = {op.node for op in record.history if _is_during(op, cut)}
+        silent = sorted(node for side in cut.groups if not asked & {*side} for node in side)
+        if not asked:
+            return "Nobody asked while the network was cut."
+        if silent:
+            where = listed([names[node] for node in silent], "or")
+            return f"Nobody asked at {where} while the network was cut."
+    if whole:
+        return "No answer had to cross the cut."
+    return "Some links between the sides still worked." if cuts else ""
+
+
+def _is_during(op: Operation, cut: FaultWindow) -> bool:
+    return cut.at <= op.invoke and (cut.until is None or op.invoke < cut.until)
+
+
+def _moral(truth: str, answer: str, reach: str, served: bool, locks: bool) -> str:
+    if truth == OPEN:
+        return f"{reach} {answer}.".strip()
+    if truth == NO and locks:
+        return "Two people had one lock, and neither knew."
+    if truth == NO and served:
+        return "Everybody was served, but people were not told one truth."
+    if truth == NO:
+        return "Not everybody was served, and people were not told one truth."
+    if served:
+        return f"All who asked were told one truth. {reach}".strip()
+    return "People were told one truth, but not everybody was served."

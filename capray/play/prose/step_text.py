@@ -1,0 +1,101 @@
+"""A story's step as a sentence, for a page whose author has not remarked on it.
+
+Decides: the words for what somebody asks, and what breaks and mends.
+May not know: what comes of it.
+"""
+
+from __future__ import annotations
+
+import re
+
+from capray.errors import show_us
+from capray.scenario.partition_shapes import REST, SHAPES
+from capray.scenario.stories.steps import ANY, TRANSACTIONS, Step, show_value
+from capray.scenario.stories.story import NOTHING
+from capray.theme import listed
+
+DOES = {
+    "heal": "The network works again.",
+    "crash": "{on} crashes, and forgets all that is not on its disk.",
+    "crash-host": "The power fails at {on}.",
+    "restart": "{on} starts again.",
+    "pause": "{on} stands still.",
+    "resume": "{on} goes on where it stood still.",
+    "unplug": "{on} is unplugged, and reaches nobody.",
+    "plug": "{on} has its network again.",
+    "slow": "{on} becomes {by} times as slow.",
+    "add": "{on} joins the cluster.",
+    "remove-member": "{on} leaves the cluster.",
+    "replace": "{newcomer} takes the place of {on}.",
+    "wipe": "{on} loses its disk, and comes back empty.",
+    "force-new-cluster": "{on} is made a cluster of its own.",
+    "expect": "What must be so now: {expect}.",
+}
+CUTS = {  # by the name of their shape
+    "majority": "A minority cannot reach the others",
+    "leader-minority": "The leader is on the smaller side",
+    "halves": "One half cannot reach the other",
+    "isolate": "One machine reaches nobody",
+    "isolate-leader": "The leader reaches nobody",
+    "unplug": "The leader is unplugged",
+    "one-way": "A minority hears the others, and is not heard",
+    "bridge": "Only one machine reaches both halves",
+    "bridge-leader-middle": "Only the leader reaches both halves",
+    "flapping": "A minority is cut off by turns",
+}
+CREATES = "{who} creates {key} = {value}"  # a write where there is nothing yet
+ASKS = {
+    "write": "{who} writes {key} = {value}",
+    "read": "{who} reads {key}",
+    "delete": "{who} deletes {key}",
+    "remove": "{who} takes {value} out of {key}",
+    "lock": "{who} wants the lock {key}",
+    "unlock": "{who} lets the lock {key} go",
+    "increment": "{who} adds {value} to {key}",
+    "send": "{who} sends {key} {value}",
+    "poll": "{who} polls {key}",
+    "pay": "{who} pays {value} from {rows[0]} to {rows[1]}",
+    "leave": "{who} leaves, if {rows[1]} stays",
+    "check": "{who} checks {key}",
+}
+
+
+def sentence(step: Step) -> str:
+    """What a step does, in a sentence."""
+    if step.do == "cut":
+        return _cut(step.on)
+    if step.do == "skew":
+        way = "back" if step.by < 0 else "ahead"
+        return f"The clock of {step.on} jumps {way} by {show_us(abs(step.by))}."
+    place = {"leader": "the leader"}.get(step.on, step.on)
+    if step.do in DOES:
+        told = DOES[step.do].format(
+            on=place, by=step.by, newcomer=step.newcomer, expect=step.expect
+        )
+        return told[0].upper() + told[1:]
+    value = show_value(step.value)
+    form = CREATES if step.old == NOTHING else ASKS[step.do]
+    rows = step.key.split(",") if step.do in TRANSACTIONS else [step.key]
+    told = form.format(who=step.who or "Somebody", key=listed(rows), rows=rows, value=value)
+    told += "" if step.on == ANY else f" at {place}"
+    told += f" with {step.level}" if step.level else ""
+    if step.old not in (None, NOTHING):
+        told += f", if it is {show_value(step.old)}"
+    if step.for_us:
+        told += f", for {show_us(step.for_us)}"
+    return f"{told[0].upper()}{told[1:]}."
+
+
+def _cut(words: str) -> str:
+    """A cut whose sides are written out, or by its name."""
+    sides = [side.strip().replace(",", ", ") for side in words.split("|")]
+    if len(sides) == 2 and not any("," in side or side == REST for side in sides):
+        return f"The network breaks: {listed(sides)} do not reach each other."
+    if len(sides) == 2:
+        alone = min((side for side in sides if side != REST), key=lambda side: side.count(","))
+        return f"The network breaks: {listed(alone.split(', '))} cannot reach the others."
+    if len(sides) > 1:
+        return f"The network breaks: {len(sides)} parts do not reach each other."
+    if link := re.fullmatch(r"(\w+)-(\w+)", words) if words not in SHAPES else None:
+        return f"The network breaks: {link[1]} and {link[2]} do not reach each other."
+    return f"The network breaks: {CUTS.get(words, words)}."

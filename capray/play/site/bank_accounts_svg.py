@@ -1,0 +1,80 @@
+"""The accounts at one moment, as a small picture: a line for each server, with each row's value, a
+padlock and its holder's name where it is locked, and their sum.
+
+Decides: how that is drawn.
+May not know: what is said of it.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from capray.play.films.bank_accounts import Bank, Sheet
+
+if TYPE_CHECKING:
+    from capray.play.site.machines_svg import Picture
+
+NAME, BOX, GAP, HEAD, LINE = 34, 58, 5, 16, 40  # pixels
+PADLOCK = "M-4 0v-3a4 4 0 0 1 8 0v3M-5.5 0h11v7h-11z"
+
+
+def draw_accounts(picture: Picture, bank: Bank) -> None:
+    """All servers, parted as the cut parts them; a single one needs no name."""
+    now = picture.now
+    groups = [[node for node in group if bank.sheets[node]] for group in now.groups]
+    servers = [node for group in groups for node in group]
+    left = NAME * (len(servers) > 1)
+    has_sum = bool(bank.sheet(servers[0], now.at).total)
+    heads = [*bank.rows, *["sum"] * has_sum]
+    picture.x, y = left + len(heads) * (BOX + GAP) + 18 * bank.on_call, HEAD
+    for i, head in enumerate(heads):
+        wide = 18 * (bank.on_call and i == len(bank.rows))
+        picture.text(left + i * (BOX + GAP) + (BOX + wide) / 2, 11, head[:10], 12, "faint", False)
+    for i, group in enumerate(filter(None, groups)):
+        if i:
+            line = f'stroke="{picture.colour("cut")}" stroke-width="2.5" stroke-dasharray="5 4"'
+            picture.parts.append(f'<path d="M0 {y + 2}H{picture.x:g}" {line}/>')
+            y += 9
+        for node in group:
+            name = now.film.names[node]
+            if left:
+                picture.text(
+                    NAME / 2 - 2, y + 20, name[:4] + "★" * (name in now.leaders), 12, "faint", False
+                )
+            if now.look(node).up:
+                y += _line(picture, bank, bank.sheet(node, now.at), left, y)
+            else:
+                picture.text(left + BOX / 2, y + 20, "off", 15, "faint", True)
+                y += LINE - GAP
+    picture.high = y
+
+
+def _line(picture: Picture, bank: Bank, sheet: Sheet, left: int, y: int) -> int:
+    """One server's rows. Returns how high they are."""
+    for i, (value, holder) in enumerate(zip(sheet.values, sheet.holders)):
+        x = left + i * (BOX + GAP)
+        said = ("home", "on call")[bool(value)] if bank.on_call else str(value)
+        _box(picture, x, y, BOX, said, value < 0)
+        if holder:
+            edge = picture.colour(f"{picture.cast(holder)}-edge")
+            picture.parts.append(
+                f'<path d="{PADLOCK}" transform="translate({x + 9} {y + 40})" fill="none" '
+                f'stroke="{edge}" stroke-width="2"/>'
+            )
+            picture.text(x + BOX / 2 + 8, y + 46, holder[:6], 12, "ink", True)
+    if sheet.total:
+        x = left + len(sheet.values) * (BOX + GAP)
+        _box(picture, x, y, BOX + 18 * bank.on_call, sheet.total, sheet.is_wrong, "card")
+    return LINE - GAP + 16 * any(sheet.holders)
+
+
+def _box(
+    picture: Picture, x: int, y: int, wide: int, said: str, wrong: bool, fill: str = "paper"
+) -> None:
+    ground, edge = map(picture.colour, ("warn", "stale") if wrong else (fill, "missing"))
+    picture.parts.append(
+        f'<rect x="{x + 1}" y="{y + 1}" width="{wide - 2}" height="28" rx="7" fill="{ground}" '
+        f'stroke="{edge}" stroke-width="{2.5 if wrong else 1.2}"/>'
+    )
+    size = min(17, 1.5 * wide / len(said))
+    picture.text(x + wide / 2, y + 15 + size * 0.36, said, size, "said" if wrong else "ink", True)

@@ -1,0 +1,118 @@
+""" "Make Redis lose a write": three clicks on the gallery's first page. They show a film of
+clicks.toml, so nobody waits.
+
+Decides: which moments the clicks lead to, and what is said at each.
+May not know: the rest of the page.
+"""
+
+from __future__ import annotations
+
+from html import escape
+from pathlib import Path
+from typing import NamedTuple
+
+from capray.play.films.anomalies import CALM_US
+from capray.play.films.film import Film
+from capray.play.site.key_moments import NONE, OK, WRONG, films_of
+from capray.play.site.machines_svg import machines_svg
+from capray.play.site.story_presentation import Telling, telling_of
+from capray.theme import Cast
+
+FILE = Path(__file__).with_suffix(".toml")
+PICTURE = "lose.svg"
+NAMES = ("Redis <small>simulated</small>", "etcd <small>the same clicks</small>")
+CLICKS = """
+<section class="clicks" aria-label="Make Redis lose a write" aria-live="polite">{}</section>"""
+STEP = """
+<div class="step {on}"{hidden}><div class="say"><p>{says}</p><span>{then}</span></div>
+<div class="sides">{sides}</div></div>"""
+SIDE = '<div class="{kind}"><h3>{name}</h3>{machines}<b>{told}</b></div>'
+BUTTON = '<button class="go" type="button">{}</button>'
+DONE = """<b>You did it.</b> Redis said ok to cleo, and threw her write away.
+<small>etcd lost nothing, but left her without an answer. While the network is cut, no database can
+answer everybody and keep its word. That is the CAP theorem.</small>"""
+AFTER = f"""<a class="also" href="{PICTURE}" download>The picture</a>
+<button class="also again" type="button">Once more</button>"""
+TOUCH = '<a class="go" href="play.html">Now break it your own way</a>'
+LESSON = '<a class="go" href="lesson.html">Why? The lesson</a>'
+
+
+class Step(NamedTuple):
+    """What stands above the machines at `at`, and on the button; `on`: what else takes the
+    click."""
+
+    at: int
+    click: int
+    says: str
+    press: str
+    on: str
+
+
+def story() -> Telling:
+    """The story of the clicks, in both databases."""
+    return telling_of(FILE)
+
+
+def clicks(told: Telling, touch: bool = False) -> str:
+    """The part of the page. `touch`: the site has play.html."""
+    shown, cast = told.sides[0].shown, Cast()
+    free, cut, buys, _, asks = (scene.at for scene in shown.scenes)
+    steps = (
+        Step(
+            free + CALM_US,
+            1,
+            "One seat is free, and five machines know it. ★ leads.",
+            "Cut A off",
+            "on-a",
+        ),
+        Step(cut + CALM_US, 1, "A is alone. Half a minute passes…", "", "waits"),
+        Step(
+            buys - 1,
+            2,
+            "The others chose a new leader. Cleo is still with A.",
+            "Cleo buys the seat at A",
+            "on-a",
+        ),
+        Step(
+            buys + CALM_US,
+            3,
+            "Redis sells her the seat. etcd does not answer.",
+            "Mend the network",
+            "on-cut",
+        ),
+        Step(asks, 0, DONE, "", "done"),
+    )
+    drawn: list[str] = []
+    for step in steps:
+        sides = (
+            SIDE.format(
+                name=name,
+                machines=machines_svg(film, shown.keys[0], step.at, cast),
+                **dict(zip(("kind", "told"), map(escape, _told(film, buys, step)))),
+            )
+            for name, film in zip(NAMES, films_of(shown))
+        )
+        count = f'<small class="faint">Click {step.click} of 3</small>' if step.click else ""
+        then = BUTTON.format(step.press) if step.press else ""
+        drawn.append(
+            STEP.format(
+                on=step.on,
+                hidden=" hidden" * bool(drawn),
+                says=count + step.says,
+                then=then if step.click else (TOUCH if touch else LESSON) + AFTER,
+                sides="".join(sides),
+            )
+        )
+    return CLICKS.format("".join(drawn))
+
+
+def _told(film: Film, buys: int, step: Step) -> tuple[str, str]:
+    """What cleo is told, and in the end what became of it, with its kind."""
+    [write] = [op for op in film.asked if op.at == buys]
+    if step.at < buys:
+        return "", ""
+    if step.click:
+        return (OK, "cleo is told: ✓ ok") if write.type == "ok" else (NONE, "cleo gets no answer")
+    if write.lost:
+        return WRONG, "her seat is free again"
+    return OK, "her seat is hers" if write.type == "ok" else "nobody was promised anything"

@@ -1,0 +1,154 @@
+"""The gallery's first page: three clicks that lose a write, six doors, all incidents as cards, a
+store of one's own, and what was measured. Any web server or a double click shows it.
+
+Decides: what stands on it. Its links are relative, and it asks nobody for anything.
+May not know: where files are written, how the main figure is drawn.
+"""
+
+from __future__ import annotations
+
+import re
+from collections import Counter
+from collections.abc import Iterable, Mapping
+from html import escape
+from pathlib import Path
+from typing import NamedTuple
+
+from capray.play.player_page import web
+from capray.play.site.incidents import chapters, first_shown
+from capray.play.site.key_moments import films_of, is_busy, moments_of
+from capray.play.site.machines_svg import machines_svg
+from capray.play.site.share_card import worst
+from capray.play.site.story_page import static_page
+from capray.play.site.story_presentation import Telling
+from capray.theme import Cast, policy_name
+
+FRAMES = 7  # of a card
+TITLE = "Make Redis lose a write: capray, the CAP theorem measured"
+INDEX = """
+<header><b>capray</b><a href="lesson.html">Lesson</a><a href="#incidents">Incidents</a>
+<a class="far" href="#own">Your own store</a><a class="far" href="#measured">Measured</a></header>
+<h1>Make Redis lose a write</h1>
+<p class="lead faint">Three clicks, and you have seen the CAP theorem happen.</p>{clicks}
+<nav class="who" aria-label="Where to begin">
+<a href="lesson.html"><b>New to CAP?</b>Two people buy one seat. 2 minutes.</a>
+<a href="#incidents"><b>Had an outage?</b>{count} that happened, and what helps.</a>
+<a href="#measured"><b>Need a slide?</b>All databases in one picture.</a>
+<a href="#own"><b>Wrote a store?</b>See what a cut does to it.</a>
+<a href="report.html"><b>Need numbers?</b>Every database, every length of a cut.</a>
+<a href="#log"><b>Have a log?</b>Was it one truth? capray says.</a></nav>
+<h2 id="incidents">{count} incidents that happened</h2>
+<p class="faint">Each plays step by step, and says what helps.</p>
+<div class="chips"><span>what broke</span>{harms}</div>
+<div class="chips"><span>database</span>{databases}</div>
+<div class="cards">{cards}</div><p class="none faint" hidden>No incident is both.</p>
+<button class="go all" type="button" hidden>Show all {count}</button>
+<h2 id="own">Write your own store</h2>
+<p class="faint">These {lines} lines are a whole one. Each machine keeps what it hears.</p>
+<div class="own"><pre>{code}</pre><div><h3>Save it as notes.py, and cut its network</h3>
+<pre>capray run --policy notes:Notes \\\n  --partition leader-minority --for 20s</pre>
+<p class="answer">{met}</p>
+<p>Nobody tells a machine what it missed. Mend that, and run it again.</p>{touch}</div></div>
+<h2 id="measured">Measured</h2><p class="faint">{sentence}</p>
+<div class="figure"><div class="desk">{wide}</div><div class="phone">{narrow}</div></div>
+<p><a class="go" href="report.html">Every length of the cut</a>
+<a class="also" href="headline.svg" download>The picture for a slide, SVG</a></p>
+<h2 id="log">Check your own log</h2>
+<p class="faint">What the clients of a real database asked and were told, as CSV, JSON lines or
+Jepsen's EDN. capray says whether one copy could have given those answers, and if not, which.</p>
+<pre>capray check history.csv --figure why.html</pre>
+<footer class="faint">
+The machines are simulated, and the databases' protocols written anew.</footer>"""
+TOUCH = '<p><a class="go" href="own.html">Write one here, and break it</a></p>'
+CARD = """
+<a class="card" href="{name}.html" data-still="{still}" data-is="{harm}|{database}">
+<div class="film">{frames}<span class="bar"></span></div>
+<div class="about"><h3>{title}</h3><p>{line}</p><small>{database}</small></div></a>"""
+_IS = re.compile(r'data-is="(.*?)\|(.*?)"')  # a card's harm and database
+FRAME = """<div class="frame {kind}{on}"><span class="says">{says}</span>{machines}
+<span class="heard">{told}</span></div>"""
+CHIP = '<button type="button" aria-pressed="false" data-is="{0}">{0} <small>{1}</small></button>'
+
+
+class Measured(NamedTuple):
+    """The main figure: its sentence, and the figure for a wide and a narrow window, as SVG."""
+
+    sentence: str
+    wide: str
+    narrow: str
+
+
+def index_page(
+    cards: Mapping[str, str],
+    lesson: str | Mapping[str, str],
+    measured: Measured,
+    met: str = "",
+    touch: bool = False,
+) -> str:
+    """`cards`: by incident; `lesson`: of capray.play.site.front_demo, or pictures by `four_looks`; `met`: what
+    a cut did to the people of capray.play.site.sample_policy, in a sentence; `touch`: the site has own.html."""
+    kinds = _IS.findall("".join(cards.values()))
+    order = dict.fromkeys([*(name for name in first_shown() if name in cards), *cards])
+    code = (
+        Path(__file__)
+        .with_name("sample_policy.py")
+        .read_text(encoding="utf-8")
+        .split('"""')[2]
+        .strip()
+    )
+    body = INDEX.format(
+        clicks=lesson if isinstance(lesson, str) else lesson["lesson.svg"],
+        count=len(cards),
+        harms=_chips(Counter(harm for harm, _ in kinds).items()),
+        databases=_chips(Counter(database for _, database in kinds).most_common()),
+        cards="".join(cards[name] for name in order),
+        lines=code.count("\n") + 1,
+        code=escape(code),
+        met=escape(met),
+        touch=TOUCH * touch,
+        sentence=escape(measured.sentence),
+        wide=measured.wide,
+        narrow=measured.narrow,
+    )
+    return static_page(TITLE, body, web("site.css") + web("gallery.css"), web("gallery.js"))
+
+
+def _chips(counted: Iterable[tuple[str, int]]) -> str:
+    return "".join(CHIP.format(name, count) for name, count in counted)
+
+
+def incident_card(told: Telling) -> str:
+    """An incident on the first page: a small film of its first database."""
+    shown = told.sides[0].shown
+    film, cast, moments = films_of(shown)[0], Cast(), moments_of(shown)
+    still = worst(moments)
+    first = max(0, min(still - 3, len(moments) - FRAMES))
+    frames = [
+        FRAME.format(
+            kind=moment.cells[0].kind,
+            on=" on" * (i == still),
+            says=escape(f"{moment.broke} {moment.says}".strip()),
+            machines=machines_svg(
+                film, "" if is_busy(film) else moment.key, moment.cells[0].at, cast
+            ),
+            told=escape(moment.cells[0].told),
+        )
+        for i, moment in enumerate(moments)
+        if first <= i < first + FRAMES
+    ]
+    harm = next(
+        chapter.title
+        for chapter in chapters()
+        for one in chapter.incidents
+        if one.file == told.name
+    )
+    database = re.split(", | with | under ", policy_name(told.policy, len(film.names)))[0]
+    return CARD.format(
+        name=told.name,
+        still=still - first,
+        harm=escape(harm),
+        database=escape(database),
+        frames="".join(frames),
+        title=escape(told.title),
+        line=escape(told.line),
+    )

@@ -1,0 +1,179 @@
+"""An incident's page: what happened in a sentence and three pictures, the film, what helps, and
+where it happened.
+
+Decides: the page's order and its words.
+May not know: which moments a story has, how what helps was run, where files are written.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from html import escape
+
+from capray.play.player_page import page, web
+from capray.play.site.incidents import Incident, incidents
+from capray.play.site.key_moments import Cell as MomentCell
+from capray.play.site.key_moments import Moment, films_of, is_busy, moments_of, verdict
+from capray.play.site.machines_svg import machines_svg
+from capray.play.site.mitigations import Cell, Table, Tried
+from capray.play.site.share_card import three
+from capray.play.site.story_page import static_page, tables
+from capray.play.site.story_presentation import Side, Telling, for_player, source_words
+from capray.theme import Cast, took
+
+INCIDENT = """
+<header><b><a href="index.html">capray</a></b>
+<a href="index.html#incidents">All incidents</a></header>
+<p class="faint kicker">{title}</p><h1>{line}</h1><p class="lead">{story}</p>
+<div class="poster">{poster}</div>
+<section class="movie" hidden aria-label="The film"><div aria-live="polite">{frames}</div>
+<div class="steer"><button type="button" data-by="-1" aria-label="back">◂</button>
+<button type="button" data-by="0">Pause</button>
+<button type="button" data-by="1" aria-label="next">▸</button>
+<a href="{player}">With every message</a><span class="dots"></span></div></section>
+<p class="below"><button class="go watch" type="button">▶ Watch it happen</button>
+<a class="also" href="{name}.svg" download>This picture for a slide, SVG</a></p>
+{helps}
+<details><summary>Step by step, with what each machine held</summary>{tables}</details>
+<h2>Change it</h2>{touch}<pre>capray play {name}</pre>
+<h2>It happened</h2><p>{source}. capray tells it with simulated machines.</p>
+<p><a href="{next}.html">Next: {next_title}</a></p>"""
+TOUCH = """
+<p><a class="go" href="play.html#story={name}">Touch it here</a>
+<span class="faint">or on your machine:</span></p>"""
+STILL = '<div class="{kind}"><p><time>{at}</time>{says}</p>{machines}<b>{told}</b></div>'
+FRAME = """
+<div class="moment" hidden><p><time>{at}</time>{says}</p><div class="sides">{sides}</div></div>"""
+PANEL = '<div class="{kind}"><h3>{name}</h3>{machines}<b>{told}</b><small>{small}</small></div>'
+HELPS = """
+<h2>What helps</h2><div class="cure"><p>{says}</p>{lines}</div>
+<table class="tried"><thead><tr><th>tried</th>{heads}</tr></thead><tbody>{rows}</tbody></table>
+<p class="faint">{notes}</p>"""
+PREVIEW = """
+<meta property="og:title" content="{title}"><meta property="og:description" content="{line}">
+<meta property="og:image" content="{url}/{picture}">
+<meta name="twitter:card" content="summary_large_image">"""
+
+
+def incident_page(told: Telling, url: str = "", picture: str = "", touch: bool = False) -> str:
+    """`url`: where the site will stand, for sites that show previews; `picture`: the card's file;
+    `touch`: the site has play.html."""
+    after, side, cast = _after(told.name), told.sides[0], Cast()
+    moments = moments_of(side.shown)
+    frames = "".join(_frame(side, moment, cast) for moment in moments) + _end(side)
+    about = {"title": escape(told.title), "line": escape(told.line)}
+    body = INCIDENT.format(
+        **about,
+        story=escape(f"{told.story}."),
+        poster="".join(_still(side, moment, cast) for moment in three(moments, shows=told.shows)),
+        frames=frames,
+        player=player_file(told.name),
+        helps=_helps(told.helps) if told.helps else "",
+        tables=tables(told),
+        touch=TOUCH.format(name=told.name) * touch,
+        source=_linked(told.source),
+        name=told.name,
+        next=after.file,
+        next_title=escape(after.title),
+    )
+    head = PREVIEW.format(**about, url=escape(url.rstrip("/")), picture=picture) if url else ""
+    return static_page(
+        told.line, body, web("site.css") + web("incident.css"), web("incident.js"), head
+    )
+
+
+def player_file(name: str) -> str:
+    """What the page is called that plays an incident with every message."""
+    return f"{name}.film.html"
+
+
+def player_page(told: Telling, touch: bool = False) -> str:
+    """The player of `capray play` with an incident's films."""
+    links = {f"{told.name}.html": "What helps"}
+    links |= {f"play.html#story={told.name}": "Touch it here"} if touch else {}
+    return page(for_player(told), links, "" if touch else f"capray play {told.name}")
+
+
+# ---- what happened -------------------------------------------------------------------------------
+def _says(moment: Moment) -> str:
+    broke = f"<em>{escape(moment.broke)}</em> " if moment.broke else ""
+    return broke + escape(moment.says)
+
+
+def _machines(side: Side, column: int, moment: Moment, cast: Cast) -> str:
+    film = films_of(side.shown)[column]
+    return machines_svg(film, "" if is_busy(film) else moment.key, moment.cells[column].at, cast)
+
+
+def _still(side: Side, moment: Moment, cast: Cast) -> str:
+    cell = moment.cells[0]
+    return STILL.format(
+        kind=cell.kind,
+        at=took(moment.at),
+        says=_says(moment),
+        machines=_machines(side, 0, moment, cast),
+        told=escape(cell.told),
+    )
+
+
+def _panel(name: str, cell: MomentCell, machines: str) -> str:
+    told, small = escape(cell.told), escape(cell.small)
+    return PANEL.format(
+        kind=cell.kind, name=escape(name), machines=machines, told=told, small=small
+    )
+
+
+def _frame(side: Side, moment: Moment, cast: Cast) -> str:
+    panels = (
+        _panel(name, cell, _machines(side, column, moment, cast))
+        for column, (name, cell) in enumerate(zip(side.columns, moment.cells))
+    )
+    return FRAME.format(at=took(moment.at), says=_says(moment), sides="".join(panels))
+
+
+def _end(side: Side) -> str:
+    """The film's last frame: the verdicts."""
+    films = films_of(side.shown)
+    panels = (_panel(name, cell, "") for name, cell in zip(side.columns, map(verdict, films)))
+    return FRAME.format(at="In the end", says=films[0].verdict.question, sides="".join(panels))
+
+
+# ---- what helps ----------------------------------------------------------------------------------
+def _helps(table: Table) -> str:
+    best = table.best
+    first, stop, rest = table.says.partition(". ")
+    files = best.lines.items() if best else ()
+    lines = "\n".join(
+        f"<small>{escape(file)}</small>\n" + escape("\n".join(own)) for file, own in files
+    )
+    return HELPS.format(
+        says=f"<b>{escape(first + stop)}</b>{escape(rest)}",
+        lines=f"<pre>{lines}</pre>" if lines else "",
+        heads="".join(f"<th>{escape(head)}</th>" for head in table.heads),
+        rows="".join(_row(one, table.heads, cells) for one, cells in zip(table.tried, table.rows)),
+        notes=escape(" ".join([*table.alike, table.method])),
+    )
+
+
+def _row(tried: Tried, heads: Sequence[str], cells: Sequence[Cell]) -> str:
+    lines = "".join(f"<code>{escape(line)}</code>" for own in tried.lines.values() for line in own)
+    said = "".join(
+        f'<td data-is="{escape(head)}" class="{cell.kind}">'
+        f"<span>{escape(cell.said)}<small>{escape(cell.small)}</small></span></td>"
+        for head, cell in zip(heads, cells)
+    )
+    return f'<tr class="{"best" * tried.best}"><td>{escape(tried.name)}{lines}</td>{said}</tr>'
+
+
+def _after(name: str) -> Incident:
+    """The incident that follows in the gallery's order; after the last one the first."""
+    every = list(incidents().values())
+    names = [one.file for one in every]
+    return every[(names.index(name) + 1) % len(every)]
+
+
+def _linked(source: str) -> str:
+    """A source with its address as a link."""
+    said, address = source_words(source)
+    said = said.rstrip(".?")
+    return f'<a href="{escape(address)}">{escape(said)}</a>' if address else escape(said)

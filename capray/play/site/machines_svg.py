@@ -1,0 +1,139 @@
+"""A database's machines at one moment, as a small picture: each with what it holds, a star for who
+leads, a dashed line where the network is cut, and below them who has a lock.
+
+Decides: how that is drawn, in a page's colours or written out for a file of its own.
+May not know: what is said of it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from html import escape
+
+from capray.play.films.film import Film
+from capray.play.films.snapshot import KEEPS_NOTHING, Instant, has_locks
+from capray.play.site.bank_accounts_svg import draw_accounts
+from capray.theme import DARK, LIGHT, LOOK, Cast
+
+STEP, GAP, R = 50, 13, 20  # pixels: from machine to machine, room for a cut, a machine's radius
+HIGH, MIDDLE = 68, 27  # of the row of machines
+OWNER = 88  # pixels of somebody who may have a lock
+Colours = Callable[[str], str]  # from a name of look.toml, or `ann-edge`
+
+
+def in_page(name: str) -> str:
+    """A colour as a variable of the page."""
+    return f"var(--{name})"
+
+
+def written_out(dark: bool = False) -> Colours:
+    """Colours for a file of its own."""
+
+    def colour(name: str) -> str:
+        person, _, edge = name.partition("-")
+        if person in LOOK.people:
+            return LOOK.people[person][2 * dark + bool(edge)]
+        return (DARK if dark else LIGHT)[name]
+
+    return colour
+
+
+class Picture:
+    """The drawing, from left to right."""
+
+    def __init__(self, now: Instant, cast: Cast, colour: Colours) -> None:
+        self.now, self.cast, self.colour = now, cast, colour
+        self.x, self.high, self.parts = 4.0, 0.0, list[str]()
+
+    def text(self, x: float, y: float, said: str, size: float, colour: str, bold: bool) -> None:
+        """Centred at x."""
+        weight = ' font-weight="700"' if bold else ""
+        self.parts.append(
+            f'<text x="{x:g}" y="{y:.4g}" font-size="{size:.3g}"{weight} '
+            f'fill="{self.colour(colour)}">{escape(said)}</text>'
+        )
+
+    def machines(self, key: str) -> None:
+        """All machines, parted as the cut parts them. Without a key, as where many ask, what they
+        hold is not shown."""
+        held = self.now.held(key) if key else {}
+        line = f'stroke="{self.colour("cut")}" stroke-width="2.5" stroke-dasharray="5 4"'
+        middle = {}
+        for i, group in enumerate(self.now.groups):
+            if i:
+                self.parts.append(f'<path d="M{self.x + 6:g} 1V66" {line}/>')
+                self.x += GAP
+            for node in group:
+                self.machine(node, held.get(node, []), bool(key))
+                middle[node] = self.x + STEP / 2
+                self.x += STEP
+        for a, b in self.now.links:
+            over = f"M{middle[a]:g} 7V1.5H{middle[b]:g}V7"
+            self.parts.insert(0, f'<path d="{over}" fill="none" {line}/>')
+        self.high = HIGH
+
+    def machine(self, node: int, values: list[str], shows: bool) -> None:
+        """One machine with its name."""
+        look, x = self.now.look(node), self.x + STEP / 2
+        r, width = (7, 1.5) if look.role == KEEPS_NOTHING else (R, 2.5)
+        who = self.cast(" + ".join(values)) if values else "free"
+        filled = look.up and (values or not shows)
+        fill, edge = (who, f"{who}-edge") if filled else ("", "missing")
+        ground = self.colour(fill) if fill else "none"
+        dashed = "" if look.up else ' stroke-dasharray="3 4"'
+        self.parts.append(
+            f'<circle cx="{x:g}" cy="{MIDDLE}" r="{r}" fill="{ground}" '
+            f'stroke="{self.colour(edge)}" stroke-width="{width}"{dashed}/>'
+        )
+        lines = (values if look.up else ["off"])[:3]
+        for i, one in enumerate(lines):
+            size = min(17 if len(lines) < 2 else 11, 50 / max(1, len(one)))
+            y = MIDDLE + size * 0.36 + 11 * (i - (len(lines) - 1) / 2)
+            self.text(x, y, one, size, "ink" if look.up else "faint", bold=True)
+        self.text(x, 62, self.now.film.names[node], 12, "faint", bold=False)
+        if self.now.film.names[node] in self.now.leaders:
+            ink, paper = self.colour("ink"), self.colour("paper")
+            self.parts.append(
+                f'<circle cx="{x + 15:g}" cy="11" r="8.5" fill="{ink}" stroke="{paper}" '
+                'stroke-width="1.5"/>'
+            )
+            self.text(x + 15, 15, "★", 11, "paper", bold=False)
+
+    def owners(self) -> None:
+        """Who has the lock: filled; who has it not: a rim."""
+        people, has, y = self.now.film.people, self.now.owners, self.high + 6
+        left = max(0.0, (self.x - OWNER * len(people)) / 2)
+        for i, person in enumerate(people):
+            x, name, mine = left + i * OWNER, person.name, person.name in has
+            who = self.cast(name)
+            fill, edge = (self.colour(who), f"{who}-edge") if mine else ("none", "missing")
+            self.parts.append(
+                f'<rect x="{x + 3:g}" y="{y:g}" width="{OWNER - 6}" height="26" rx="13" '
+                f'fill="{fill}" stroke="{self.colour(edge)}" stroke-width="{2 if mine else 1.2}"/>'
+            )
+            more = " is still" if self.now.is_still(name) else " has it" if mine else ""
+            self.text(x + OWNER / 2, y + 17.5, name + more, 13, "ink" if mine else "faint", mine)
+        self.x, self.high = max(self.x, left + OWNER * len(people)), self.high + 36
+
+
+def draw_machines(
+    film: Film, key: str, at: int, cast: Cast, colour: Colours = in_page
+) -> tuple[str, float, float]:
+    """The inside of an SVG whose texts are centred, its width and its height."""
+    picture = Picture(Instant(film, at), cast, colour)
+    parted = any(fault.groups for fault in film.faults)
+    if film.bank:
+        draw_accounts(picture, film.bank)
+    elif parted or not has_locks(film):
+        picture.machines(key)
+    if has_locks(film):
+        picture.owners()
+    return "".join(picture.parts), picture.x + 4, picture.high
+
+
+def machines_svg(film: Film, key: str, at: int, cast: Cast) -> str:
+    """The picture for a page."""
+    inside, wide, high = draw_machines(film, key, at, cast)
+    size = f'viewBox="0 0 {wide:g} {high:g}" width="{wide:g}" height="{high:g}"'
+    kind = "machines low" if high < HIGH else "machines"
+    return f'<svg class="{kind}" {size} text-anchor="middle" aria-hidden="true">{inside}</svg>'

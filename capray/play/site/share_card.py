@@ -1,0 +1,153 @@
+"""A story as one picture to share, 1200 x 630: what happened, and three moments of its first
+database: the one that went wrong, what came of it, and the end.
+
+Decides: which moments those are, and where they stand.
+May not know: how machines are drawn. Everything in it is written out: it needs no page.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from html import escape
+from textwrap import wrap
+
+from capray.errors import duration_us
+from capray.play.site.key_moments import NONE, OK, WRONG, Moment, films_of, is_busy, moments_of
+from capray.play.site.machines_svg import draw_machines, written_out
+from capray.play.site.story_presentation import Telling
+from capray.theme import FONT, LIGHT, Cast, policy_name, took
+
+WIDTH, HEIGHT, EDGE, GAP = 1200, 630, 48, 24
+SIZES = ((48, 46), (40, 56), (32, 70))  # of the title, by how many letters fit
+LINES = ((32, 57), (28, 66))  # of what happened
+LETTER_PX = 12.2  # of what happened, in a wide type
+LETTER = 0.6  # of a bold letter's height
+COLOURS = {WRONG: "said", OK: "answered"}
+
+
+def worst(moments: Sequence[Moment], database: int = 0) -> int:
+    """The moment that a still picture shows: the first at which two truths were told, else one at
+    which somebody got no answer, else the last."""
+    kinds = [moment.cells[database].kind for moment in moments]
+    return next((kinds.index(kind) for kind in (WRONG, NONE) if kind in kinds), len(kinds) - 1)
+
+
+def three(
+    moments: Sequence[Moment], still: int | None = None, shows: Sequence[str] = ()
+) -> list[Moment]:
+    """The moment that went wrong, what came of it, and how it ended; where that is less, what led
+    to it. `still`: another moment to begin at; `shows`: the times of three others."""
+    if shows:
+        times = [duration_us(at, "shows") for at in shows]
+        return [min(moments, key=lambda one: abs(one.at - at)) for at in times]
+    first = worst(moments) if still is None else still
+    kind, end = moments[first].cells[0].kind, len(moments) - 1
+    like = [i for i, one in enumerate(moments) if i > first and one.cells[0].kind == kind]
+    gone = [i for i in like if moments[i].cells[0].told.endswith(" gone")]
+    last = (gone or like or [end])[-1]
+    between = range(first + 1, last)
+    turns = [i for i in between if moments[i].between]
+    broke = [i for i in (*between, *range(first)[::-1]) if moments[i].broke]
+    told = [i for i in between if moments[i].cells[0].told]
+    wanted = [first, last, *turns[:1], *told[:1] * (kind == WRONG), *broke[:1], *range(first)[::-1]]
+    return [moments[i] for i in sorted(list(dict.fromkeys(wanted))[:3])]
+
+
+def card(told: Telling) -> str:
+    """The picture as SVG."""
+    drawing = Card()
+    [side, *_] = told.sides
+    film, cast, moments = films_of(side.shown)[0], Cast(), moments_of(side.shown)
+    for moment in moments:  # colours are those of the story's page
+        draw_machines(film, moment.key, moment.cells[0].at, cast)
+    chosen = three(moments, told.still, told.shows)
+    wrong = any(moment.cells[0].kind == WRONG for moment in chosen)
+    top = drawing.heading(told.title, told.line, "said" if wrong else "ink")
+    wide = (WIDTH - 2 * EDGE - GAP * (len(chosen) - 1)) / len(chosen)
+    for i, moment in enumerate(chosen):
+        cell = moment.cells[0]
+        key = "" if is_busy(film) else moment.key
+        machines = draw_machines(film, key, cell.at, cast, written_out())
+        drawing.moment(EDGE + i * (wide + GAP), top, wide, moment, machines)
+    name = policy_name(told.policy, len(film.names))
+    drawing.text(EDGE, 598, f"{name}, simulated", 22, "faint")
+    if told.title:
+        drawing.text(WIDTH - EDGE, 598, f"capray play {told.name}", 22, "ink", 700, "end")
+    else:
+        drawing.text(WIDTH - EDGE, 598, "capray", 22, "ink", 700, "end")
+    return drawing.svg(told.line)
+
+
+class Card:
+    """The drawing."""
+
+    def __init__(self) -> None:
+        self.parts: list[str] = []
+
+    def text(
+        self,
+        x: float,
+        y: float,
+        said: str,
+        size: float,
+        colour: str = "ink",
+        weight: int = 400,
+        anchor: str = "start",
+    ) -> None:
+        """One line of text."""
+        self.parts.append(
+            f'<text x="{x:.0f}" y="{y:.0f}" font-size="{size:.3g}" font-weight="{weight}" '
+            f'fill="{LIGHT[colour]}" text-anchor="{anchor}">{escape(said)}</text>'
+        )
+
+    def heading(self, title: str, line: str, colour: str) -> float:
+        """The title, and what happened in at most two lines. Returns where the moments begin."""
+        y = 84.0 if title else 36.0
+        if title:
+            size = next((size for size, most in SIZES if len(title) <= most), 26)
+            self.text(EDGE, y, title, size, "ink", 700)
+        size, most = next((one for one in LINES if len(line) <= one[1]), LINES[-1])
+        for i, said in enumerate(wrap(line, most)[:2]):
+            y += 48 if not i else 38
+            self.text(EDGE, y, said, size, colour, 700)
+        return y + 26
+
+    def moment(
+        self,
+        x: float,
+        y: float,
+        wide: float,
+        moment: Moment,
+        machines: tuple[str, float, float],
+    ) -> None:
+        """What happened, the machines, and what somebody was told."""
+        cell, high = moment.cells[0], 548 - y
+        wrong = cell.kind == WRONG
+        fill, edge = ("warn", "stale") if wrong else ("card", "rule")
+        self.parts.append(
+            f'<rect x="{x:.0f}" y="{y:.0f}" width="{wide:.0f}" height="{high:.0f}" rx="14" '
+            f'fill="{LIGHT[fill]}" stroke="{LIGHT[edge]}" stroke-width="2"/>'
+        )
+        self.text(x + 22, y + 38, took(moment.at), 20, "faint")
+        lines = wrap(f"{moment.broke} {moment.says}".strip(), int((wide - 44) / LETTER_PX))[:3]
+        for i, said in enumerate(lines):
+            self.text(x + 22, y + 68 + 27 * i, said, 22)
+        inside, across, down = machines
+        begin, end = y + 54 + 27 * len(lines), y + high - 64
+        scale = min((wide - 30) / across, (end - begin) / down, 1.9)
+        left = x + (wide - across * scale) / 2
+        top = begin + (end - begin - down * scale) / 2
+        place = f"translate({left:.0f} {top:.0f}) scale({scale:.3f})"
+        self.parts.append(f'<g transform="{place}" text-anchor="middle">{inside}</g>')
+        size = min(32, (wide - 36) / (LETTER * max(1, len(cell.told))))
+        colour = COLOURS.get(cell.kind, "ink")
+        self.text(x + wide / 2, y + high - 26, cell.told, size, colour, 700, "middle")
+
+    def svg(self, title: str) -> str:
+        """The whole picture."""
+        return (
+            f'<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 {WIDTH} {HEIGHT}" '
+            f'width="{WIDTH}" height="{HEIGHT}" font-family="{FONT}"><title>{escape(title)}</title>'
+            f'<rect width="{WIDTH}" height="{HEIGHT}" fill="{LIGHT["paper"]}"/>'
+            f"{''.join(self.parts)}</svg>"
+        )

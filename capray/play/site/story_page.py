@@ -1,0 +1,129 @@
+"""A told story as a page: steps are rows, databases are columns, and a cell says what somebody was
+told beside what each machine held.
+
+Decides: the page's order and its words.
+May not know: which moments a story has, how machines are drawn.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from html import escape
+
+from capray import theme as look
+from capray.play.films.snapshot import has_locks
+from capray.play.player_page import web
+from capray.play.site.key_moments import Cell, Moment, films_of, is_busy, moments_of, verdict
+from capray.play.site.machines_svg import machines_svg
+from capray.play.site.story_presentation import Side, Telling
+from capray.theme import Cast, took
+
+PAGE = """<!doctype html>
+<html lang="en"><head><meta charset="utf-8">
+<meta name="viewport" content="width=device-width, initial-scale=1">
+<meta http-equiv="Content-Security-Policy" content="{policy}">
+<title>{title}</title>{head}
+<style>{style}</style></head>
+<body>{body}{script}</body></html>
+"""
+# a page asks nobody for anything
+POLICY = (
+    "default-src 'none'; style-src 'unsafe-inline'; script-src 'unsafe-inline'; img-src data:; "
+    "frame-src 'self'"
+)
+KEY = "A circle is a machine, with what it holds. ★ leads. The dashed line is the cut."
+BANK = "Each line of boxes is what a server shows. A padlock says who has the row locked."
+LOCKS = "Who takes the lock for their own is filled."
+TOLD = """
+<p class="faint">{title}</p><h1>{line}</h1>{tables}
+<pre>capray play {name}</pre>"""
+ROW = '<div class="event"><time>{at}</time>{broke}{says}</div>'
+CELL = """
+<div class="cell {kind}{same}" data-name="{name}">
+<span class="told">{told}{small}</span>{machines}</div>"""
+
+
+def static_page(title: str, body: str, style: str = "", script: str = "", head: str = "") -> str:
+    """A page of one file, in the colours of look.toml and the styles of web/."""
+    return PAGE.format(
+        policy=POLICY,
+        title=escape(title),
+        head=head,
+        style=f"{look.css()}\n{web('static.css')}{web('story.css')}{style}",
+        body=body,
+        script=f"<script>{script}</script>" if script else "",
+    )
+
+
+def story_page(told: Telling) -> str:
+    """The whole page of a story."""
+    body = TOLD.format(
+        title=escape(told.title),
+        line=escape(told.line),
+        tables=tables(told),
+        name=escape(told.name),
+    )
+    return static_page(told.line, body)
+
+
+def tables(told: Telling) -> str:
+    """The story as a table, and one for each variant with steps of its own."""
+    drawn = []
+    for i, side in enumerate(told.sides):
+        heading = f"<h2>{escape(side.columns[0])}</h2>" if i else ""
+        drawn.append(f"{heading}{_key(side)}{table(side)}")
+    return "".join(drawn)
+
+
+def _key(side: Side) -> str:
+    film = films_of(side.shown)[0]
+    locks_alone = has_locks(film) and not any(fault.groups for fault in film.faults)
+    return f'<p class="faint">{BANK if film.bank else LOCKS if locks_alone else KEY}</p>'
+
+
+def table(side: Side) -> str:
+    """Steps as rows, databases as columns."""
+    films, cast = films_of(side.shown), Cast()
+    busy = any(map(is_busy, films))
+    parts = ["<div></div>", *(f'<div class="head">{escape(name)}</div>' for name in side.columns)]
+    for moment in moments_of(side.shown):
+        parts.append(event(moment))
+        drawn = [
+            machines_svg(film, "" if busy else moment.key, cell.at, cast)
+            for film, cell in zip(films, moment.cells)
+        ]
+        parts += _cells(side.columns, moment.cells, drawn)
+    parts.append(f'<div class="event end">{films[0].verdict.question}</div>')
+    for name, film in zip(side.columns, films):
+        last = verdict(film)
+        said = escape(last.told) + _small(last)
+        parts.append(f'<div class="end {last.kind}" data-name="{escape(name)}">{said}</div>')
+    many = " three" * (len(films) > 2)
+    return f'<div class="story{many}" style="--columns:{len(films)}">{"".join(parts)}</div>'
+
+
+def event(moment: Moment) -> str:
+    """What happened, and when."""
+    broke = f"<b>{escape(moment.broke)}</b> " if moment.broke else ""
+    return ROW.format(at=took(moment.at), broke=broke, says=escape(moment.says))
+
+
+def _cells(names: Sequence[str], cells: Sequence[Cell], drawn: Sequence[str]) -> list[str]:
+    """A row of databases. Where all had the same, a telephone shows it once."""
+    seen = {(cell[:3], picture) for cell, picture in zip(cells, drawn)}
+    alike = len(seen) == 1 and len(cells) > 1
+    return [
+        CELL.format(
+            kind=cell.kind,
+            same=("", " same", " again")[alike * (1 + (i > 0))],
+            name=escape(name),
+            told=escape(cell.told),
+            small=_small(cell),
+            machines=picture,
+        )
+        for i, (name, cell, picture) in enumerate(zip(names, cells, drawn))
+    ]
+
+
+def _small(cell: Cell) -> str:
+    return f"<small>{escape(cell.small)}</small>" if cell.small else ""

@@ -1,0 +1,1 @@
+"""Building blocks that several policies share, such as the token ring and vector clocks."""

@@ -1,0 +1,59 @@
+"""What a Kafka node says that it is doing, for a human's eye.
+
+Decides: which of its parts has the most to tell.  May not know: who reads it.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from capray.policies.kafka.metadata import NOBODY
+from capray.policies.kafka.partition import Replicated
+from capray.replica import Doing
+from capray.replica.status_text import called
+
+if TYPE_CHECKING:
+    from capray.policies.kafka.replica import Kafka
+
+
+def doing(kafka: Kafka) -> Doing:
+    """The first of its partitions that waits, else that it leads, else that it copies."""
+    if not kafka.running:
+        return Doing("starts")
+    if kafka.broker is None:
+        leader = kafka.quorum.leader
+        return Doing("decides who leads" if leader == kafka.node else _follows(leader))
+    replicas = sorted(kafka.broker.partitions.values(), key=lambda replica: replica.name)
+    led = [replica for replica in replicas if replica.leads]
+    held_up = [replica for replica in led if replica.log.end > replica.high_watermark]
+    if held_up:
+        return _waits(held_up[0])
+    if led:
+        return Doing(f"leads {led[0].name}{_more(led)}")
+    if replicas:
+        leader = replicas[0].seen.leader
+        copies = f"copies {replicas[0].name}{_more(replicas)}"
+        return Doing(copies if leader == NOBODY else f"{copies} from {called(leader)}")
+    return Doing("has no partition yet")
+
+
+def _follows(leader: int) -> str:
+    return (
+        "looks for a controller" if leader == NOBODY else f"follows the controller {called(leader)}"
+    )
+
+
+def _more(replicas: list[Replicated]) -> str:
+    return f" and {len(replicas) - 1} more" if len(replicas) > 1 else ""
+
+
+def _waits(replica: Replicated) -> Doing:
+    """Records are not committed before all in sync have them."""
+    behind = [
+        node
+        for node, follower in replica.followers.items()
+        if node in replica.counted and follower.end < replica.log.end
+    ]
+    names = " and ".join(map(called, behind))
+    says = "too few are in sync" if replica.lacks_replicas or not behind else f"waits for {names}"
+    return Doing(f"leads {replica.name}: {says}", tuple(behind))

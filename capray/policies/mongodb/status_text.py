@@ -1,0 +1,52 @@
+"""What a member of a replica set says of itself, for `capray play`.
+
+Decides: the words.  May not know: who reads them.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from capray.policies.mongodb.messages import ARBITER, NOBODY, PRIMARY
+from capray.replica.status_text import Doing, called
+
+if TYPE_CHECKING:
+    from capray.policies.mongodb.replica import MongoDB
+
+LEADERLESS = "has no leader"
+
+
+def doing(me: MongoDB) -> Doing:
+    """The first sentence that fits."""
+    election = me.election
+    if me.is_writable:
+        return _leading(me)
+    if me.state == PRIMARY:
+        silent = tuple(peer.node for peer in me.peers.values() if not peer.has_answered)
+        return Doing("is elected, and takes no write until it has asked all for newer ones", silent)
+    if election.votes is not None:
+        says = f"wants to lead: {election.needed} must vote for it"
+        return Doing(says, tuple(sorted(election.asked)), needs=election.needed, lacks=LEADERLESS)
+    if me.state == ARBITER:
+        return Doing("votes, and keeps no copy")
+    if me.primary == NOBODY:
+        voters = tuple(peer.node for peer in election.voters)
+        says = f"{LEADERLESS}: one needs {election.needed} votes"
+        return Doing(says, voters, needs=election.needed, lacks=LEADERLESS)
+    undone = len(me.oplog.rollback_file)
+    aside = f"; {undone} of its own documents went into a rollback file" if undone else ""
+    return Doing(f"follows {called(me.primary)}{aside}", (me.primary,))
+
+
+def _leading(me: MongoDB) -> Doing:
+    def copies(w: int | str) -> int:
+        return me.write_majority if isinstance(w, str) else max(w, 1)
+
+    for (w, _), line in me.commands.waiting.items():
+        if line:
+            behind = tuple(n for n, peer in me.peers.items() if peer.progress.durable < line[0].at)
+            return Doing(f"leads: {copies(w)} must have the write", behind, needs=copies(w))
+    writes = copies(me.default_w)
+    reads = me.write_majority if me.settings.read_concern == "linearizable" else 1
+    says = "confirms writes alone" if writes == 1 else f"a write needs {writes} machines"
+    return Doing(f"leads: {says}", reads=reads, writes=writes)

@@ -1,0 +1,217 @@
+"""Operations that are written whole, with their beginning and their end: rows to operations.
+
+Decides: what a row's outcome and its times are.
+May not know: files, models, checkers.
+
+Where no outcome is told, an operation that ended is `ok`, and one that did not is `info`; an answer
+such as `timeout` or `ok` is such an outcome, where it cannot be what was read, and an error is
+one. An `info` one that ended keeps that as its deadline: nothing was completed then.
+Porcupine's `Input` and `Output` may be maps, which hold f, key and value.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+from typing import Any
+
+from capray.errors import InputError, note
+from capray.record.importers.column_roles import nested, refuse_missing
+from capray.record.importers.column_table import Table
+from capray.record.importers.edn import key_text
+from capray.record.importers.jepsen_events import (
+    ASK_NOTHING,
+    Pairs,
+    add_extras,
+    numbered_processes,
+    of_clients,
+)
+from capray.record.importers.outcome_aliases import outcome, outcome_of_error
+from capray.record.importers.timestamps import NS, read_lengths, read_times, since_1970
+from capray.record.record import Operation, Outcome
+
+_LONGEST_WORD = 24  # for an outcome
+_TIMES = ("invoke", "complete", "intended", "deadline")
+
+
+def operations_of(
+    table: Table, file: str, called: Mapping[str, str]
+) -> tuple[list[Operation], Sequence[int]]:
+    """The operations, in the file's order, and the line of each. `called`: our fields -> the file's
+    names for them. Raises InputError."""
+    table = of_clients(_spread(table))
+    _refuse_strangers(table, file)
+    names = ("f", "key", "value", "result", "type")
+    functions, keys, values, results, types = (table.cells(name) for name in names)
+    errors = table.cells("error")
+    times = _read_times(table, file, called)
+    written = set(map(str, values)) if any(map(_ended_by_word, results)) else set[str]()
+    ops = []
+    for i, process in enumerate(numbered_processes(table.cells("process"))):
+        op = Operation(
+            process=process,
+            f=str(functions[i]).strip().lstrip(":"),
+            key=key_text(keys[i]),
+            value=values[i],
+            result=results[i],
+            invoke=times["invoke"][i],  # type: ignore[arg-type]
+            complete=times["complete"][i],
+            type="ok",
+            intended=times["intended"][i],
+            deadline=times["deadline"][i],
+        )
+        if types[i] is None:
+            op.type = _by_its_end(op, written)
+        else:
+            op.type = _outcome(types[i], f"{file}:{table.lines[i]}")
+        if errors[i] is not None and op.type == "ok" and (types[i] is None or "type" in called):
+            op.type = outcome_of_error(errors[i]) or "ok"  # type: ignore[assignment]
+        end_unknown(op)
+        ops.append(op)
+    whole = Pairs([*range(len(ops))], [-1] * len(ops))
+    add_extras(ops, table, whole, file)
+    return ops, table.lines
+
+
+def _refuse_strangers(table: Table, file: str) -> None:
+    """Raise InputError for a row that lacks what each operation has."""
+    needed = ("process", "f", "complete" if _tells_lengths_to_ends(table) else "invoke")
+    columns = [table.numbers(name) for name in needed]
+    if all(column is not None for column in columns):
+        return
+    if all(None not in table.cells(name) for name in needed):
+        return
+    for line, row in table.rows():
+        refuse_missing(row, needed, f"{file}:{line}")
+
+
+def end_unknown(op: Operation) -> None:
+    """What is of unknown outcome was never completed."""
+    if op.type == "info" and op.complete is not None:
+        op.deadline, op.complete = op.complete, None
+
+
+def _spread(table: Table) -> Table:
+    """A request that is a map is f, key and value; an answer that is one has what was read."""
+    if "f" in table.columns or not any(isinstance(one, dict) for one in table.cells("value")):
+        return table
+    rows = []
+    for line, row in table.rows():
+        asked, answered = row.get("value"), row.get("result")
+        if isinstance(asked, dict):
+            row = {**row, "value": None, **nested(asked)}
+            if isinstance(answered, dict):
+                inner = nested(answered)
+                row["result"] = inner.get("result", inner.get("value"))
+        rows.append((line, row))
+    return _numbers_as_words(Table.of(rows))
+
+
+def _numbers_as_words(table: Table) -> Table:
+    """Porcupine's key-value model numbers its operations; a get asks no value."""
+    numbers = table.numbers("f")
+    if numbers is None or not set(numbers.tolist()) <= {0, 1, 2}:
+        return table
+    if any(value not in (None, "", 0) for f, value in zip(numbers, table.cells("value")) if not f):
+        return table
+    note("operations 0, 1 and 2 are read as get, put and append, as Porcupine numbers them")
+    words = [("get", "put", "append")[f] for f in numbers]
+    return Table(table.lines, {**table.columns, "f": words})
+
+
+def _outcome(word: Any, place: str) -> Outcome:
+    kind = outcome(word)
+    if kind in ("", "invoke"):
+        raise InputError(
+            f"{place}: type: {word!r} is not accepted; it takes ok, fail or info (unknown), or a"
+            " usual word for one; the operation's name is f"
+        )
+    return kind  # type: ignore[return-value]
+
+
+def _ended_by_word(result: Any) -> str:
+    """The outcome that an answer tells, such as `timeout`; "" where it tells none."""
+    if result.__class__ is not str or len(result) > _LONGEST_WORD or result[-1:].isdecimal():
+        return ""
+    said = outcome(result)
+    return "" if said == "invoke" or result.lower() in ("true", "false") else said
+
+
+def _by_its_end(op: Operation, written: set[str]) -> Outcome:
+    if op.complete is None:
+        return "info"
+    said = _ended_by_word(op.result)
+    if not said:
+        return "ok"
+    if op.f in ASK_NOTHING and str(op.result) in written:
+        return "ok"
+    op.result = None
+    return said  # type: ignore[return-value]
+
+
+# ---- times ---------------------------------------------------------------------------------------
+
+
+def _read_times(
+    table: Table, file: str, called: Mapping[str, str]
+) -> Mapping[str, list[int | None]]:
+    """Times in microseconds. What is finer keeps its order: an operation that began within the
+    microsecond in which another had ended moves up."""
+    default = "ns" if called.get("invoke") == "Call" else "us"  # Porcupine's, as Go tells time
+    columns = {
+        name: read_times(table, name, called.get(name, name), default, file) for name in _TIMES
+    }
+    if "duration" in table.columns and not {"invoke", "complete"} <= table.columns.keys():
+        known, wanted, sign = ("invoke", "complete", 1)
+        if _tells_lengths_to_ends(table):
+            known, wanted, sign = ("complete", "invoke", -1)
+        lengths = read_lengths(table, called, known, default, file)
+        columns[wanted] = [
+            None if at is None or length is None else at + sign * length
+            for at, length in zip(columns[known], lengths)
+        ]
+    moved = dict(_moments(columns))
+    return {
+        name: [
+            moved.get((name, at), None if time is None else time // 1000)
+            for at, time in enumerate(times)
+        ]
+        for name, times in columns.items()
+    }
+
+
+def _tells_lengths_to_ends(table: Table) -> bool:
+    """Whether operations are told by when they ended, and how long they took."""
+    return "invoke" not in table.columns and {"complete", "duration"} <= table.columns.keys()
+
+
+def _moments(columns: Mapping[str, list[int | None]]) -> Iterator[tuple[tuple[str, int], int]]:
+    """Where each beginning and end goes, if some are finer than a microsecond."""
+    both = [columns.get(name, ()) for name in ("invoke", "complete")]
+    if all(time is None or time % 1000 == 0 for times in both for time in times):
+        return
+    ends = [
+        (time, name == "complete", name, at)
+        for name in ("invoke", "complete")
+        for at, time in enumerate(columns.get(name, ()))
+        if time is not None
+    ]
+    now = ended = -1
+    for time, is_end, name, at in sorted(ends):
+        now = max(now, time // 1000)
+        if is_end:
+            ended = now
+        elif now == ended:
+            now += 1
+        yield (name, at), now
+
+
+def since_1970_us(ops: Sequence[Operation]) -> None:
+    """Times in milliseconds or nanoseconds since 1970 in place of microseconds."""
+    least = min((op.invoke for op in ops), default=0)
+    unit = since_1970(least)
+    if unit in ("ms", "ns"):
+        for op in ops:
+            for name in _TIMES:
+                at = getattr(op, name)
+                if at is not None:
+                    setattr(op, name, at * NS[unit] // 1000)

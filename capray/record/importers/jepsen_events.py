@@ -1,0 +1,498 @@
+"""A history told as events: an invocation, then its completion, each by itself, as Jepsen, Knossos
+and Maelstrom write it; from events to operations and back.
+
+Decides: which events belong together, in which order they happened, what was asked and what was
+answered.
+May not know: files, models, checkers.
+Sources: jepsen.history (events `:process :type :f :value :time`, times in nanoseconds, -1 where
+none was taken; only the nemesis is no client), jepsen.independent (`[k v]` tuples),
+knossos.history (`complete` writes a read's answer into its invocation, too; an `:info` is an
+outcome that nobody knows). An invocation without a completion is an `info`.
+
+Times are kept in microseconds. The order of the events decides where times are equal, missing, or
+contradict it. Checkers take operations that touch for concurrent (their intervals are closed), so
+an invocation moves up by a microsecond where a completion came before it within the same one.
+"""
+
+from __future__ import annotations
+
+import operator
+import re
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from typing import Any, NamedTuple, TypeVar
+
+import numpy as np
+import numpy.typing as npt
+from msgspec import UNSET, UnsetType
+
+from capray.errors import InputError, note, wrong
+from capray.record.importers.column_table import Numbers, Table
+from capray.record.importers.edn import dumps, key_text
+from capray.record.importers.field_aliases import EXTRAS
+from capray.record.importers.jepsen_kafka import are_parts, one_by_one
+from capray.record.importers.operation_aliases import any_spelling
+from capray.record.importers.outcome_aliases import outcome
+from capray.record.importers.timestamps import read_times
+from capray.record.record import Operation
+from capray.text_files import whole
+
+# who asks these asks for an answer alone: what stands beside the invocation is that answer
+ASK_NOTHING = any_spelling(("read", "dequeue", "generate"))
+# and here a value that the invocation lacks is what the store chose to write
+WRITE_A_VALUE = any_spelling(("write", "append", "enqueue", "add"))
+KINDS = ("invoke", "ok", "fail", "info")
+_PLAIN_INTEGER = re.compile(r"0|-?[1-9][0-9]*")
+_NUMBERED = re.compile(r"([A-Za-z][A-Za-z_-]*)([0-9]{1,2})")
+_DAYS_NS = 1_000_000_000  # times that all are later may be since 1970, in another unit
+T = TypeVar("T")
+
+
+class Events(NamedTuple):
+    """The clients' events as they happened, a column for each thing that they say: there may be
+    millions."""
+
+    table: Table
+    processes: Numbers
+    kinds: list[str]
+    begins: npt.NDArray[np.bool_]  # is it an invocation?
+    functions: list[str]
+    at: Numbers  # microseconds
+
+
+class Pairs(NamedTuple):
+    """Of each operation where its invocation and its completion (-1: none) stand, in order of
+    invocation."""
+
+    begins: list[int]
+    ends: list[int]
+
+
+def operations(
+    table: Table, file: str, called: Mapping[str, str] = {}
+) -> tuple[list[Operation], Sequence[int]]:
+    """The operations of a history's events in order of invocation, and the line of each invocation.
+    `called`: our fields -> the file's names for them. Raises InputError."""
+    events = _events(of_clients(table), file, called.get("time", "time"))
+    pairs = _paired(events, file)
+    ops = _operations(events, pairs)
+    add_extras(ops, events.table, pairs, file)
+    lines = [events.table.lines[begin] for begin in pairs.begins]
+    if any(op.f in ("send", "poll", "txn") and are_parts(op.value) for op in ops):
+        rewinds = events.table.cells("seek-to-beginning?")
+        return one_by_one(ops, lines, [rewinds[begin] for begin in pairs.begins])
+    return ops, lines
+
+
+# ---- events --------------------------------------------------------------------------------------
+
+
+def of_clients(table: Table) -> Table:
+    """The rows but those of the one process that is no client, and remarks: nobody did what they
+    tell of."""
+    if table.numbers("process") is not None:
+        return table
+    processes = table.cells("process")
+    left_out = _each(is_nemesis, processes)
+    if None in processes and not all(process is None for process in processes):
+        left_out = list(map(operator.or_, left_out, _remarks(table)))
+    if not any(left_out):
+        return table
+    return table.take([i for i, is_left_out in enumerate(left_out) if not is_left_out])
+
+
+def _remarks(table: Table) -> list[bool]:
+    """Which rows name no process, no operation and no value: marks of phases, say."""
+    cells = [table.cells(name) for name in ("process", "f", "value", "result")]
+    remarks = [all(cell is None for cell in row) for row in zip(*cells)]
+    if any(remarks):
+        first = table.lines[remarks.index(True)]
+        note(f"{sum(remarks)} lines name no process and no operation: line {first} is the first")
+    return remarks
+
+
+def is_nemesis(process: Any) -> bool:
+    """The one process that is no client."""
+    return isinstance(process, str) and process.lstrip(":") == "nemesis"
+
+
+def _events(table: Table, file: str, clock: str) -> Events:
+    """The events in the order in which they happened. Raises InputError."""
+    kinds = _kinds(table, file)
+    processes, times = table.numbers("process"), _times(table, file, clock)
+    if processes is None:
+        processes = np.array(numbered_processes(table.cells("process")))
+    if (times[1:] < times[:-1]).any() and _keep_turns(processes, times):
+        order = np.argsort(times, kind="stable").tolist()
+        table, times, processes = table.take(order), times[order], processes[order]
+        kinds = [kinds[i] for i in order]
+    begins = np.array([kind == "invoke" for kind in kinds], np.bool_)
+    functions = _each(lambda f: str(f or "").strip().lstrip(":"), table.cells("f"))
+    at = _instants(times, begins, table.cells("at") if "at" in table.columns else ())
+    return Events(table, processes, kinds, begins, functions, at)
+
+
+def _each(meaning: Callable[[Any], T], cells: Sequence[Any]) -> list[T]:
+    """What each cell means, asked once of those that are equal: such columns repeat few words."""
+    if not set(map(type, cells)) <= {int, str, type(None)}:
+        return list(map(meaning, cells))
+    known = {cell: meaning(cell) for cell in set(cells)}
+    return list(map(known.__getitem__, cells))
+
+
+def _kinds(table: Table, file: str) -> list[str]:
+    """invoke, ok, fail or info, of each event. Raises InputError where one is no event."""
+    known = {f":{kind}": kind for kind in KINDS}
+    kinds = _each(lambda one: known.get(str(one), ""), table.cells("type"))
+    names, processes = table.cells("f"), table.cells("process")
+    if "" in kinds or None in names or None in processes:
+        for i, kind in enumerate(kinds):
+            if not kind or names[i] is None or processes[i] is None:
+                [(line, row)] = table.take([i]).rows()
+                kinds[i] = _kind(row, f"{file}:{line}")
+    return kinds
+
+
+def _kind(row: Mapping[str, Any], place: str) -> str:
+    """The kind of an event that is written otherwise. Raises InputError where it is none."""
+    if row.get("process") is None or "type" not in row:
+        raise InputError(
+            f"{place}: not an event: it takes a map with :process, :type, :f and :value"
+        )
+    kind = outcome(row["type"])
+    if not kind:
+        raise InputError(
+            f"{place}: :type: {row['type']!r} is not accepted; it takes :invoke, :ok, :fail or "
+            ":info"
+        )
+    if row.get("f") is None and kind == "invoke":
+        raise InputError(f"{place}: not an event: it takes an :f, the operation's name")
+    return kind
+
+
+def numbered_processes(names: Sequence[Any]) -> list[int]:
+    """Processes as numbers; those that have names get the next free ones, as they appear."""
+    if set(map(type, names)) <= {int}:
+        return list(names)
+    given = [whole(name) for name in names]
+    free = max((name for name in given if isinstance(name, int)), default=-1) + 1
+    numbers: dict[str, int] = {}
+    for name in given:
+        if not isinstance(name, int) or isinstance(name, bool):
+            numbers.setdefault(dumps(name), free + len(numbers))
+    return [
+        name if isinstance(name, int) and not isinstance(name, bool) else numbers[dumps(name)]
+        for name in given
+    ]
+
+
+# ---- order ---------------------------------------------------------------------------------------
+
+
+def _times(table: Table, file: str, clock: str) -> Numbers:
+    """When each event happened, in nanoseconds; -1 where none has a time. Raises InputError."""
+    numbers = table.numbers("time")
+    if numbers is not None and numbers.min() < _DAYS_NS:
+        return numbers
+    times = read_times(table, "time", clock, "ns", file)
+    if set(times) <= {None, -1}:
+        return np.full(len(times), -1)
+    if None in times:
+        line = table.lines[times.index(None)]
+        raise InputError(f"{file}:{line}: :time is missing, where other events have one")
+    return np.array(times, np.int64)
+
+
+def _keep_turns(processes: Numbers, times: Numbers) -> bool:
+    """Do the times of each process never go back?"""
+    former = _former(processes)
+    return not (times < times[former])[former >= 0].any()
+
+
+def _former(processes: Numbers) -> Numbers:
+    """Which event of its process came before each; -1 for none."""
+    order = np.argsort(processes, kind="stable")
+    same = processes[order[1:]] == processes[order[:-1]]
+    former = np.full(len(order), -1)
+    former[order[1:][same]] = order[:-1][same]
+    return former
+
+
+def _instants(times: Numbers, begins: npt.NDArray[np.bool_], given: Sequence[Any]) -> Numbers:
+    """When each event happened, in microseconds, so that their order stays. Without times their
+    order in the file counts, and so it does where the times would turn round a process's own
+    events. `given`: where some say that they go."""
+    if (times == -1).all():
+        return np.arange(len(times))
+    at, moves = times // 1000, begins.copy()
+    if times.min() == -1:
+        at = np.maximum(at, 0)
+    for i, place in enumerate(given):
+        if place is not None:
+            at[i], moves[i] = place, False
+    # Right behind a completion an invocation moves up by one, and so does what follows until time
+    # has caught up.
+    moves[1:] &= ~moves[:-1]
+    moves[0] = False
+    later = np.cumsum(moves)
+    return np.maximum.accumulate(at - later) + later
+
+
+def _paired(events: Events, file: str) -> Pairs:
+    """Each invocation with its completion. Raises InputError."""
+    begins, functions, former = events.begins, events.functions, _former(events.processes)
+    is_open = (former >= 0) & begins[former]  # its process had asked, and was not answered yet
+    completions = np.flatnonzero(is_open & ~begins)
+    ends = np.full(len(former), -1)
+    ends[former[completions]] = completions
+    pairs = Pairs(np.flatnonzero(begins).tolist(), ends[begins].tolist())
+    others = [end for begin, end in zip(*pairs) if end >= 0 and functions[begin] != functions[end]]
+    for i in sorted([*np.flatnonzero(begins == is_open).tolist(), *others]):
+        _refuse_unpaired(events, i, former[i] if is_open[i] else -1, file)
+    return pairs
+
+
+def _refuse_unpaired(events: Events, i: int, opened: int, file: str) -> None:
+    """Raise InputError for an event that does not fit the operation that its process has `opened`
+    (-1: none), unless it may stand there."""
+    table, kinds, functions = events.table, events.kinds, events.functions
+    place = f"{file}:{table.lines[i]}: process {events.processes[i]}"
+    if kinds[i] == "invoke":
+        raise InputError(
+            f"{place} begins while its former operation (line {table.lines[opened]}) is completed "
+            "later or never; end it with :info"
+        )
+    if opened >= 0 and functions[i]:
+        raise InputError(
+            f"{place}: completes :{functions[i]} but its invocation (line {table.lines[opened]}) "
+            f"was :{functions[opened]}"
+        )
+    if opened < 0 and kinds[i] != "info":  # an :info of no operation is a remark
+        raise InputError(
+            f"{place}: :{kinds[i]} completes nothing: its invocation is missing or already "
+            "completed"
+        )
+
+
+# ---- what was asked, what was answered -----------------------------------------------------------
+
+
+def _operations(events: Events, pairs: Pairs) -> list[Operation]:
+    """An `info` keeps the time of its event as the deadline, since nothing was completed then."""
+    table, begins = events.table, events.begins
+    cells, keys, results = table.cells("value"), table.cells("key"), table.given("result")
+    kinds = [*events.kinds, "info"]  # the last is that of those that have no end (-1)
+    functions = [events.functions[i] for i in pairs.begins]
+    asked, answers = [cells[i] for i in pairs.begins], [cells[i] for i in pairs.ends]
+    if "cas" in functions and "key" not in table.columns:
+        asked, answers = _cas_of_pairs(functions, asked), _cas_of_pairs(functions, answers)
+    if "key" not in table.columns and are_tuples(functions, asked):
+        keys, asked = [key for key, _ in asked], [value for _, value in asked]
+        answers = [one[1] if one.__class__ is list and len(one) == 2 else one for one in answers]
+    else:
+        keys = [keys[i] for i in pairs.begins]
+    ops = []
+    for process, f, key, value, answer, begin, end, invoke, complete in zip(
+        events.processes[begins].tolist(),
+        functions,
+        _each(key_text, keys),
+        asked,
+        answers,
+        *pairs,
+        events.at[begins].tolist(),
+        events.at[pairs.ends].tolist(),
+    ):
+        kind, result = kinds[end], results[begin]
+        if kind != "info" and results[end] is not UNSET:
+            result = results[end]
+        elif kind == "ok":
+            value, result = request_and_answer(f, value, answer)
+        op = Operation(
+            process=process,
+            f=f,
+            key=key,
+            value=value,
+            result=None if result is UNSET else result,
+            invoke=invoke,
+            complete=None if kind == "info" else complete,
+            type=kind,
+        )
+        if kind == "info" and end >= 0:
+            op.deadline = complete
+        ops.append(op)
+    return ops
+
+
+def _cas_of_pairs(functions: Sequence[str], values: Sequence[Any]) -> list[Any]:
+    """A compare-and-set that is written `[key old new]` as `[key [old new]]`."""
+    return [
+        [value[0], value[1:]]
+        if f == "cas" and value.__class__ is list and len(value) == 3
+        else value
+        for f, value in zip(functions, values)
+    ]
+
+
+def are_tuples(functions: Sequence[str], asked: Sequence[Any]) -> bool:
+    """Are the values of invocations Jepsen's independent tuples `[k v]`? Yes if each is a pair,
+    unless they are all compare-and-sets of plain pairs, or transactions, or sends and polls."""
+    if set(map(type, asked)) != {list} or set(map(len, asked)) != {2} or "txn" in functions:
+        return False
+    if not {dict, type(None)}.isdisjoint([type(key) for key, _ in asked]):
+        return False
+    if any(map(are_parts, asked)):
+        return False
+    swapped = zip(functions, asked) if "cas" in functions else ()
+    return all(isinstance(pair[1], list) and len(pair[1]) == 2 for f, pair in swapped if f == "cas")
+
+
+def request_and_answer(f: str, asked: Any, answered: Any) -> tuple[Any, Any]:
+    """(value, result) of an `ok` operation, from the values of its two events. A completion repeats
+    the request where there is nothing to tell; a compare-and-set that is `:ok` has set."""
+    if asked is None:
+        return (answered, None) if f in WRITE_A_VALUE else (None, answered)
+    kind = asked.__class__
+    same = (
+        answered.__class__ is kind
+        and answered == asked
+        and (kind in _SCALARS or dumps(answered) == dumps(asked))
+    )
+    if f in ASK_NOTHING:
+        return None if same else asked, answered
+    return asked, (True if f == "cas" else None) if same else answered
+
+
+_SCALARS = frozenset((int, str, type(None), bool))
+
+
+# ---- what may be left out ------------------------------------------------------------------------
+
+
+def add_extras(ops: Sequence[Operation], table: Table, pairs: Pairs, file: str) -> None:
+    """The fields that may be left out: as the completion has them, else the invocation. Raises
+    InputError."""
+    for name in ("final?", *EXTRAS):
+        if name not in table.columns:
+            continue
+        cells = table.given(name)
+        if name == "node":
+            cells = _nodes(cells, file)
+        elif name == "error":
+            cells = [one if isinstance(one, (str, *_NOTHING)) else dumps(one) for one in cells]
+        elif name == "final?":  # as Jepsen's generators mark last reads
+            name, cells = "final", [True if one is True else UNSET for one in cells]
+        for op, begin, end in zip(ops, *pairs):
+            if end >= 0 and cells[end] is not UNSET:
+                setattr(op, name, cells[end])
+            elif cells[begin] is not UNSET and not is_set(op, name):
+                setattr(op, name, cells[begin])
+
+
+_NOTHING = (type(None), UnsetType)
+
+
+def _nodes(cells: Sequence[Any], file: str) -> list[Any]:
+    """Nodes as numbers, whether they have names or not. Raises InputError."""
+    nodes = [whole(cell) for cell in cells]
+    for node in nodes:
+        if not isinstance(node, (int, str, *_NOTHING)):
+            raise InputError(f"{file}: " + str(wrong("node", node, "a number or a name")))
+    numbers = numbered_nodes([node for node in nodes if isinstance(node, str)])
+    return [numbers[node] if isinstance(node, str) else node for node in nodes]
+
+
+def numbered_nodes(names: Iterable[str]) -> dict[str, int]:
+    """Nodes count from 0: `n1` is node 0, as Jepsen names them, unless there is an `n0`. Names of
+    another kind are numbered in their order."""
+    known = sorted(set(names))
+    parts = [part for name in known if (part := _NUMBERED.fullmatch(name))]
+    if len(parts) < len(known) or len({part[1] for part in parts}) != 1:
+        return {name: number for number, name in enumerate(known)}
+    numbers = [int(part[2]) for part in parts]
+    return {name: number - min(1, *numbers) for name, number in zip(known, numbers)}
+
+
+# ---- operations as events ------------------------------------------------------------------------
+
+
+def events_of(ops: Sequence[Operation]) -> str:
+    """The operations as Jepsen's EDN, a map a line, in time's order; `operations` gives them back.
+    At one instant invocations come before completions, except behind their own process's former
+    event; those say `:at`, or their order would move them up."""
+    explicit = _needs_keys(ops)
+    ends = _event_ends(ops)
+    rows: list[tuple[int, int, int, dict[str, Any]]] = []
+    turn: dict[int, tuple[int, int]] = {}
+    for i in sorted(range(len(ops)), key=lambda i: (ops[i].invoke, ends[i] is None, ends[i] or 0)):
+        op, at = ops[i], ends[i]
+        former, rank = turn.get(op.process, (-1, -1))
+        rank = rank + 1 if former == op.invoke else 0
+        rows.append((op.invoke, rank, i, _event(op, "invoke", op.invoke, explicit)))
+        if at is not None:
+            rank = rank + 1 if at == op.invoke else 1
+            turn[op.process] = (at, rank)
+            rows.append((at, rank, i, _event(op, op.type, at, explicit)))
+    completed = -1
+    lines = []
+    for at, _, _, body in sorted(rows, key=lambda row: row[:3]):
+        if body[":type"] != ":invoke":
+            completed = at
+        elif completed == at:
+            body[":at"] = at
+        lines.append(dumps(body) + "\n")
+    return "".join(lines)
+
+
+def _event_ends(ops: Sequence[Operation]) -> list[int | None]:
+    """When each operation's last event is: its completion; for an `info` its deadline, or when its
+    process goes on; None for no event."""
+    ends = [op.complete for op in ops]
+    onward: dict[int, int] = {}
+    for i in sorted(range(len(ops)), key=lambda i: -ops[i].invoke):
+        op = ops[i]
+        if op.complete is None:
+            limits = [at for at in (op.deadline, onward.get(op.process)) if at is not None]
+            ends[i] = max(op.invoke, min(limits)) if limits else None
+        onward[op.process] = op.invoke
+    return ends
+
+
+def _needs_keys(ops: Sequence[Operation]) -> bool:
+    """Must each event say its `:key`? Only where `[k v]` tuples would be read otherwise."""
+    tuples = bool(ops) and all(op.key is not None for op in ops)
+    if not tuples and any(op.key is not None for op in ops):
+        return True
+    asked = [[_key(op.key), op.value] if tuples else op.value for op in ops]
+    return are_tuples([op.f for op in ops], asked) != tuples
+
+
+def _key(key: str | None) -> int | str | None:
+    return int(key) if key is not None and _PLAIN_INTEGER.fullmatch(key) else key
+
+
+def is_set(op: Operation, name: str) -> bool:
+    """Does the operation have this optional field?"""
+    value = getattr(op, name)
+    return value is not None and value is not False
+
+
+def _event(op: Operation, kind: str, at: int, explicit: bool) -> dict[str, Any]:
+    extra: dict[str, Any] = {}
+    value = op.value
+    if kind == "invoke":
+        extra = {f":{name}": getattr(op, name) for name in EXTRAS if is_set(op, name)}
+        if op.type == "info" and op.result is not None:
+            extra[":result"] = op.result
+    elif kind == "info":
+        extra = {":deadline": op.deadline} if op.deadline != at else {}
+    else:
+        value = op.value if op.result is None or op.type != "ok" or op.f == "cas" else op.result
+        read_back = (
+            request_and_answer(op.f, op.value, value) if op.type == "ok" else (op.value, None)
+        )
+        if dumps(read_back) != dumps((op.value, op.result)):
+            extra = {":result": op.result}
+    body: dict[str, Any] = {":process": op.process, ":type": f":{kind}", ":f": f":{op.f}"}
+    body[":value"] = value if explicit or op.key is None else [_key(op.key), value]
+    if explicit:
+        body[":key"] = _key(op.key)
+    return {**body, ":time": at * 1000, **extra}

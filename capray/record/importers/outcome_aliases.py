@@ -1,0 +1,85 @@
+"""What others say of how an operation ended: words, yes and no, codes, errors.
+
+Decides: which of them mean invoke, ok, fail or info.
+May not know: where they stood.
+Sources: the classes of HTTP's status codes (RFC 9110, section 15); processes, gRPC and MySQL answer
+0 where nothing went wrong.
+
+What went wrong somehow may have happened all the same: it is `info`. A `fail` certainly did not.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Any
+
+from capray.record.importers.field_aliases import LOG_LEVELS
+from capray.text_files import whole, without_unit
+
+_WORDS = {
+    "invoke": "invoke invocation call request start begin req",
+    "ok": "ok success succeeded successful done complete completed response return reply end finish"
+    " finished true res resp ack acked",
+    "fail": "fail failed failure rejected refused",
+    "info": "info timeout timedout unknown error false pending crashed indeterminate"
+    " deadlineexceeded unavailable canceled cancelled",
+}
+OUTCOMES = {word: kind for kind, words in _WORDS.items() for word in words.split()}
+_REFUSALS = frozenset(("rejected", "refused"))
+_NO_ERROR = frozenset(("", "0", "no", "none", "null", "nil", "false"))
+# Columns of yes and no, and columns of codes, by their names' letters.
+FLAGS = frozenset(
+    ["ok", "success", "succeeded", "successful", "acked", "acknowledged", "committed"]
+)
+CODES = frozenset(
+    [
+        "code",
+        "statuscode",
+        "httpstatus",
+        "httpcode",
+        "responsecode",
+        "returncode",
+        "resultcode",
+        "exitcode",
+        "rc",
+    ]
+)
+_GRAVE = frozenset(("error", "err", "fatal", "critical", "severe", "panic"))  # levels of a log
+_TIMED_OUT = (408, 499)  # of HTTP's 4xx: the server or the client gave up
+
+
+def outcome(word: Any) -> str:
+    """invoke, ok, fail or info, by whichever word; "" for another one."""
+    return OUTCOMES.get(without_unit(str(word)), "")
+
+
+def outcome_of_error(error: Any) -> str:
+    """fail or info, by what a column of errors says; "" where it tells of none."""
+    word = without_unit(str(error))
+    if error is None or word in _NO_ERROR or OUTCOMES.get(word) == "ok":
+        return ""
+    return "fail" if word in _REFUSALS else "info"
+
+
+def as_words(name: str, cells: Sequence[Any]) -> Sequence[Any]:
+    """The cells of a column of outcomes, with words in place of codes, and of 1 and 0."""
+    plain, numbers = without_unit(name), set(map(whole, cells)) if _are_plain(cells) else set()
+    if plain in LOG_LEVELS:
+        return ["info" if str(cell).lower() in _GRAVE else "ok" for cell in cells]
+    if plain in FLAGS and numbers <= {0, 1, None}:
+        return [None if cell is None else "ok" if whole(cell) else "info" for cell in cells]
+    codes = [one for one in numbers if one.__class__ is int]
+    is_http = bool(codes) and all(100 <= code < 600 for code in codes)
+    if codes and (is_http or plain in CODES):
+        return [_of_code(one) if (one := whole(cell)).__class__ is int else cell for cell in cells]
+    return cells
+
+
+def _are_plain(cells: Sequence[Any]) -> bool:
+    return not any(isinstance(cell, (list, dict)) for cell in cells)
+
+
+def _of_code(code: int) -> str:
+    if code == 0 or 200 <= code < 300:
+        return "ok"
+    return "fail" if 400 <= code < 500 and code not in _TIMED_OUT else "info"

@@ -1,0 +1,194 @@
+"""Times as histories have them: since any start, since 1970, in any unit, as ISO 8601 or of a day.
+
+Decides: how many nanoseconds a column's cells mean.
+May not know: what happened then.
+
+Numbers that would be a day between 2008 and 2049 are one: 1767225600 is in seconds,
+1767225600100 in milliseconds. Others are in the unit that the column's name has (`start_ms`), else
+in `default`; with fractions they are seconds, which is said.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping, Sequence
+from datetime import UTC, datetime
+from typing import Any
+
+from capray.errors import InputError, note, wrong
+from capray.record.importers.column_table import Table
+from capray.text_files import has_decimal_commas, split_unit, unit_in, whole, with_point
+
+NS = {"ns": 1, "us": 1_000, "ms": 1_000_000, "s": 1_000_000_000}
+_FIRST_S, _LAST_S = 1_200_000_000, 2_500_000_000
+_STAMP = re.compile(r"(\d{4}-?\d\d-?\d\d[T ]\d\d:?\d\d(?::?\d\d)?)(?:[.,](\d+))?(.*)")
+_OF_A_DAY = re.compile(r"(?i)(\d\d?):([0-5]\d)(?::([0-5]\d)(?:[.,](\d+))?)? ?([ap]m)?")
+DAY_NS = 86_400 * NS["s"]
+_CLOCKS = ("invoke", "complete", "time", "duration")
+
+
+def since_1970(least: float) -> str:
+    """The unit in which `least` is a time of our days; "" where it is none."""
+    for unit, ns in NS.items():
+        scale = NS["s"] // ns
+        if _FIRST_S * scale <= least < _LAST_S * scale:
+            return unit
+    return ""
+
+
+def nanoseconds(cells: Sequence[Any], name: str, default: str) -> list[int | None]:
+    """What the cells of the column `name` mean; None where there is nothing. Raises ValueError with
+    the cell that is no time."""
+    if set(map(type, cells)) == {int} and max(map(abs, cells)) < 1 << 63:
+        scale = NS[_unit(cells, name, default)]
+        return [cell * scale for cell in cells]
+    read = [_number(cell) for cell in cells]
+    numbers = [one for one in read if one is not None and not isinstance(one, _Stamp)]
+    if not numbers:
+        return [None if one is None else int(one) for one in read]
+    units = {split_unit(cell)[1] for cell, one in zip(cells, read) if isinstance(one, _Stamp)}
+    told = units.pop() if len(units) == 1 and not unit_in(name) else ""  # `10 ms`, then 20, 30
+    scale = NS[told or _unit(numbers, name, default)]
+    return [one if one is None or isinstance(one, _Stamp) else _scaled(one, scale) for one in read]
+
+
+def _unit(numbers: Sequence[int | float], name: str, default: str) -> str:
+    unit = since_1970(min(numbers)) or unit_in(name)
+    if not unit and any(isinstance(one, float) for one in numbers):
+        note(f"{name}: times with fractions, and without a unit, are read as seconds")
+        unit = "s"
+    return unit or default
+
+
+def read_times(table: Table, name: str, called: str, default: str, file: str) -> list[int | None]:
+    """The column `name`, which the file calls `called`, in nanoseconds. Raises InputError."""
+    if name not in table.columns:
+        return [None] * len(table.lines)
+    cells = _with_points(table, name)
+    try:
+        times = nanoseconds(cells, called, default)
+    except ValueError as error:
+        place = f"{file}:{table.lines[cells.index(error.args[0])]}"
+        raise InputError(
+            f"{place}: {called}: {error.args[0]!r} is not accepted; it takes a number, or a date "
+            "and time as 2026-01-31T23:59:59.125Z or 23:59:59.125"
+        ) from None
+    first = next(filter(None, cells), None)
+    if not is_of_a_day(first):
+        return times
+    begin = next(filter(None, table.cells("invoke")), first)
+    return _over_midnight(times, int(_number(begin if is_of_a_day(begin) else first) or 0))
+
+
+def is_of_a_day(cell: Any) -> bool:
+    """Whether a cell is a time without its date."""
+    return isinstance(cell, str) and bool(_OF_A_DAY.fullmatch(cell.strip()))
+
+
+def _over_midnight(times: Sequence[int | None], last: int) -> list[int | None]:
+    """Times of a day, each on the day that puts it nearest to the one before; `last`: the first."""
+    days: list[int | None] = []
+    for time in times:
+        if time is not None:
+            time = last = time + (last - time + DAY_NS // 2) // DAY_NS * DAY_NS
+        days.append(time)
+    return days
+
+
+def _with_points(table: Table, name: str) -> list[Any]:
+    """A column, with decimal points where the table's times have decimal commas."""
+    cells = table.cells(name)
+    if not any(cell.__class__ is str and "," in cell for cell in cells):
+        return cells
+    has_commas = any(has_decimal_commas(table.cells(clock)) for clock in _CLOCKS)
+    return list(map(with_point, cells)) if has_commas else cells
+
+
+def read_lengths(
+    table: Table, called: Mapping[str, str], clock: str, default: str, file: str
+) -> list[int | None]:
+    """How long each operation took, in nanoseconds: the column `duration`, in the unit that its
+    name or its cells have, else in that of the column `clock`. Raises InputError."""
+    name, cells = called.get("duration", "duration"), _with_points(table, "duration")
+    clocks = [_number(cell) for cell in _with_points(table, clock)]
+    numbers = [one for one in clocks if one is not None and not isinstance(one, _Stamp)]
+    units = {split_unit(cell)[1] for cell in cells if cell.__class__ is str} - {""}
+    unit = unit_in(name) or (units.pop() if len(units) == 1 else "")
+    if not unit and numbers:
+        unit = _unit(numbers, called.get(clock, clock), default)
+    lengths: list[int | None] = []
+    for line, cell in zip(table.lines, cells):
+        number, own = split_unit(cell)
+        if number is None and cell in (None, ""):
+            lengths.append(None)
+        elif number is None or number < 0 or not (own or unit):
+            takes = (
+                "how long the operation took, with a unit here or in the column's name (took_ms)"
+            )
+            raise InputError(f"{file}:{line}: {wrong(name, cell, takes)}")
+        else:
+            lengths.append(round(number * NS[own or unit]))
+    return lengths
+
+
+def _scaled(time: float, scale: int) -> int:
+    """A float of seconds since 1970 tells microseconds, and noise beyond them."""
+    if isinstance(time, int):
+        return time * scale
+    if time >= _FIRST_S and scale >= NS["us"]:
+        return round(time * (scale // 1000)) * 1000
+    return round(time * scale)
+
+
+class _Stamp(int):
+    """Nanoseconds since 1970 that were written as a date."""
+
+
+def _number(cell: Any) -> int | float | None:
+    if cell is None:
+        return None
+    value = whole(cell)
+    if value == "":
+        return None
+    if isinstance(value, (int, float)) and not isinstance(value, bool) and abs(value) < 1 << 63:
+        return value
+    if isinstance(value, str):
+        for read in (int, float):
+            try:
+                return _finite(read(value))
+            except ValueError:
+                pass
+        number, unit = split_unit(value)
+        if number is not None and unit:  # `100 ms`
+            return _Stamp(round(number * NS[unit]))
+        if clock := _OF_A_DAY.fullmatch(value.strip()):
+            return _Stamp(_of_a_day(*clock.groups("")))
+        stamp = _STAMP.fullmatch(value.strip())
+        try:
+            return _Stamp(_stamp(*stamp.groups())) if stamp else _refuse(cell)
+        except ValueError:
+            pass
+    return _refuse(cell)
+
+
+def _finite(number: float) -> float:
+    if abs(number) < 1 << 63:
+        return number
+    raise ValueError
+
+
+def _refuse(cell: Any) -> int:
+    raise ValueError(cell)
+
+
+def _of_a_day(hours: str, minutes: str, seconds: str, fraction: str, half: str) -> int:
+    hour = int(hours) % 12 + 12 * (half.lower() == "pm") if half else int(hours)
+    whole_s = 3600 * hour + 60 * int(minutes) + int(seconds or 0)
+    return whole_s * NS["s"] + int(fraction.ljust(9, "0")[:9])
+
+
+def _stamp(seconds: str, fraction: str | None, zone: str) -> int:
+    """Without a zone it is UTC; differences are what counts."""
+    at = datetime.fromisoformat(seconds + zone.strip().replace(" UTC", "Z"))
+    whole_s = int((at if at.tzinfo else at.replace(tzinfo=UTC)).timestamp())
+    return whole_s * NS["s"] + int((fraction or "0").ljust(9, "0")[:9])

@@ -1,0 +1,1 @@
+"""Figures that are drawn with plotly. `style.py` has their common colours and layout."""

@@ -1,0 +1,322 @@
+"""capray's signature: the plane of measured consistency and availability, each policy healthy and
+partitioned.
+
+Decides: how the plane is drawn: a numbered mark for each policy, its name beside it.
+May not know: how a policy's place is measured (places.py), policies.
+Source: docs/measures.md, "The picture".
+
+It is drawn for a known size, since names can be kept apart only in pixels; a page holds one for
+wide windows and one for telephones, where the marks' numbers stand for the names.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from typing import Any, NamedTuple
+
+import plotly.graph_objects as go
+
+from capray.report.cap_points import Place, pair
+from capray.report.figures.interactive import style
+from capray.report.figures.interactive.label_placement import (
+    Box,
+    box_around,
+    box_of,
+    groups_of,
+    put,
+    side_by_side,
+)
+from capray.report.figures.interactive.style import (
+    FAINT,
+    GRID,
+    INK,
+    Choice,
+    as_text,
+    bars,
+    chosen,
+    count_trials,
+    heading,
+    on,
+    page_layout,
+    scatter,
+    show,
+    washed,
+    written,
+)
+from capray.report.plot_series import (
+    Row,
+    called,
+    healthy,
+    labels,
+    main_size,
+    partitioned,
+    sizes,
+)
+from capray.theme import LINES
+
+MARK = 21  # pixels across
+TITLE = "What each policy gives up while the network is cut"
+IMPOSSIBLE = "one truth, and everybody answered: impossible while cut"
+COLOURS = tuple(INK if one == LINES["black"] else one for one in style.COLOURS)
+
+
+class Frame(NamedTuple):
+    """The figure's size and margins in pixels, and the part of the plane that it shows."""
+
+    width: int
+    height: int
+    left: int
+    right: int
+    top: int
+    bottom: int
+    x: tuple[float, float] = (0.0, 1.0)
+    y: tuple[float, float] = (0.0, 1.0)
+
+    @property
+    def narrow(self) -> bool:
+        """Whether there is no room for names beside the marks: then they stand in a key."""
+        return self.width < 500
+
+    @property
+    def plot(self) -> Box:
+        """The plot in its own pixels."""
+        across, down = self.width - self.left - self.right, self.height - self.top - self.bottom
+        return Box(0.0, 0.0, float(across), float(down))
+
+    def pixel(self, x: float, y: float) -> tuple[float, float]:
+        """Where a place of the plane is."""
+        across = (x - self.x[0]) / (self.x[1] - self.x[0])
+        up = (y - self.y[0]) / (self.y[1] - self.y[0])
+        return across * self.plot.right, (1 - up) * self.plot.bottom
+
+    def place(self, x: float, y: float) -> tuple[float, float]:
+        """What place of the plane a pixel is."""
+        across, down = x / self.plot.right, y / self.plot.bottom
+        left, low = self.x[0], self.y[0]
+        return left + across * (self.x[1] - left), low + (1 - down) * (self.y[1] - low)
+
+
+WIDE = Frame(760, 640, left=66, right=14, top=56, bottom=56)
+NARROW = Frame(372, 400, left=64, right=6, top=80, bottom=52)
+STILL = Frame(680, 580, left=66, right=14, top=86, bottom=56)  # read at 560 pixels too
+KEY = 19  # pixels: a line of the key to the numbers, where names do not fit beside the marks
+
+
+def frame_of(width: int) -> Frame:
+    """The frame of a figure that is so wide."""
+    frame = NARROW if width < 500 else STILL
+    high = frame.plot.bottom * width / frame.width
+    return frame._replace(width=width, height=round(high) + frame.top + frame.bottom)
+
+
+def signature(rows: Sequence[Row], deadline_us: int, frame: Frame = STILL) -> go.Figure | None:
+    """Healthy -> partitioned for every policy; hollow where a trial was not linearizable. A menu
+    chooses the cluster size."""
+    drawn = plane(rows, deadline_us, frame, TITLE)
+    return None if drawn is None else go.Figure(drawn).update_layout(width=frame.width)
+
+
+def plane(
+    rows: Sequence[Row], deadline_us: int, frame: Frame = WIDE, title: str = ""
+) -> dict[str, Any] | None:
+    """The same as plotly.js reads it."""
+    if not rows:
+        return None
+    names = labels(rows)
+    trials = {nodes: [row for row in rows if row["nodes"] == nodes] for nodes in sizes(rows)}
+    pairs = {
+        nodes: [pair([row for row in own if row["label"] == name], deadline_us) for name in names]
+        for nodes, own in trials.items()
+    }
+    if frame.narrow:
+        room = 14 + KEY * len(names)
+        frame = frame._replace(height=frame.height + room, bottom=frame.bottom + room)
+    frame = _showing([at for own in pairs.values() for two in own for at in two], frame)
+    traces: list[dict[str, Any]] = []
+    choices = []
+    for nodes, own in trials.items():
+        marks = _marks(pairs[nodes], names, called(own), frame)
+        drawn = [trace for mark in marks for trace in _traces(mark, nodes, frame)]
+        words = heading(title, _drawn_from(own, nodes, deadline_us, frame))
+        said = IMPOSSIBLE.rpartition(": ")[2] if frame.narrow else IMPOSSIBLE
+        corner = written(1, 1, said, xanchor="right", yanchor="bottom", xshift=12, yshift=13)
+        beside = [] if frame.narrow else _names(marks, frame)
+        changes = {"title.text": words, "annotations": [corner, *beside]}
+        own_traces = range(len(traces), len(traces) + len(drawn))
+        choices.append(Choice(f"{nodes} machines", own_traces, changes))
+        traces += drawn
+    figure = {"data": traces, "layout": _layout(frame)}
+    return chosen(figure, choices, list(trials).index(main_size(rows))) if traces else None
+
+
+def _showing(places: Sequence[Place | None], frame: Frame) -> Frame:
+    """The frame with the part of the plane that holds all of these places."""
+    lowest = min([0.9, *(at.x.mean if at.x.low is None else at.x.low for at in places if at)])
+    left = max(-0.04, lowest - 0.04)
+    most = 2 * MARK / frame.plot.right  # room for marks that stand side by side at 1
+    return frame._replace(x=(left, 1 + most * (1 - left) / (1 - most)), y=(-0.07, 1.09))
+
+
+def _layout(frame: Frame) -> dict[str, Any]:
+    made = page_layout("", frame.height, legend=frame.narrow)
+    made["legend"] |= {"orientation": "v", "font": {"size": 11}, "tracegroupgap": 0}
+    made["margin"] = {"l": frame.left, "r": frame.right, "t": frame.top, "b": frame.bottom}
+    for name, span, said, given_up in (
+        ("xaxis", frame.x, "reads that were not out of date", "consistency"),
+        ("yaxis", frame.y, "answered at the worst-served machine", "availability"),
+    ):
+        text = f"{said} \u2192" if frame.narrow else f"\u2190 gives up {given_up}      {said}"
+        made[name] |= {"range": list(span), "automargin": False, "tickformat": ".0%"}
+        made[name]["title"] = {"text": text}
+    made["yaxis"]["tickvals"] = [0, 0.2, 0.4, 0.6, 0.8, 1]
+    (x, y), (across, down) = frame.pixel(1, 1), frame.plot[2:]
+    ends = {"x0": (x - 12) / across, "x1": (x + 12) / across}
+    ends |= {"y0": 1 - (y - 12) / down, "y1": 1 - (y + 12) / down}
+    line = {"color": FAINT, "dash": "dot", "width": 1.2}
+    circle = {"type": "circle", "xref": "paper", "yref": "paper", "line": line, "layer": "below"}
+    made["shapes"] = [{**circle, **ends}]
+    return made
+
+
+def _drawn_from(used: Sequence[Row], nodes: int, deadline_us: int, frame: Frame) -> str:
+    cut, uncut = count_trials(partitioned(used, deadline_us)), count_trials(healthy(used))
+    if frame.narrow:
+        return f"{nodes} machines, {cut} with a cut<br>hollow: not always one truth"
+    small = f"{uncut} without a cut" if healthy(used) else "before the cut"
+    return (
+        f"{nodes} machines; large: {cut} with a cut longer than a client waits; small: {small}"
+        "<br>bars: 95% intervals over seeds; hollow: not every run told one truth"
+    )
+
+
+# ---- the policies --------------------------------------------------------------------------------
+class Mark(NamedTuple):
+    """A policy in the plane: its number and its names, where it stands (and stood before the cut,
+    where both are known), and the pixel of its mark."""
+
+    number: int
+    label: str
+    name: str
+    before: Place | None
+    at: Place
+    state: str
+    spot: tuple[float, float]
+
+    @property
+    def colour(self) -> str:
+        """The same for a policy in every plane."""
+        return colour_of(self.number - 1)
+
+
+def _marks(
+    pairs: Sequence[tuple[Place | None, Place | None]],
+    names: Sequence[str],
+    stores: Mapping[str, str],
+    frame: Frame,
+) -> list[Mark]:
+    """The policies of one cluster size; marks that would touch stand side by side."""
+    marks = []
+    for number, (label, (before, during)) in enumerate(zip(names, pairs), 1):
+        if at := during or before:
+            first, state = (None, "healthy") if during is None else (before, "partitioned")
+            spot = frame.pixel(at.x.mean, at.y.mean)
+            marks.append(Mark(number, label, stores[label], first, at, state, spot))
+    spots = [mark.spot for mark in marks]
+    for group in groups_of(spots, MARK):
+        for i, spot in side_by_side(spots, group, MARK).items():
+            marks[i] = marks[i]._replace(spot=spot)
+    return marks
+
+
+def colour_of(number: int) -> str:
+    """The colour of the policy in that place."""
+    return COLOURS[number % len(COLOURS)]
+
+
+def _traces(mark: Mark, nodes: int, frame: Frame) -> list[dict[str, Any]]:
+    """A large mark; where it is known what was before the cut, a small one and the way from
+    there."""
+    at, colour, (x, y) = mark.at, mark.colour, frame.place(*mark.spot)
+    filled = at.filled or (at.linearizable is None and mark.state == "healthy")
+    look = {"symbol": "circle", "size": MARK - 3, "color": colour if filled else "white"}
+    large = scatter(
+        [x],
+        [y],
+        mode="markers+text",
+        marker={**look, "line": {"width": 2.5, "color": colour}, "opacity": 1},
+        error_x={**bars([at.x]), "color": washed(colour, 0.55)},
+        error_y={**bars([at.y]), "color": washed(colour, 0.55)},
+        text=[f"<b>{mark.number}</b>"],
+        textposition="middle center",
+        textfont={"size": 11, "color": on(colour) if filled else INK},
+        cliponaxis=False,
+        **_on_hover(mark, nodes, mark.state, at),
+    )
+    if frame.narrow:
+        large["name"] = as_text(f"{mark.number} {mark.name}")
+    if mark.before is None:
+        return [large]
+    x0, y0 = mark.before.x.mean, mark.before.y.mean
+    line = {"color": washed(colour, 0.35), "width": 1.5}
+    quiet = {"legendgroup": mark.label, "showlegend": False, "hoverinfo": "skip"}
+    way = scatter([x0, x], [y0, y], mode="lines", line=line, **quiet)
+    small = scatter([x0], [y0], mode="markers", marker={"size": 7, "color": colour})
+    small |= {"showlegend": False, **_on_hover(mark, nodes, "healthy", mark.before)}
+    return [way, small, large]
+
+
+def _on_hover(mark: Mark, nodes: int, state: str, at: Place) -> dict[str, Any]:
+    """What a mark says when it is pointed at, and which trials a click on it shows."""
+    verdicts, name = at.linearizable, as_text(mark.label)
+    linear = "not checked" if verdicts is None else f"{show(verdicts)} of {verdicts.trials} trials"
+    return {
+        "name": name,
+        "legendgroup": mark.label,
+        "customdata": [[mark.label, nodes, state, show(at.x), show(at.y), linear, at.y.trials]],
+        "hovertemplate": f"<b>{name}</b>, {nodes} nodes, {state}<br>not stale: "
+        "%{customdata[3]}<br>worst-served node: %{customdata[4]}<br>linearizable: "
+        "%{customdata[5]}<br>%{customdata[6]} trials<extra></extra>",
+    }
+
+
+# ---- their names ---------------------------------------------------------------------------------
+def _names(marks: Sequence[Mark], frame: Frame) -> list[dict[str, Any]]:
+    """A text beside each group of marks; where they are several, a line for each."""
+    x, y = frame.pixel(1, 1)
+    taken = [box_around(*mark.spot, MARK + 2) for mark in marks]
+    taken.append(Box(x - 7 * len(IMPOSSIBLE), y - 30, x + 14, y + 12))
+    faint = [box for mark in marks for box in _crossed(mark.at, frame)]
+    out = []
+    groups = groups_of([frame.pixel(mark.at.x.mean, mark.at.y.mean) for mark in marks], MARK)
+    for group in sorted(groups, key=lambda group: (-len(group), group)):
+        own = [marks[i] for i in group]
+        whole = box_of([box_around(*mark.spot, MARK) for mark in own])
+        lines = [mark.name for mark in own]
+        if len(group) > 1:  # which of them is which
+            lines = [f"{mark.number} {mark.name}" for mark in own]
+        spot = put(whole, lines, frame.plot, taken, faint)
+        taken.append(spot.box)
+        middle = frame.place((whole.left + whole.right) / 2, (whole.top + whole.bottom) / 2)
+        text = written(*middle, "<br>".join(map(as_text, lines)), 12, INK, borderpad=0)
+        text |= {"ax": spot.dx, "ay": spot.dy, "xanchor": spot.xanchor, "yanchor": spot.yanchor}
+        text["align"] = "right" if spot.xanchor == "right" else "left"
+        # plotly sets a text aside from its point by an arrow alone
+        text |= {"showarrow": True, "arrowhead": 0, "arrowwidth": 1, "standoff": MARK // 2}
+        text["arrowcolor"] = GRID if spot.led else "rgba(0,0,0,0)"
+        out.append(text)
+    return out
+
+
+def _crossed(at: Place, frame: Frame) -> list[Box]:
+    """The bars of a mark, and steps of the way to it, which a text had better not cover."""
+    x, y = frame.pixel(at.x.mean, at.y.mean)
+    x1, y1 = frame.pixel(1, 1)
+    steps = [(x + (x1 - x) * i / 9, y + (y1 - y) * i / 9) for i in range(9)]
+    out = [box_around(*step, 12) for step in steps]
+    if at.x.low is not None and at.x.high is not None:
+        left, right = (frame.pixel(end, at.y.mean)[0] for end in (at.x.low, at.x.high))
+        out.append(Box(left, y - 4, right, y + 4))
+    if at.y.low is not None and at.y.high is not None:
+        low, high = (frame.pixel(at.x.mean, end)[1] for end in (at.y.low, at.y.high))
+        out.append(Box(x - 4, high, x + 4, low))
+    return out

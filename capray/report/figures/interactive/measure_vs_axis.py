@@ -1,0 +1,140 @@
+"""Any measure against what was swept: the length of the cut, the size of the cluster, a setting.
+
+Decides: what is drawn against what, and how the axes are divided.
+May not know: which measures there are, where rows come from. A point is a mean over seeds with its
+95 % interval; a click on it in a page shows its trials (`customdata`: label, nodes, duration).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping, Sequence
+from typing import Any, NamedTuple
+
+from capray.report.figures.interactive.style import (
+    Choice,
+    Look,
+    as_text,
+    bars,
+    chosen,
+    dodge,
+    legend_room,
+    looks,
+    of_trials,
+    page_layout,
+    scatter,
+    show,
+    value_ticks,
+)
+from capray.report.pages.labels_and_captions import Measured
+from capray.report.plot_series import (
+    Estimate,
+    LogLike,
+    Row,
+    best_estimate,
+    by_history,
+    called,
+    results_of,
+)
+
+Plain = dict[str, Any]
+HIGH, TOP = 380, 56  # pixels: of the plot, and above it for the menu
+
+
+class Axis(NamedTuple):
+    """What was swept: its name, its values in order, and which of them a row has."""
+
+    title: str
+    values: Sequence[str]
+    of: Callable[[Row], str]
+
+
+def measures_against(rows: Sequence[Row], axis: Axis, measures: Sequence[Measured]) -> Plain | None:
+    """One line a store; a menu chooses the measure. None where nothing was measured."""
+    stores = called(rows)
+    styles = looks(list(stores), results_of(rows))
+    by_place: dict[tuple[str, str], list[Row]] = {}
+    for row in rows:
+        by_place.setdefault((row["label"], axis.of(row)), []).append(row)
+    room = legend_room(list(stores.values()))
+    layout = page_layout("", TOP + HIGH + 60 + room)
+    data: list[Plain] = []
+    choices = []
+    for measure in measures:
+        if not (values := _values(rows, measure)):
+            continue
+        scale = None if measure.how == "share" else LogLike.of_values(values, 4)
+        lines = _lines(stores, styles, by_place, axis, measure, scale)
+        vertical = {**layout["yaxis"], **_vertical(measure, scale, max(values))}
+        own = range(len(data), len(data) + len(lines))
+        choices.append(Choice(measure.title, own, {"yaxis": vertical}))
+        data += lines
+    if not data:
+        return None
+    layout["margin"] = {"l": 70, "r": 24, "t": TOP, "b": 60 + room}
+    layout["xaxis"] |= {
+        "title": {"text": as_text(axis.title), "standoff": 8},
+        "tickvals": list(range(len(axis.values))),
+        "ticktext": list(map(as_text, axis.values)),
+        "range": [-0.4, len(axis.values) - 0.6],
+    }
+    figure = chosen({"data": data, "layout": layout}, choices, 0)
+    for menu in layout.get("updatemenus", ()):  # where the title of other figures stands
+        menu |= {"x": 0, "xanchor": "left", "pad": {"b": 12}, "showactive": True}
+    return figure
+
+
+def _values(rows: Sequence[Row], measure: Measured) -> list[float]:
+    """What single trials have of a measure, or of what stands for it."""
+    columns = (measure.column, by_history(measure.column))
+    known = (
+        next((v for name in columns if (v := row.get(name)) is not None), None) for row in rows
+    )
+    return [float(one) for one in known if one is not None]
+
+
+def _lines(
+    stores: Mapping[str, str],
+    styles: Mapping[str, Look],
+    by_place: Mapping[tuple[str, str], list[Row]],
+    axis: Axis,
+    measure: Measured,
+    scale: LogLike | None,
+) -> list[Plain]:
+    """A measure of each store. Shares stand as they are; durations and counts on a log-like scale
+    that shows 0."""
+    out = []
+    for number, (label, look) in enumerate(styles.items()):
+        trials = [by_place.get((label, at), []) for at in axis.values]
+        points = [(i, best_estimate(own, measure.column)) for i, own in enumerate(trials)]
+        known = [(i, one) for i, one in points if one]
+        aside, name = dodge(number, len(stores)) / 2, as_text(stores[label])
+        line = scatter(
+            [i + aside for i, _ in known],
+            [scale(one.mean) if scale else one.mean for _, one in known],
+            mode="lines+markers",
+            name=name,
+            line={"color": look.colour, "dash": look.dash, "width": 1.8},
+            marker={"symbol": look.marker, "size": 8, "color": look.colour},
+            error_y=bars([one for _, one in known], scale, None if scale else 1.0),
+            customdata=[_behind(trials[i], one, axis.values[i], measure) for i, one in known],
+            hovertemplate=f"<b>{name}</b><br>{axis.title}: %{{customdata[3]}}<br>"
+            f"{as_text(measure.title)}: %{{customdata[4]}}<br>%{{customdata[5]}}<extra></extra>",
+        )
+        line["error_y"]["color"] = look.colour
+        out.append(line)
+    return out
+
+
+def _behind(trials: Sequence[Row], estimate: Estimate, at: str, measure: Measured) -> list[Any]:
+    """What a point says, and by what its trials are found."""
+    first = trials[0]
+    place = [first.get("variant") or first["label"], first["nodes"], first["duration"], at]
+    return [*place, show(estimate, measure.how), of_trials(estimate, trials)]
+
+
+def _vertical(measure: Measured, scale: LogLike | None, top: float) -> Plain:
+    title = {"text": as_text(measure.title), "standoff": 6}
+    if scale is not None:
+        return {"title": title, **value_ticks(scale, top, measure.how)}
+    ticks = {"tickformat": ".0%", "tickvals": None, "ticktext": None}
+    return {"title": title, "range": [-0.03, 1.05], **ticks}

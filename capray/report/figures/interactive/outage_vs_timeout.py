@@ -1,0 +1,120 @@
+"""How long a cut was felt, for each variant of a sweep over time-outs: the first answer after the
+cut, and the longest time without one.
+
+Decides: when a sweep asks this, and how it is drawn.
+May not know: policies, what a setting does.
+Source: docs/measures.md (failover, gap).
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping, Sequence
+from typing import Any, NamedTuple
+
+from capray.report.figures.interactive.style import (
+    as_text,
+    bars,
+    heading,
+    page_layout,
+    ruled,
+    scatter,
+    show,
+)
+from capray.report.plot_series import Row, called, estimate, main_size, partitioned
+from capray.theme import LIGHT, LINES
+
+S = 1_000_000
+TITLE = "How long the cut was felt, by time-out"
+DURATION = re.compile(r"\d+(\.\d+)?(us|ms|s|min|h)")
+TIMED = re.compile(r"_us$|timeout|interval|limit|delay|lag|period|after|tick")
+
+
+class Series(NamedTuple):
+    """One measure: a mark in the row of each variant."""
+
+    name: str
+    column: str
+    colour: str
+    marker: str
+    aside: float
+
+
+SERIES = (
+    Series("first write after the cut", "failover_write_us", LINES["blue"], "square", -0.24),
+    Series("longest time without a write", "gap_write_us", LINES["red"], "circle", -0.08),
+    Series("first read after the cut", "failover_read_us", LINES["sky"], "square-open", 0.08),
+    Series("longest time without a read", "gap_read_us", LINES["orange"], "circle-open", 0.24),
+)
+
+
+ROW, LEFT, TOP, BELOW = 74, 210, 60, 110  # pixels: a variant's row, and the room around all
+
+
+def asks_for_times(manifest: Mapping[str, Any]) -> bool:
+    """Whether a sweep's variants are one policy under one cut that differ in time-outs alone."""
+    variants = (manifest.get("spec") or {}).get("variants") or ()
+    if len(variants) < 2 or len({(one["policy"], one.get("shape")) for one in variants}) > 1:
+        return False
+    settings = [one.get("settings") or {} for one in variants]
+    names = {name for own in settings for name in own}
+    differing = [name for name in names if len({str(own.get(name)) for own in settings}) > 1]
+    return bool(differing) and all(
+        TIMED.search(name) or DURATION.fullmatch(str(own.get(name)))
+        for name in differing
+        for own in settings
+    )
+
+
+def times_figure(
+    rows: Sequence[Row], deadline_us: int, form: Any = None, title: str = ""
+) -> dict[str, Any] | None:
+    """A row for each variant, over the longest cut on the main cluster size; None where nothing was
+    cut for longer than the deadline. `form`: of a narrow figure once."""
+    nodes = main_size(rows)
+    cut = partitioned([row for row in rows if row["nodes"] == nodes], deadline_us)
+    if not cut:
+        return None
+    longest = max(cut, key=lambda row: float(row["duration_us"]))["duration"]
+    cut = [row for row in cut if row["duration"] == longest]
+    stores = called(cut)
+    names = list(stores)
+    data = [_marks(cut, names, nodes, longest, series) for series in SERIES]
+    said = f"{nodes} machines, cut for {longest}, {len(cut)} runs; "
+    said += "mean over seeds with its 95% interval"
+    layout = page_layout(heading(title, said), TOP + ROW * len(names) + BELOW)
+    layout["margin"] = {"l": LEFT, "r": 34, "t": TOP, "b": BELOW}
+    layout["xaxis"] |= {"title": {"text": "seconds"}, "rangemode": "tozero"}
+    layout["yaxis"] |= {
+        "range": [len(names) - 0.5, -0.5],
+        "tickvals": list(range(len(names))),
+        "ticktext": [f"<b>{i}</b> {as_text(name)} " for i, name in enumerate(stores.values(), 1)],
+        "showgrid": False,
+    }
+    line = {"color": LIGHT["rule"], "width": 1}
+    layout["shapes"] = [
+        ruled((0, i - 0.5), (1, i - 0.5), line, xref="paper") for i in range(1, len(names))
+    ]
+    return {"data": [trace for trace in data if trace["x"]], "layout": layout}
+
+
+def _marks(
+    cut: Sequence[Row], names: Sequence[str], nodes: int, length: str, series: Series
+) -> dict[str, Any]:
+    """One measure of every variant; the value stands beside its mark."""
+    marks = [
+        (i, name, one)
+        for i, name in enumerate(names)
+        if (one := estimate([row for row in cut if row["label"] == name], series.column))
+    ]
+    return scatter(
+        [one.mean / S for _, _, one in marks],
+        [i + series.aside for i, _, _ in marks],
+        error_x={**bars([one for _, _, one in marks], lambda us: us / S), "color": series.colour},
+        mode="markers",
+        name=series.name,
+        marker={"symbol": series.marker, "size": 9, "color": series.colour},
+        customdata=[[name, nodes, length, show(one, "us"), one.trials] for _, name, one in marks],
+        hovertemplate=f"<b>%{{customdata[0]}}</b><br>{series.name}: %{{customdata[3]}}<br>"
+        "%{customdata[4]} trials<extra></extra>",
+    )

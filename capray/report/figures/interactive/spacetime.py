@@ -1,0 +1,263 @@
+"""Messages between nodes, drawn in space and time: who sent what to whom, when it came, and what
+the network dropped."""
+
+from __future__ import annotations
+
+import re
+from bisect import bisect_left
+from collections.abc import Sequence
+from typing import Any, NamedTuple
+
+import plotly.graph_objects as go
+
+from capray.errors import show_us, wrong
+from capray.record.record import Record, TraceEvent
+from capray.report.figures.interactive.style import (
+    INK,
+    as_text,
+    heading,
+    page_layout,
+    scatter,
+    shaded,
+)
+from capray.report.figures.interactive.timeline import S, lane_names, lanes
+from capray.theme import LIGHT, LINES
+
+KIND_LOOKS = {
+    "write": (LINES["green"], "solid"),
+    "ack": (LINES["orange"], "dash"),
+    "read": (LINES["blue"], "solid"),
+    "response": (LINES["sky"], "dash"),
+    "control": (LIGHT["missing"], "solid"),
+}
+MOST_MESSAGES = 400
+REASONS = {
+    "cut": "it met the cut",
+    "loss": "lost on the link",
+    "crashed": "the receiver was down",
+    "closed": "connection closed",
+}
+_NODE = re.compile(r"\bn(\d+)\b")
+
+
+def spacetime(
+    record: Record,
+    window: tuple[int, int] | None = None,
+    title: str = "",
+    names: Sequence[str] = (),
+) -> go.Figure:
+    """Messages between the nodes' lifelines in a window (from, to) of microseconds, dropped ones
+    with their reason.
+
+    Without a window it opens on the first messages that were dropped or held up; all that were
+    traced (to MOST_MESSAGES) are there, beyond the window's edges. Raises InputError where the
+    record carries no trace there (`trace_us` of the scenario). With `names` for all machines it is
+    a story's, and `title` its sentence.
+
+    >>> traced = {"policy": "abd", "nodes": 3, "duration": "2s", "trace": ["0s", "1s"]}
+    >>> spacetime(simulate(traced)).write_html("messages.html")
+    """
+    return go.Figure(plain_spacetime(record, window, title, names))
+
+
+def plain_spacetime(
+    record: Record,
+    window: tuple[int, int] | None = None,
+    title: str = "",
+    names: Sequence[str] = (),
+) -> dict[str, Any]:
+    """The same as plotly.js reads it."""
+    view, sent = _window_and_messages(record, window)
+    near = sorted(sent, key=lambda event: (abs(event.sent - view[0]), event.sent))[:MOST_MESSAGES]
+    shown = sorted(near, key=lambda event: (event.sent, event.src, event.dst))
+    nodes = lanes(record)
+    ends = {end for event in shown for end in (event.src, event.dst)}
+    clients = sorted(ends - set(nodes))  # those on machines of their own
+    order = [*nodes, *clients]
+    start, end = min(view[0], shown[0].sent), max(view[1], shown[-1].sent)
+    left, right = (start - view[0]) / 1000, (end - view[0]) / 1000
+    lifelines = scatter(
+        [left, right, None] * len(order),
+        [y for i in range(len(order)) for y in (i, i, None)],
+        mode="lines",
+        line={"color": INK, "width": 1},
+        hoverinfo="skip",
+        showlegend=False,
+    )
+    data = [*_messages(shown, _held_from(sent), order, view), lifelines]
+    more = "" if len(shown) == len(sent) else f" (of {len(sent)} traced)"
+    name = as_text(title or f"{record.policy}, {record.nodes} nodes, seed {record.seed}")
+    said = "shaded: a fault; drag to look at another part, double-click for all"
+    words = heading(
+        f"Messages between the machines: {name}", f"{len(shown)} messages{more}; {said}"
+    )
+    called = [*lane_names(record, nodes), *(f"n{node}, a client" for node in clients)]
+    if names:
+        words = heading(name, f"Messages between the machines{more}; {said}")
+        called = lane_names(record, order, names)
+        for path in data[:-1]:
+            path["text"] = [_NODE.sub(lambda it: names[int(it[1])], one) for one in path["text"]]
+    layout = page_layout(words, 190 + max(74 * min(record.nodes, 9), 36 * record.nodes))
+    layout["margin"] |= {"t": 84, "b": 90}
+    layout["shapes"] = _shades(record, view[0], start, end)
+    layout["yaxis"] |= {
+        "tickvals": list(range(len(order))),
+        "ticktext": called,
+        "range": [len(order) - 0.5, -0.5],
+        "showgrid": False,
+    }
+    layout["xaxis"] |= {
+        "title": {"text": f"milliseconds after {view[0] / S:.6f} s"},
+        "range": [0, (view[1] - view[0]) / 1000],
+    }
+    return {"data": data, "layout": layout}
+
+
+def _window_and_messages(
+    record: Record, window: tuple[int, int] | None
+) -> tuple[tuple[int, int], Sequence[TraceEvent]]:
+    """The window on which the figure opens, and the messages that it has. Raises InputError where
+    there are none."""
+    if not record.trace:
+        accepts = "a window of time (from, to) in which the trial keeps its messages"
+        raise wrong("trace_us", "(none)", accepts)
+    view = window or _interesting(record.trace)
+    sent = [one for one in record.trace if window is None or window[0] <= one.sent < window[1]]
+    if not sent:
+        first, last = record.trace[0].sent, record.trace[-1].sent
+        accepts = f"a window that holds messages: they were traced from {first} to {last}"
+        raise wrong("window", view, accepts)
+    return view, sent
+
+
+def _shades(record: Record, zero: int, start: int, end: int) -> list[dict[str, Any]]:
+    """Each fault that was on between the first and the last message shown, or soon after."""
+    out = []
+    for fault in record.faults:
+        left = max(fault.at, start)
+        right = min(record.end if fault.until is None else fault.until, end + (end - start))
+        if left < right:
+            out.append(shaded((left - zero) / 1000, (right - zero) / 1000))
+    return out
+
+
+class Stroke(NamedTuple):
+    """How messages of one kind are drawn, and the mark at which each ends."""
+
+    colour: str
+    dash: str = "dot"
+    symbol: str = "arrow"
+    size: int = 9
+
+
+def _messages(
+    shown: Sequence[TraceEvent], held: int, order: Sequence[int], view: tuple[int, int]
+) -> list[dict[str, Any]]:
+    """The messages that arrived by their class, those that were held up (as long as `held`), and
+    those that were dropped by their reason."""
+    lane = {node: i for i, node in enumerate(order)}
+    reach = (view[1] - view[0]) / 1000 * 0.012
+    late = [event for event in shown if event.arrived and event.arrived - event.sent >= held]
+    dropped = [event for event in shown if event.arrived is None]
+    out = []
+    for kind, (colour, dash) in KIND_LOOKS.items():
+        own = [e for e in shown if e.kind == kind and e not in late and e not in dropped]
+        if own:
+            out.append(_path(own, kind, Stroke(colour, dash, size=10), lane, view[0]))
+    if late:
+        name, look = (
+            "held up by the cut, arrives later",
+            Stroke(LINES["wine"], "dot", "triangle-right-open"),
+        )
+        out.append(_path(late, name, look, lane, view[0], reach))
+    for reason in dict.fromkeys(event.dropped or "" for event in dropped):
+        name = f"dropped: {REASONS.get(reason, reason or 'not told')}"
+        own = [event for event in dropped if (event.dropped or "") == reason]
+        out.append(_path(own, name, Stroke(LIGHT["cut"], "dot", "x"), lane, view[0], reach))
+    return out
+
+
+def _held_from(events: Sequence[TraceEvent]) -> int:
+    """A message that takes so long was held up, not just slow: 50 times the median flight, at least
+    100 ms (below TCP's first time-out)."""
+    flights = sorted(event.arrived - event.sent for event in events if event.arrived is not None)
+    return max(100_000, 50 * flights[len(flights) // 2]) if flights else 0
+
+
+def _interesting(trace: Sequence[TraceEvent]) -> tuple[int, int]:
+    """A window that begins a little before a message that was dropped or held up: of all such the
+    one with most messages; 40 median flights long, or so many times four as it takes to show 6
+    messages, and never wider than what was traced."""
+    held = _held_from(trace)
+    flights = sorted(
+        event.arrived - event.sent
+        for event in trace
+        if event.arrived is not None and event.arrived - event.sent < held
+    )
+    length = 40 * (flights[len(flights) // 2] if flights else 1000)
+    sent = [event.sent for event in trace]
+    margin = max(1000, (sent[-1] - sent[0]) // 50)
+    first, last = max(0, sent[0] - margin), sent[-1] + margin
+    troubled = [
+        event.sent for event in trace if event.arrived is None or event.arrived - event.sent >= held
+    ] or sent[:1]
+    while True:
+        before = length // 10
+        many, at = max(
+            (bisect_left(sent, t + length - before) - bisect_left(sent, t - before), -t)
+            for t in troubled
+        )
+        if many >= min(6, len(sent)) or length > last - first:
+            return max(first, -at - before), min(last, -at - before + length)
+        length *= 4
+
+
+def _path(
+    events: Sequence[TraceEvent],
+    name: str,
+    stroke: Stroke,
+    lane: dict[int, int],
+    start: int,
+    reach: float = 0.0,
+) -> dict[str, Any]:
+    """Messages as one path of separate strokes, each from a dot to a mark: to the receiver, or only
+    a short way towards it (`reach`, in milliseconds) where they did not arrive."""
+    x: list[float | None] = []
+    y: list[float | None] = []
+    text: list[str] = []
+    for event in events:
+        sent, a, b = (event.sent - start) / 1000, lane[event.src], lane[event.dst]
+        end, height = ((event.arrived or 0) - start) / 1000, float(b)
+        if reach:
+            step = min(0.2 + 0.13 * abs(b - a), 0.75)  # those to several peers end apart
+            end, height = sent + reach, a + (step if b > a else -step)
+        x += [sent, end, None]
+        y += [a, height, None]
+        text += [_message(event)] * 2 + [""]
+    return scatter(
+        x,
+        y,
+        mode="lines+markers",
+        name=f"{name} ({len(events)})",
+        text=text,
+        line={"color": stroke.colour, "width": 1.3, "dash": stroke.dash},
+        hovertemplate="%{text}<extra></extra>",
+        marker={
+            "symbol": ["circle", stroke.symbol, "circle"] * len(events),
+            "angleref": "previous" if stroke.symbol == "arrow" else "up",
+            "size": [4, stroke.size, 0] * len(events),
+            "color": stroke.colour,
+            "opacity": 1,
+        },
+    )
+
+
+def _message(event: TraceEvent) -> str:
+    end = (
+        f"arrives {show_us(event.arrived - event.sent)} later"
+        if event.arrived is not None
+        else f"dropped: {REASONS.get(event.dropped or '', event.dropped)}"
+    )
+    return as_text(
+        f"{event.label} ({event.kind}) n{event.src} -> n{event.dst}, sent at {event.sent / S:.6f} s, {end}"
+    )

@@ -1,0 +1,101 @@
+"""The figures behind the answer of a sweep: any measure against what was swept.
+
+Decides: what was swept, and which measures are drawn against it.
+May not know: where rows come from, how a page is made. A point is a mean over seeds with its 95 %
+interval (capray.sweep.stats); a click on it in the report shows its trials: `customdata` begins
+with label, nodes and duration. Sources: docs/measures.md, "Statistics" and "The picture".
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+import plotly.graph_objects as go
+
+from capray.report.figures.interactive.cap_plane import STILL, frame_of, signature
+from capray.report.figures.interactive.measure_vs_axis import Axis, Plain, measures_against
+from capray.report.pages.labels_and_captions import numbers_of
+from capray.report.plot_series import (
+    DEFAULT_DEADLINE_US,
+    Row,
+    opened_at,
+    ordered,
+    sizes,
+    tidy,
+)
+
+
+def figures(
+    rows: Sequence[Row],
+    deadline_us: int = DEFAULT_DEADLINE_US,
+    names: Sequence[str] = (),
+    width: int = 0,
+) -> dict[str, go.Figure]:
+    """Every figure that these rows allow, by name: `signature lengths sizes`.
+    `names` is the order of the labels; without it, alphabetical. `width`: pixels that there are for
+    each."""
+    tidied = tidy(ordered(rows, names))
+    if not tidied:
+        return {}
+    drawn = {
+        "signature": signature(tidied, deadline_us, frame_of(width) if width else STILL),
+        **{name: go.Figure(figure) for name, figure in further_figures(tidied).items()},
+    }
+    return Drawn(
+        {name: figure for name, figure in drawn.items() if figure is not None}, tidied, deadline_us
+    )
+
+
+class Drawn(dict[str, go.Figure]):
+    """Figures by name. One that earlier versions drew is drawn when it is asked for."""
+
+    def __init__(self, drawn: dict[str, go.Figure], rows: Sequence[Row], deadline_us: int) -> None:
+        super().__init__(drawn)
+        self.rows, self.deadline_us = rows, deadline_us
+
+    def __missing__(self, name: str) -> go.Figure:
+        from capray._compat import figures as earlier
+
+        if name not in ("availability", "inconsistency", "heatmap", "allowed", "triangle"):
+            raise KeyError(name)
+        return getattr(earlier, name)(self.rows, self.deadline_us)
+
+
+def further_figures(
+    tidied: Sequence[Row], shown: tuple[int, str] | None = None
+) -> dict[str, Plain]:
+    """Those that stand behind the answer, as plotly.js reads them. `shown`: the cluster size and
+    the length of the cut that a page speaks of."""
+    nodes, length = shown or opened_at(
+        (row["nodes"], row["duration"], row["duration_us"]) for row in tidied
+    )
+    drawn = {
+        "lengths": by_length([row for row in tidied if row["nodes"] == nodes]),
+        "sizes": by_size([row for row in tidied if row["duration"] == length]),
+    }
+    return {name: figure for name, figure in drawn.items() if figure is not None}
+
+
+def by_length(rows: Sequence[Row]) -> Plain | None:
+    """Every measure against the length of the cut; None where there is one."""
+    return _every_measure(rows, length_axis(rows))
+
+
+def length_axis(rows: Sequence[Row]) -> Axis:
+    """The lengths of the cut, the shortest first."""
+    lengths = {row["duration"]: float(row["duration_us"]) for row in rows}
+    said = {text: text if us else "no cut" for text, us in lengths.items()}
+    values = [said[text] for text in sorted(lengths, key=lambda text: (lengths[text], text))]
+    return Axis("length of the cut", values, lambda row: said[row["duration"]])
+
+
+def by_size(rows: Sequence[Row]) -> Plain | None:
+    """Every measure against the number of machines; None where there is one."""
+    axis = Axis("machines", [str(nodes) for nodes in sizes(rows)], lambda row: str(row["nodes"]))
+    return _every_measure(rows, axis)
+
+
+def _every_measure(rows: Sequence[Row], axis: Axis) -> Plain | None:
+    if len(axis.values) < 2:
+        return None
+    return measures_against(rows, axis, numbers_of(rows))

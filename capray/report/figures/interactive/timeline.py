@@ -1,0 +1,259 @@
+"""One trial on paper: the timeline (what every node's clients got, and how far the replicas stood
+apart).
+
+Decides: how a record is drawn.
+May not know: what is out of date or divergent (capray.measures says so), rows, sweeps.
+Source: the timeline after Jepsen's timeline and latency plots.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from itertools import groupby, pairwise
+from typing import Any, NamedTuple
+
+import plotly.graph_objects as go
+
+from capray.errors import show_us
+from capray.measures.consistency.wrong_answers import LOST, OLD, Wrong, wrong_answers
+from capray.measures.inputs.phases import due
+from capray.measures.measure import divergence_curve
+from capray.record.record import FaultWindow, Operation, Record
+from capray.report.figures.interactive.style import (
+    FAINT,
+    GRID,
+    as_text,
+    heading,
+    page_layout,
+    ruled,
+    scatter,
+    shaded,
+    written,
+)
+from capray.theme import LIGHT, LINES
+
+S = 1_000_000
+
+
+class Tick(NamedTuple):
+    """How one outcome is drawn in a node's lane: its own row beside its own colour."""
+
+    name: str
+    colour: str
+    row: float
+    width: float
+
+
+TICKS = {
+    "read": Tick("read answered", LIGHT["answered"], 0.12, 1.2),
+    "write": Tick("write answered", LIGHT["answered"], 0.28, 1.2),
+    OLD: Tick("read out of date", LIGHT["stale"], 0.44, 1.6),
+    LOST: Tick("write ok, but lost", LIGHT["stale"], 0.58, 1.6),
+    "fail": Tick("refused", LIGHT["faint"], 0.74, 1.3),
+    "info": Tick("no answer", LIGHT["missing"], 0.88, 1.2),
+}
+
+
+def lanes(record: Record) -> list[int]:
+    """The nodes from top to bottom, side by side as the first cut grouped them."""
+    groups = next((fault.groups for fault in record.faults if fault.groups), ())
+    grouped = [node for group in groups for node in group]
+    return [*dict.fromkeys(grouped), *(node for node in range(record.nodes) if node not in grouped)]
+
+
+def sides(record: Record) -> dict[int, str]:
+    """The side of each node in the first cut: the larger, the smaller, or its group's number; empty
+    without a cut."""
+    groups = next((fault.groups for fault in record.faults if fault.groups), ())
+    out: dict[int, str] = {}
+    for i, group in enumerate(groups, 1):
+        said = "larger side" if 2 * len(group) > record.nodes else f"side {i}"
+        if len(groups) == 2 and 2 * len(group) < record.nodes:
+            said = "smaller side"
+        out |= dict.fromkeys(group, said)
+    return out
+
+
+def lane_names(
+    record: Record, order: Sequence[int], names: Sequence[str] | None = None
+) -> list[str]:
+    """`n3 (smaller side)`: what stands beside each lane; `names`: the nodes' own."""
+    side = sides(record)
+    called = {node: f"n{node}" if names is None else as_text(names[node]) for node in order}
+    return [
+        f"{name} <span style='color:{FAINT}'>{side[node]}</span>" if node in side else name
+        for node, name in called.items()
+    ]
+
+
+# ---- the timeline --------------------------------------------------------------------------------
+def timeline(
+    record: Record, title: str = "", hover: bool = True, names: Sequence[str] | None = None
+) -> go.Figure:
+    """Operations by node over virtual time, faults shaded; below, the share of (key, pair of
+    replicas) that differ (where versions are known). `hover`: say of each operation what it was
+    (most of the figure's bytes). `names`: of the nodes.
+
+    >>> timeline(simulate({"policy": "abd", "nodes": 3, "duration": "2s"})).write_html("trial.html")
+    """
+    figure = plain_timeline(record, title, hover)
+    if names is not None:
+        figure["layout"]["yaxis"]["ticktext"] = lane_names(record, lanes(record), names)
+    return go.Figure(figure)
+
+
+def plain_timeline(
+    record: Record, title: str = "", hover: bool = True, wrong: Mapping[int, Wrong] | None = None
+) -> dict[str, Any]:
+    """The same as plotly.js reads it. `wrong`: its wrong answers, where they are known."""
+    wrong = wrong_answers(record) if wrong is None else wrong
+    order = lanes(record)
+    outcomes: dict[str, list[tuple[Operation, Wrong | None]]] = {name: [] for name in TICKS}
+    for i, op in enumerate(record.history):
+        outcomes[_outcome(op, wrong.get(i))].append((op, wrong.get(i)))
+    data = [_ticks(outcomes[name], tick, order, hover) for name, tick in TICKS.items()]
+    curve = _curve(record)
+    data += [curve] if curve else []
+    name = as_text(title or f"{record.policy}, {record.nodes} nodes, seed {record.seed}")
+    said = _counted(record, outcomes)
+    words = heading(f"Machine by machine: {name}", said)
+    return {"data": data, "layout": _timeline_layout(record, order, words, bool(curve))}
+
+
+def _timeline_layout(
+    record: Record, order: Sequence[int], title: str, below: bool
+) -> dict[str, Any]:
+    """Lanes above, and the curve of divergence below them where there is one."""
+    upper = max(110, 62 * record.nodes if record.nodes <= 9 else 34 * record.nodes)
+    layout = page_layout(title, 190 + upper + (150 if below else 0))
+    x, y = layout["xaxis"], layout["yaxis"]
+    x |= {"range": [0, record.end / S], "anchor": "y2" if below else "y"}
+    x["title"] = {"text": "seconds"}
+    if below:
+        share = {"text": "divergence<br>(share of pairs)"}
+        layout["yaxis2"] = {**y, "domain": [0, 0.25], "range": [-0.02, 1.02], "title": share}
+        layout["yaxis2"] |= {"tickformat": ".1f", "anchor": "x"}
+    layout["yaxis"] = {
+        **y,
+        "domain": [0.3 if below else 0, 1],
+        "anchor": "x",
+        "tickvals": [i + 0.5 for i in range(len(order))],
+        "ticktext": lane_names(record, order),
+        "range": [len(order), 0],
+        "showgrid": False,
+    }
+    grid = {"color": GRID, "width": 1}
+    lines = [ruled((0, i), (1, i), grid, xref="x domain") for i in range(1, len(order))]
+    layout["shapes"] = [*_shades(record, order), *lines]
+    layout["annotations"] = [_fault_label(fault) for fault in record.faults[:6]]
+    layout["margin"] |= {"t": 112, "b": 84}
+    return layout
+
+
+def _outcome(op: Operation, wrong: Wrong | None) -> str:
+    if op.type != "ok":
+        return op.type
+    return wrong.how if wrong else "read" if op.f == "read" else "write"
+
+
+def _ticks(
+    chosen: Sequence[tuple[Operation, Wrong | None]],
+    tick: Tick,
+    order: Sequence[int],
+    hover: bool,
+) -> dict[str, Any]:
+    """One short upright stroke for each operation at its invocation: all of an outcome are one
+    path."""
+    lane = {node: i for i, node in enumerate(order)}
+    x: list[float | None] = []
+    y: list[float | None] = []
+    text: list[str] = []
+    for op, wrong in chosen:
+        if op.node is not None and op.node in lane:
+            middle, at = lane[op.node] + tick.row, round(op.invoke / S, 4)
+            x += [at, at, None]
+            y += [round(middle - 0.08, 2), round(middle + 0.08, 2), None]
+            text += [_operation(op, wrong) if hover else "", "", ""]
+    said: dict[str, Any] = {"hoverinfo": "x+name"}
+    if hover:
+        said = {"text": text, "hovertemplate": "%{x} s: %{text}<extra></extra>"}
+    line, name = {"color": tick.colour, "width": tick.width}, f"{tick.name} ({len(chosen)})"
+    return scatter(x, y, mode="lines", line=line, name=name, showlegend=True, **said)
+
+
+def _operation(op: Operation, wrong: Wrong | None) -> str:
+    """`n2 read k3 -> 17, ok, 1.2ms`: one operation for hover."""
+    said = f"n{op.node} {op.f} {op.key}"
+    if op.f != "read":
+        said += f" = {op.value}"
+    elif op.type == "ok":
+        said += f" -> {op.result}"
+    said += f", {op.type}"
+    if op.complete is not None:
+        said += f" {show_us(op.complete - due(op))}"
+    if wrong is not None:
+        age = f"overwritten {show_us(wrong.age_us)} before"
+        said += ", but lost" if wrong.how == LOST else f", {age}"
+    said += f" ({op.error})" if op.error else ""
+    return as_text(said + ", final" * op.final)
+
+
+def _counted(record: Record, outcomes: Mapping[str, Sequence[object]]) -> str:
+    asked = sum(not op.final and op.node is not None for op in record.history)
+    said = [f"1 run, {asked:,} requests", f"{len(outcomes[OLD])} reads out of date"]
+    if outcomes[LOST]:
+        said.append(f"{len(outcomes[LOST])} writes lost")
+    for fault in record.faults:
+        until = "on, never healed" if fault.until is None else f"to {show_us(fault.until)}"
+        touched = " (touched nothing)" if fault.touched_nothing else ""
+        said.append(f"{fault_name(fault)} from {show_us(fault.at)} {until}{touched}")
+    more = [f"and {len(said) - 4} more faults"] if len(said) > 4 else []
+    rows = ", ".join(tick.name for tick in TICKS.values())
+    return f"{as_text('; '.join(said[:4] + more))}<br>rows in a lane from the top: {rows}"
+
+
+def fault_name(fault: FaultWindow) -> str:
+    """`majority: 1,2 | 0,3,4`, or the kind and the nodes."""
+    if fault.groups:
+        sides = " | ".join(",".join(map(str, group)) for group in fault.groups)
+        return f"{fault.shape or 'cut'} {sides}"
+    return fault.kind + (" " + ",".join(f"n{node}" for node in fault.nodes) if fault.nodes else "")
+
+
+def _shades(record: Record, order: Sequence[int]) -> list[dict[str, Any]]:
+    """Each fault shaded over every row; a heavy line between the sides while they are cut."""
+    side, out = sides(record), []
+    for fault in record.faults:
+        left, right = fault.at / S, (record.end if fault.until is None else fault.until) / S
+        out.append(shaded(left, right))
+        for i, (above, below) in enumerate(pairwise(order), 1) if fault.groups else ():
+            if side.get(above) != side.get(below):
+                heavy = {"color": LIGHT["cut"], "width": 2.5}
+                out.append(ruled((left, i), (right, i), heavy, layer="above"))
+    return out
+
+
+def _fault_label(fault: FaultWindow) -> dict[str, Any]:
+    said = as_text(fault.kind + (f": {fault.shape}" if fault.shape else ""))
+    place = {"xref": "x", "yref": "y domain", "xanchor": "left", "yanchor": "bottom"}
+    return written(fault.at / S, 1, said, 11, LIGHT["cut"], **place)
+
+
+def _curve(record: Record) -> dict[str, Any] | None:
+    """The share of (key, pair of replicas) that differ, as steps; None where no versions are
+    known."""
+    seen = [(one.at, one.differing / one.pairs) for one in divergence_curve(record) if one.pairs]
+    steps = [next(same) for _, same in groupby(seen, lambda one: round(one[1], 4))]
+    if not steps:
+        return None
+    return scatter(
+        [*(at / S for at, _ in steps), record.end / S],
+        [round(share, 4) for _, share in [*steps, steps[-1]]],
+        yaxis="y2",
+        mode="lines",
+        line={"shape": "hv", "color": LINES["wine"], "width": 1.6},
+        fill="tozeroy",
+        fillcolor=f"{LINES['wine']}26",
+        name="divergence",
+        hovertemplate="%{x:.3f} s: %{y:.3f}<extra>divergence</extra>",
+    )

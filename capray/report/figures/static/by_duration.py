@@ -1,0 +1,169 @@
+"""Small panels, one a store: how it fares as cuts get longer, and what any protocol could do there.
+
+Decides: the panels' lines and scale, and how panels make one sheet.
+May not know: where numbers come from. A point says its interval and its trials when it is pointed
+at; a click shows them.
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Mapping, Sequence
+from html import escape
+from typing import NamedTuple
+
+from capray.report.figures.interactive.style import brief
+from capray.report.figures.static.canvas import PAGE, Drawing, even_lines
+from capray.report.partition_summary import Cut, Store
+from capray.report.plot_series import Estimate, Row, called, estimate
+from capray.report.prose.headline import in_words
+from capray.theme import LIGHT
+
+WIDTH, HEIGHT = 246.0, 162.0
+LEFT, RIGHT, TOP, HIGH = 36.0, 234.0, 44.0, 96.0  # of the plot, below the name
+LABEL = 34.0  # pixels between two lengths that are written out
+ACROSS = 3  # panels of a sheet
+DASHED = 'stroke-dasharray="4 3"'
+BOUND = 'stroke-opacity=".25"'
+
+
+class Line(NamedTuple):
+    """A line of a panel: its look, what it shows, and its points by length of the cut."""
+
+    colour: str
+    width: float
+    said: str
+    points: Mapping[str, Estimate]
+    look: str = ""
+
+
+class Place(NamedTuple):
+    """What a panel is of: a store by its plain name and its label, and the lengths that were
+    cut."""
+
+    name: str
+    label: str
+    nodes: int
+    lengths: Sequence[str]
+
+
+def by_length(cuts: Sequence[Cut], colours: Mapping[str, str] = PAGE) -> list[str]:
+    """Who is answered, and what is out of date. `cuts`: the same stores at one size, the shortest
+    cut first."""
+    stores = {store.label: store for cut in cuts for store in cut.stores}
+    lengths = [cut.length for cut in cuts]
+    out = []
+    for label in dict.fromkeys(store.label for cut in reversed(cuts) for store in cut.stores):
+        own = {cut.length: one for cut in cuts for one in cut.stores if one.label == label}
+        sides = stores[label].sides
+        lines = []
+        for i, side in enumerate(sides):
+            known = {
+                length: at
+                for length, one in own.items()
+                if i < len(one.sides) and (at := one.sides[i].measured)
+            }
+            machines = f"answered at the {side.machines} machines"
+            lines.append(Line("answered", 4 if i == len(sides) - 1 else 1.6, machines, known))
+        if any(one.stale for one in own.values()):
+            old = {length: one.old for length, one in own.items() if one.old}
+            lines.append(Line("stale", 3, "of its reads out of date", old))
+        if any(one.lost for one in own.values()):
+            lost = {length: _lost(one) for length, one in own.items()}
+            lines.append(Line("stale", 3, "of confirmed writes lost", lost, DASHED))
+        place = Place(stores[label].name, label, cuts[0].nodes, lengths)
+        out.append(panel(place, lines, colours))
+    return out
+
+
+def _lost(store: Store) -> Estimate:
+    """Its share of lost writes, which is of all its trials together and has no interval."""
+    answered = store.sides[0].measured
+    return Estimate(store.lost, None, None, answered.trials if answered else 0)
+
+
+def what_copies_allow(
+    rows: Sequence[Row], lengths: Sequence[str], colours: Mapping[str, str] = PAGE
+) -> list[str]:
+    """For stores with fewer copies than machines: reads and writes as measured, and on thick lines
+    the most that ring and cut allow any protocol. `rows`: of one size."""
+    out = []
+    for label, name in called(rows).items():
+        own = {
+            length: [row for row in rows if (row["label"], row["duration"]) == (label, length)]
+            for length in lengths
+        }
+        lines = []
+        for kind, look in (("read", ""), ("write", DASHED)):
+            for column, width, said, more in (
+                (f"allowed_availability_{kind}", 8, f"of {kind}s could be answered", BOUND),
+                (f"availability_during_{kind}", 2, f"of {kind}s answered", look),
+            ):
+                points = {at: one for at in lengths if (one := estimate(own[at], column))}
+                lines.append(Line("answered", width, said, points, more))
+        if any(line.points for line in lines if line.look == BOUND):
+            place = Place(name, label, rows[0]["nodes"], lengths)
+            out.append(panel(place, lines, colours))
+    return out
+
+
+def panel(place: Place, lines: Sequence[Line], colours: Mapping[str, str]) -> str:
+    """One store's panel as SVG."""
+    figure = Drawing(WIDTH, dict(colours))
+    for i, said in enumerate(even_lines(place.name, 28)[:2]):
+        figure.text(0, said, 13, weight=600, down=14 + 16 * i)
+    for share in (0.0, 0.5, 1.0):
+        y = _height(share)
+        figure.path(f"M{LEFT:g} {y:g}H{RIGHT:g}", "rule", 1)
+        figure.text(LEFT - 5, f"{share:.0%}", 10, "faint", anchor="end", down=y + 4)
+    step = (RIGHT - LEFT - 8) / max(1, len(place.lengths) - 1)
+    places = {length: LEFT + 4 + i * step for i, length in enumerate(place.lengths)}
+    for line in lines:
+        spots = [(places[length], length, one) for length, one in line.points.items()]
+        way = "L".join(f"{x:.1f} {_height(one.mean):.1f}" for x, _, one in spots)
+        if len(spots) == 1:  # a dash, where a line would have no length
+            way += "m-4 0h8"
+        figure.path(
+            f"M{way}" * bool(way), line.colour, line.width, f'stroke-linejoin="round" {line.look}'
+        )
+        figure.parts += [_spot(x, length, one, place, line) for x, length, one in spots]
+    measured = {length for line in lines for length in line.points}
+    if len(measured) == 1 < len(place.lengths):
+        said = f"only measured at {in_words(measured.pop())}"
+        figure.text(LEFT, said, 11, "faint", down=TOP - 5)
+    every = -(-LABEL // step)
+    for i, (length, x) in enumerate(places.items()):
+        if not i % every:
+            figure.text(x, length, 10, "faint", anchor="middle", down=TOP + HIGH + 16)
+    figure.y = HEIGHT
+    return figure.svg(f"{place.name}, by the length of the cut")
+
+
+def sheet(panels: Sequence[str], key: str) -> str:
+    """Panels side by side, as one picture; `key` says what the lines are."""
+    across = min(ACROSS, len(panels))
+    whole = Drawing(across * (WIDTH + 16) - 16, LIGHT)
+    for i, one in enumerate(panels):
+        place = f'x="{i % across * (WIDTH + 16):g}" y="{i // across * (HEIGHT + 10):g}"'
+        whole.parts.append(one.replace("<svg ", f"<svg {place} ", 1))
+    whole.y = -(-len(panels) // across) * (HEIGHT + 10)
+    for line in even_lines(key, 38 * across):
+        whole.y += 17
+        whole.text(0, line, 12, "faint")
+    whole.y += 6
+    return whole.svg(key)
+
+
+def _height(share: float) -> float:
+    return TOP + HIGH * (1 - share)
+
+
+def _spot(x: float, length: str, estimate: Estimate, place: Place, line: Line) -> str:
+    """What a point says, and which trials it shows."""
+    wanted = {"pick": {"label": place.label, "nodes": str(place.nodes), "duration": length}}
+    trials = f"{estimate.trials} trial{'s' * (estimate.trials != 1)}"
+    said = f"{in_words(length)}: {brief(estimate)} {line.said}, {trials}"
+    return (
+        f'<circle cx="{x:.1f}" cy="{_height(estimate.mean):.1f}" r="7" fill="transparent" '
+        f'data-rows="{escape(json.dumps(wanted))}"><title>{escape(said)}</title></circle>'
+    )

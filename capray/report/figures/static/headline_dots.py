@@ -1,0 +1,363 @@
+"""The headline figure: what became of a hundred requests at each store while its network was cut.
+
+Decides: how it is drawn, for a wide and a narrow place, in any colours.
+May not know: what a sentence says, where numbers come from.
+
+Dots lie as the machines do: left of the dashed line what was asked on the smaller side, right of it
+the rest. Writes are in the upper rows, reads in the lower ones. A hole is somebody who got no
+answer, an orange dot somebody who was told something old, or whose write was lost.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from itertools import accumulate, pairwise
+from textwrap import wrap
+from typing import NamedTuple
+
+from capray import theme as look
+from capray.report.figures.static.canvas import Drawing
+from capray.report.partition_summary import (
+    BOTH,
+    GROUPS,
+    NONE_DID,
+    SEEN,
+    THEOREM,
+    Cut,
+    Served,
+    Side,
+    Store,
+)
+from capray.report.prose.headline import headline, in_words
+from capray.theme import LIGHT, percent
+
+HALVES = (50, 48)  # dots of the writes, and of the reads: the first that parts evenly
+MANY = 12  # stores: of more, half the dots
+FEW = 4  # stores on a telephone's first screen
+FITS = 35  # letters of a name in its usual size
+LETTER = 8.0  # pixels of a bold one
+GAP = 8.0  # between the dots and the cut
+SAID = 104.0  # pixels that "answered 100%" takes
+NO_BREAK = "\u00a0"
+SHORT = "One truth, all answered"
+TITLE = "What became of requests while the network was cut"
+
+
+class Form(NamedTuple):
+    """Lengths in pixels: of the whole, from one dot to the next, and to the first one."""
+
+    width: int
+    pitch: float
+    left: float
+
+
+WIDE, NARROW = Form(860, 11.2, 356.0), Form(372, 12.6, 3.0)
+
+
+class Block(NamedTuple):
+    """The dots of one side: where they begin and end, how many of each kind, and whether they are
+    counted from the right, where the cut is."""
+
+    left: float
+    right: float
+    dots: int
+    leftwards: bool
+
+
+def draw_cut(
+    cut: Cut,
+    wide: bool = True,
+    colours: Mapping[str, str] = LIGHT,
+    titled: bool = True,
+    clicks: bool = True,
+) -> str:
+    """The figure as SVG. `titled`: with its sentence, for a picture that stands alone; `clicks`: in
+    a page a click on a database shows one run of it."""
+    figure = Dots(cut, WIDE if wide else NARROW, colours)
+    figure.clicks = clicks and figure.in_page
+    if titled:
+        figure.title(headline(cut)[0], wide)
+    figure.legend()
+    if cut.length:
+        figure.before()
+    top = figure.y - 4
+    if cut.length and wide:
+        x = figure.cut_at or figure.form.left
+        figure.text(x + GAP, f"network cut for {in_words(cut.length)}", 12, "cut", 600, down=10)
+    figure.stores()
+    if cut.length and wide and figure.cut_at:
+        figure.y -= 6
+        figure.line(figure.cut_at, top)
+    if cut.shows_theorem:
+        figure.last_line()
+    return figure.svg(TITLE if cut.length else TITLE.partition(" while")[0])
+
+
+def draw_narrow(cut: Cut, colours: Mapping[str, str]) -> tuple[str, str]:
+    """The figure for a telephone's first screen, a few stores of each group, of different policies
+    if it can be; and that of all others, empty where there are none."""
+    first = list(cut.stores)
+    if len(first) > FEW:
+        first = []
+        for heading in GROUPS:
+            own = [one for one in cut.stores if one.group == heading]
+            leaders = {one.policy: one for one in reversed(own)}.values()
+            first += sorted(own, key=lambda one: one not in leaders)[: FEW // 2]
+    others = tuple(one for one in cut.stores if one not in first)
+    parts = cut._replace(stores=tuple(first)), cut._replace(stores=others, forced=False)
+    drawn = [draw_cut(part, False, colours, titled=False) if part.stores else "" for part in parts]
+    return drawn[0], drawn[1]
+
+
+class Dots(Drawing):
+    """The figure as it grows downwards."""
+
+    def __init__(self, cut: Cut, form: Form, colours: Mapping[str, str]) -> None:
+        super().__init__(form.width, dict(colours))
+        self.cut, self.form, self.wide = cut, form, form is WIDE
+        self.clicks = False
+        # rows of dots for writes, and for reads
+        self.deep = 2 if self.wide and len(cut.stores) <= MANY else 1
+        shapes = {tuple(side.machines for side in store.sides) for store in cut.stores}
+        self.half = next(
+            (one for one in HALVES if all(_parts_evenly(one, self.deep, it) for it in shapes)),
+            HALVES[0],
+        )
+        half = HALVES[0]
+        room = half // 2 * form.pitch + 2 * GAP
+        parts = max(map(len, shapes))
+        columns = half // 2 + parts - 1  # one more where a side has no whole number of them
+        self.pitch = min(form.pitch, (room - 2 * GAP * (parts - 1)) / columns)
+        if parts == 2 and all(_parts_evenly(self.half, self.deep, one) for one in shapes):
+            self.pitch = form.pitch
+        longest = max(len(store.name) for store in cut.stores)
+        self.named = round(max(11.0, min(14.0, 14.0 * FITS / longest)), 1)  # ends before the dots
+        self.common = self.blocks(cut.sides) if cut.sides else []  # where all were cut alike
+        self.cut_at = self.common[0].right + GAP if len(cut.sides) == 2 else 0.0
+        self.right = max(block.right for shape in shapes for block in self.blocks(shape))
+
+    def blocks(self, sides: tuple[int, ...]) -> list[Block]:
+        """Where the dots of each side stand, in the order of the sides."""
+        every, nodes = self.half * self.deep // 2, sum(sides)
+        ends = [round(every * machines / nodes) for machines in accumulate(sides)]
+        out, left = [], self.form.left
+        for i, (first, last) in enumerate(pairwise([0, *ends])):
+            right = left + -(-(last - first) // self.deep) * self.pitch
+            out.append(Block(left, right, last - first, leftwards=i == 0 and len(sides) == 2))
+            left = right + 2 * GAP
+        return out
+
+    # ---- what stands above the stores ------------------------------------------------------------
+
+    def legend(self) -> None:
+        """What a dot means."""
+        self.y += 18
+        order = ", writes above, reads below" if self.wide else ""
+        self.text(0, f"Each dot is one of {self.half * self.deep} requests{order}:", 13, "faint")
+        x = 398.0 if self.wide else 0.0
+        self.y += 0 if self.wide else 21
+        lost = any(store.lost for store in self.cut.stores)
+        old = ("answered, but out of date", 196) if self.wide else ("out of date", 106)
+        if lost:
+            old = (f"{old[0]} or lost", old[1] + 50)
+        for mark, said, width in (
+            ("answered", "answered", 90),
+            ("stale", *old),
+            ("missing", "no answer", 0),
+        ):
+            self.marks(mark, [(x + 5, self.y - 4.5)], 10)
+            self.text(x + 15, said, 13)
+            x += width
+        self.y += 10
+
+    def before(self) -> None:
+        """Who stands on which side; and the first row, the worst store before the cut. A telephone
+        has room for that only where something was wrong."""
+        worst = Served(
+            min(one.before.answered for one in self.cut.stores),
+            max(one.before.wrong for one in self.cut.stores),
+        )
+        late = max(self.cut.stores, key=lambda one: one.before.wrong)
+        whole = worst.answered > 0.99 and worst.wrong < SEEN
+        one = len(self.cut.stores) == 1
+        who = "Everybody" if whole and one else "Every database" if whole else "The worst database"
+        who += ", before the cut"
+        self.y += 20
+        blocks = self.common or self.blocks((self.cut.nodes,))
+        self.machines(blocks)
+        if not self.wide:
+            if whole:
+                return
+            self.y += 20
+            self.text(0, who, 14, weight=600)
+        self.y += 8
+        if self.wide:
+            self.text(0, who, 14, weight=600, down=28 if self.deep > 1 else 17)
+            if whole and worst.wrong and self.deep > 1:
+                name = look.policy_name(late.policy, self.cut.nodes)
+                said = _short(f"{name}: {percent(worst.wrong)} of reads out of date", 50)
+                self.text(0, said, 12, "faint", down=44)
+        if whole:
+            worst = Served(1.0)
+        sides = [Side(0, None, Served(worst.answered), worst) for _ in blocks]
+        self.requests(blocks, sides)
+        self.y += 10
+
+    def machines(self, blocks: list[Block]) -> None:
+        """How many machines stand on each side."""
+        for block, count in zip(blocks, self.cut.sides or (self.cut.nodes,)):
+            said = f"{count} machine{'s' * (count > 1)}"
+            if len(said) * LETTER > block.right - block.left:  # it would touch the next one's
+                said = str(count)
+            x, anchor = (block.right, "end") if block.leftwards else (block.left, "start")
+            self.text(x, said, 13, weight=600, anchor=anchor)
+        if self.wide and self.cut_at:
+            self.text(self.form.left - 8, "answered", 12, "answered", anchor="end")
+            self.text(self.right + 8, "answered", 12, "answered")
+
+    # ---- the stores ------------------------------------------------------------------------------
+    def stores(self) -> None:
+        """All of them below their headings."""
+        for heading in GROUPS:
+            own = [one for one in self.cut.stores if one.group == heading]
+            if own:
+                self.y += 22 if self.wide else 30
+                self.text(0, heading, 15, weight=700)
+                self.y += 10 if self.wide else 6
+            for store in own:
+                (self.row if self.wide else self.narrow_row)(store)
+
+    def row(self, store: Store) -> None:
+        """A store's name, its dots, and its numbers beside them."""
+        thick, first, above = self.deep > 1, len(self.parts), self.y - 3
+        high = 29 if thick else 17  # where the row's numbers stand
+        self.text(0, _short(store.name), self.named, weight=600, down=high - 8 * thick)
+        if thick:
+            said = store.why or (store.label if store.label != store.name else "")
+            if store.broke != self.cut.broke:
+                said = f"with {store.broke or 'no fault of its own'}"
+            if not self.common:
+                said = f"{' | '.join(str(side.machines) for side in store.sides)}  {said}".strip()
+            self.text(0, _short(said, 50), 12, "faint", down=38)
+        blocks = self.common or self.blocks(tuple(side.machines for side in store.sides))
+        self.wrong(store, high, thick)
+        beside = len(blocks) <= 2
+        if beside:
+            self.beside(blocks, store, high)
+        top = self.y - 4
+        self.requests(blocks, list(store.sides))
+        if not beside:
+            self.beneath(blocks, store)
+        if not self.cut_at:
+            self.lines(blocks, top)
+        self.y += 5
+        self.open_on_click(store, first, above)
+
+    def open_on_click(self, store: Store, first: int, above: float) -> None:
+        """In a page a click on a database shows one run of it, second by second."""
+        if self.clicks:
+            exact = f" ({store.label})" if store.label != store.name else ""
+            self.make_button(
+                first, above, f"{store.name}{exact}, second by second", store=store.name
+            )
+
+    def beside(self, blocks: list[Block], store: Store, high: float) -> None:
+        """How many were answered, left and right of the dots."""
+        for block, side in zip(blocks, store.sides):
+            x, anchor = (block.left - 8, "end") if block.leftwards else (block.right + 8, "start")
+            if side.answered is not None:
+                self.text(x, percent(side.answered), 14, "answered", 700, anchor, high)
+
+    def beneath(self, blocks: list[Block], store: Store) -> None:
+        """How many were answered, below the dots."""
+        self.y += 15
+        for block, side in zip(blocks, store.sides):
+            x, anchor = (block.right, "end") if block.leftwards else (block.left, "start")
+            if side.answered is not None:
+                what = "answered " if block.leftwards and block.right - block.left > SAID else ""
+                self.text(x, what + percent(side.answered), 13, "answered", 700, anchor)
+
+    def wrong(self, store: Store, high: float, thick: bool) -> None:
+        """At the right end: how much was out of date, how much was lost."""
+        x = self.right + 109  # where the number ends
+        if not store.wrongs and store.truth is False:  # though no single read was out of date
+            self.text(x - 44, "two truths", 14, "said", 700, down=high)
+        for share, what, how in store.wrongs[:1]:
+            if not thick:
+                said = f"{percent(share)} {how}"
+                self.text(x - 44, said, 14, "said", 700, down=high)
+                return
+            self.text(x, percent(share), 22, "said", 700, "end", high + 2)
+            for i, line in enumerate(wrap(f"{what} {how.replace(' ', NO_BREAK)}", 12)):
+                self.text(x + 7, line.replace(NO_BREAK, " "), 12, "said", down=high - 8 + 14 * i)
+
+    def narrow_row(self, store: Store) -> None:
+        """The same for a telephone: numbers stand below the dots."""
+        first, above = len(self.parts), self.y
+        self.y += 16
+        self.text(0, _short(store.name), 14, weight=600)
+        if store.why:
+            self.y += 16
+            self.text(0, store.why, 12, "faint")
+        self.y += 6
+        top = self.y
+        blocks = self.common or self.blocks(tuple(side.machines for side in store.sides))
+        for i, kind in enumerate(("writes", "reads")):
+            self.text(self.right + 3, kind, 11, "faint", down=10 + i * (self.pitch + 2))
+        self.requests(blocks, list(store.sides))
+        self.beneath(blocks, store)
+        self.lines(blocks, top)
+        said = [f"{percent(share)} {what} {how}" for share, what, how in store.wrongs]
+        for one in said[:1] or ["two truths"] * (store.truth is False):
+            self.y += 19
+            self.text(0, one, 16, "said", 700)
+        self.y += 8
+        self.open_on_click(store, first, above)
+
+    def last_line(self) -> None:
+        """The group that stays empty: that is the point."""
+        self.y += 32 if self.wide else 26
+        self.text(0, f"{BOTH if self.wide else SHORT}:", 15, weight=700)
+        self.go_on(f"{NONE_DID} {THEOREM}" if self.wide else NONE_DID, "cut")
+        self.y += 8
+
+    # ---- dots and lines --------------------------------------------------------------------------
+    def requests(self, blocks: list[Block], sides: list[Side]) -> None:
+        """The dots of each side, from here down."""
+        places: dict[str, list[tuple[float, float]]] = {"missing": [], "answered": [], "stale": []}
+        for block, side in zip(blocks, sides):
+            for first, served in ((0, side.writes), (self.deep, side.reads)):
+                for i, mark in enumerate(outcomes(served, block.dots)):
+                    across = (i // self.deep + 0.5) * self.pitch
+                    x = block.right - across if block.leftwards else block.left + across
+                    y = (first + i % self.deep + 0.5) * self.pitch + 2 * (first > 0)
+                    places[mark].append((x, self.y + y))
+        for mark, spots in places.items():
+            self.marks(mark, spots, self.pitch - 2.4)
+        self.y += 2 * self.deep * self.pitch + 2
+
+    def lines(self, blocks: list[Block], top: float) -> None:
+        """The cut between the sides of one row."""
+        for block in blocks[:-1]:
+            self.line(block.right + GAP, top)
+
+    def line(self, x: float, top: float) -> None:
+        """The cut, from there to here."""
+        self.path(f"M{x:g} {top:g}V{self.y:g}", "cut", 2, 'stroke-dasharray="5 4"')
+
+
+def outcomes(served: Served, dots: int) -> list[str]:
+    """What each of so many dots stands for, from the cut outwards."""
+    answered, stale, missing = look.dots(dots, served.answered, served.wrong)
+    return ["stale"] * stale + ["answered"] * answered + ["missing"] * missing
+
+
+def _parts_evenly(half: int, deep: int, sides: tuple[int, ...]) -> bool:
+    """Whether each side gets whole columns, as many for one machine as for another. `half`: dots of
+    the writes, in two rows; `deep`: the rows that there are."""
+    return all(half * deep // 2 * machines % (sum(sides) * deep) == 0 for machines in sides)
+
+
+def _short(name: str, most: int = 46) -> str:
+    """A name that ends before the dots begin."""
+    return name if len(name) <= most else name[: most - 1].rstrip() + "\N{HORIZONTAL ELLIPSIS}"

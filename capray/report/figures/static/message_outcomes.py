@@ -1,0 +1,111 @@
+"""What became of a hundred messages, for each of some settings: they arrived, were lost, or had no
+answer.
+
+Decides: how that is drawn, for a wide and a narrow place, in any colours.
+May not know: which settings, where numbers come from.
+Dots and lengths are those of the headline figure (dots.py).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from typing import NamedTuple
+
+from capray import theme as look
+from capray.report.figures.static.canvas import Drawing
+from capray.report.figures.static.headline_dots import NARROW, WIDE
+from capray.theme import LIGHT, percent
+
+COUNT, DEEP = 100, 4  # dots of a setting, and the rows that they stand in
+LEGEND = (
+    ("answered", "arrived", 76),
+    ("stale", "confirmed, then lost", 158),
+    ("missing", "no answer", 0),
+)
+
+
+class Fate(NamedTuple):
+    """What became of a setting's messages. `exact`: what a configuration calls it. Shares of all
+    that were sent; `lost`: they had been confirmed."""
+
+    name: str
+    exact: str
+    arrived: float
+    lost: float
+
+
+def draw_messages(
+    title: str,
+    groups: Mapping[str, Sequence[Fate]],
+    wide: bool = True,
+    colours: Mapping[str, str] = LIGHT,
+    titled: bool = True,
+) -> str:
+    """The figure as SVG, a heading above each group. `titled`: with its sentence, for a picture that
+    stands alone."""
+    figure = Messages(wide, colours)
+    if titled:
+        figure.title(title, wide)
+    figure.legend()
+    for heading, fates in groups.items():
+        figure.y += 28
+        figure.text(0, heading, 15, weight=700)
+        figure.y += 10
+        for fate in fates:
+            figure.row(fate)
+    return figure.svg(title)
+
+
+class Messages(Drawing):
+    """The figure as it grows downwards."""
+
+    def __init__(self, wide: bool, colours: Mapping[str, str]) -> None:
+        form = WIDE if wide else NARROW
+        super().__init__(form.width, dict(colours))
+        self.wide, self.pitch, self.left = wide, form.pitch, form.left
+        self.right = form.left + COUNT / DEEP * form.pitch
+
+    def legend(self) -> None:
+        """What a dot means."""
+        self.y += 18
+        self.text(0, f"Each dot is one of {COUNT} messages:", 13, "faint")
+        x = 230.0 if self.wide else 0.0
+        self.y += 0 if self.wide else 21
+        for mark, said, width in LEGEND:
+            self.marks(mark, [(x + 5, self.y - 4.5)], 10)
+            self.text(x + 15, said, 13)
+            x += width
+
+    def row(self, fate: Fate) -> None:
+        """A setting's name, its dots, and its numbers."""
+        self.y += 0 if self.wide else 16
+        self.text(0, fate.name, 14, weight=600, down=20 * self.wide)
+        self.y += 0 if self.wide else 16
+        self.text(0, fate.exact, 12, "faint", down=37 * self.wide)
+        self.y += 0 if self.wide else 6
+        counts = look.dots(COUNT, fate.arrived + fate.lost, fate.lost)
+        first = 0
+        for mark, count in (
+            ("answered", counts.answered),
+            ("stale", counts.stale),
+            ("missing", counts.missing),
+        ):
+            spots = [self._spot(i) for i in range(first, first + count)]
+            self.marks(mark, spots, self.pitch - 2.4)
+            first += count
+        self.numbers(fate)
+        self.y += DEEP * self.pitch + (14 if self.wide else 30)
+
+    def _spot(self, number: int) -> tuple[float, float]:
+        """Where a dot stands: column by column."""
+        column, row = divmod(number, DEEP)
+        return self.left + (column + 0.5) * self.pitch, self.y + (row + 0.5) * self.pitch
+
+    def numbers(self, fate: Fate) -> None:
+        """How many arrived, and how many were lost: beside the dots, or below them."""
+        said = [(f"{percent(fate.arrived)} arrived", "answered")]
+        said += [(f"{percent(fate.lost)} lost", "said")] * (fate.lost > 0)
+        for i, (words, colour) in enumerate(said):
+            x = self.right + 12 if self.wide else self.left + 130 * i
+            down = 20 + 18 * i if self.wide else DEEP * self.pitch + 16
+            self.text(x, words, 14, colour, 700, down=down)

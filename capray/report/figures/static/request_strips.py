@@ -1,0 +1,160 @@
+"""One trial: every request as a stroke, on the side of the machine that was asked, when it was
+asked.
+
+Decides: how that is drawn, for a wide and a narrow place, in any colours.
+May not know: what a sentence says, which answers were wrong.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+
+from capray.record.record import FaultWindow
+from capray.report.figures.static.canvas import Drawing, even_lines
+from capray.report.prose.trial import Request, S, Trial, in_words, phases_of
+from capray.report.prose.trial_faults import words_of
+from capray.theme import LIGHT
+
+SAID = {"stale": "out of date", "missing": "no answer", "lost": "ok, but lost"}
+LOOKS = {
+    "missing": ("missing", 1.1),
+    "answered": ("answered", 2.2),
+    "stale": ("stale", 2.2),
+    "lost": ("stale", 2.2),
+}
+LETTER = 7.2  # pixels of a bold one
+CUT = "the network is cut"
+
+
+def draw_trial(
+    trial: Trial, name: str, wide: bool = True, colours: Mapping[str, str] = LIGHT, among: int = 1
+) -> str:
+    """The figure as SVG, with its name and what happened in words; without a `name` the page says
+    both. `among`: the runs of which it is one."""
+    figure = Strips(trial, wide, colours)
+    words = f"One of {among} runs. " * (among > 1) + in_words(trial)
+    if name:
+        figure.heading(name, [words])
+    figure.y += 20
+    figure.sides()
+    figure.seconds()
+    figure.legend()
+    return figure.svg(f"{name}: {words}" if name else words)
+
+
+class Strips(Drawing):
+    """The figure as it grows downwards."""
+
+    def __init__(self, trial: Trial, wide: bool, colours: Mapping[str, str]) -> None:
+        super().__init__(1000 if wide else 372, dict(colours))
+        self.trial, self.wide = trial, wide
+        self.left = 70.0 if wide else 54.0
+
+    def heading(self, name: str, sentences: Sequence[str]) -> None:
+        """What the figure is of, and what came out."""
+        for line in even_lines(name, 76 if self.wide else 34):
+            self.y += 24
+            self.text(0, line, 22 if self.wide else 17, weight=700)
+        self.y += 3
+        for sentence in sentences:
+            for line in even_lines(sentence, 116 if self.wide else 54):
+                self.y += 20
+                self.text(0, line, 15 if self.wide else 13)
+        self.y += 14
+
+    def at(self, second: float) -> float:
+        """Where an instant stands."""
+        return self.left + (self.width - self.left) * second / self.trial.end
+
+    def sides(self) -> None:
+        """The strips of each side, the fault shaded behind them, the cut dashed between."""
+        trial, top, behind = self.trial, self.y, len(self.parts)
+        since, until = (self.at(second) for second in trial.during)
+        faults = sorted(filter(None, (trial.fault, *trial.others)), key=lambda fault: fault.at)
+        self.words(faults)
+        there = {one.kind for one in trial.requests}
+        kinds = [kind for kind in ("write", "read") if kind in there]
+        for i, group in enumerate(trial.groups):
+            own = [one for one in trial.requests if one.node in group]
+            self.text(0, f"{len(group)} machine{'s' * (len(group) > 1)}", 13, weight=700, down=12)
+            self.y += 0 if self.wide else 17
+            for kind in kinds:
+                self.strip([one for one in own if one.kind == kind], f"{kind}s")
+            if i + 1 < len(trial.groups):
+                self.y += 10
+                dashed = 'stroke-dasharray="5 4"'
+                if not trial.partial:
+                    self.path(f"M{since:.1f} {self.y:.1f}H{until:.1f}", "cut", 2.5, dashed)
+                self.y += 8
+        look = f'fill="{self.colours["cut"]}" opacity=".07"'
+        for fault in faults:
+            since, until = (self.at(second) for second in trial.lasted(fault))
+            shade = f"M{since:.1f} {top:.1f}V{self.y + 4:.1f}H{until:.1f}V{top:.1f}z"
+            self.parts.insert(behind, f'<path d="{shade}" {look}/>')
+
+    def words(self, faults: Sequence[FaultWindow]) -> None:
+        """Say above the strips what was broken from when on, where there is room."""
+        free = 0.0
+        for number, fault in enumerate(faults):
+            since, until = (self.at(second) for second in self.trial.lasted(fault))
+            said = CUT if fault.groups else words_of(fault).during
+            since = min(since, self.width - LETTER * len(said))
+            if since < free:
+                continue
+            self.text(since, said, 12.5, "cut", 700, down=-6)
+            free = since + LETTER * len(said) + 6
+            after, over = max(until + 3, free), "healed" if fault.groups else "over"
+            following = [self.at(one.at / S) for one in faults[number + 1 :]]
+            if fault.until is not None and after + LETTER * len(over) < min(
+                [self.width, *following]
+            ):
+                self.text(after, over, 12.5, "faint", down=-6)
+                free = after + LETTER * len(over) + 6
+
+    def strip(self, own: Sequence[Request], name: str) -> None:
+        """One kind of requests on one side, with what they met above them."""
+        high, after = 24 if self.wide else 20, 0.0
+        for one in phases_of(own, self.trial.during):
+            x = max(self.at(one.since), after)
+            room = (self.at(one.until) - x) / LETTER + (0 if self.wide else 4)
+            short = SAID[one.mark]
+            tried = (one.said(short), short)
+            said = next((said for said in tried if len(said) < room), "")
+            colour = "ink" if one.mark == "missing" else "said"
+            self.text(x, said, 12.5, colour, 700, down=12)
+            after = x + LETTER * len(said) + 8
+        self.y += 17
+        for mark, (colour, width) in LOOKS.items():
+            # strokes at one place are one
+            places = dict.fromkeys(f"{self.at(one.at):.1f}" for one in own if one.mark == mark)
+            way = "".join(f"M{x} {self.y:.0f}v{high}" for x in places)
+            self.path(way, colour, width if self.wide else min(width, 1.2))
+        self.text(self.left - 9, name, 13, "faint", anchor="end", down=high / 2 + 4)
+        self.y += high + 3
+
+    def seconds(self) -> None:
+        """The axis of time."""
+        steps = (1, 2, 5, 10, 20, 30, 60, 120, 300, 600, 1800, 3600)
+        most = 10 if self.wide else 5
+        step = next((one for one in steps if self.trial.end / one <= most), self.trial.end / most)
+        for i in range(int(self.trial.end / step) + 1):
+            anchor = "end" if self.width - self.at(i * step) < 16 else "middle" if i else "start"
+            self.text(self.at(i * step), f"{i * step:g} s", 12, "faint", anchor=anchor, down=20)
+        self.y += 46
+
+    def legend(self) -> None:
+        """What a stroke means."""
+        x = self.left if self.wide else 0.0
+        said = {"answered": "answered", **SAID}
+        there = {one.mark for one in self.trial.requests}
+        if "lost" in there:  # they look alike
+            said["stale"] = "out of date, or lost" if "stale" in there else said["lost"]
+        for mark in ("answered", "stale", "missing"):
+            stroke = f"M{x + 3:g} {self.y - 11:.1f}v13"
+            self.path(stroke, LOOKS[mark][0], 3 if mark != "missing" else 1.5)
+            self.text(x + 10, said[mark], 13)
+            x += (112 if self.wide else 92) + 6 * max(0, len(said[mark]) - len(SAID["stale"]))
+        if self.wide:
+            many = f"each line is one of {len(self.trial.requests):,} requests"
+            self.text(self.width, many, 13, "faint", anchor="end")
+        self.y += 8

@@ -1,0 +1,93 @@
+"""Transactions that are not isolated, as a figure: a card for each, and an arrow to the one that
+must come after it. The last arrow leads back to the first card.
+
+Decides: where cards, arrows and words stand.
+May not know: how the circle was found, what its words are.
+"""
+
+from __future__ import annotations
+
+import textwrap
+from collections.abc import Mapping
+
+from capray.report.figures.static.canvas import Drawing, even_lines
+from capray.report.prose.requests import Request, Told
+from capray.theme import LIGHT
+
+_LEFT = 44  # of the cards: the arrow that leads back passes there
+_STEM = _LEFT + 28  # of the arrows between them
+_BACK = 12
+_LINE = 21
+
+
+def draw_circle(
+    told: Told, file: str, count: int, is_wide: bool = True, colours: Mapping[str, str] = LIGHT
+) -> str:
+    """The anomaly as SVG; `count`: the transactions of the whole history."""
+    figure = Drawing(640 if is_wide else 372, dict(colours))
+    figure.parts.append(f'<path d="M0 0h{figure.width:g}v9999H0z" fill="{colours["paper"]}"/>')
+    for words, size, colour in ((told.problem, 23, "ink"), (told.one_copy, 18, "faint")):
+        for line in even_lines(words, 46 if is_wide else 32):
+            figure.y += size + 5 if is_wide else size + 1
+            figure.text(0, line, size if is_wide else size - 4, colour, 700)
+    figure.y += 22
+    top, letters = figure.y, 62 if is_wide else 34
+    for number, request in enumerate(told.requests, 1):
+        _card(figure, request, letters)
+        _remark(figure, request, letters - 3, bool(told.circle), number == told.circle, top)
+    if told.circle > len(told.requests):
+        more = f"and {told.circle - len(told.requests):,} more"
+        _remark(figure, Request("", "", more, 0, 0), letters, True, True, top)
+    why = "An arrow: must come before. No order keeps them all." if told.circle else ""
+    whose = f"{file}, {count:,} transactions." if is_wide else f"{count:,} transactions."
+    figure.y += 10
+    for line in filter(None, (why, whose)):
+        figure.y += 18
+        figure.text(0, line, 13, "faint")
+    figure.y += 8
+    return figure.svg(f"{told.problem} {told.one_copy}")
+
+
+def _card(figure: Drawing, request: Request, letters: int) -> None:
+    """Who, when, and the steps, one a line."""
+    name, *steps = request.parts
+    lines = [line for step in steps for line in textwrap.wrap(step, letters)]
+    top, high, colours = figure.y, 38 + _LINE * len(lines), figure.colours
+    fill, rim = ("warn", "stale") if request.wrong else ("paper", "faint")
+    figure.parts.append(
+        f'<rect x="{_LEFT}" y="{top:g}" width="{figure.width - _LEFT - 1:g}" height="{high}"'
+        f' rx="10" fill="{colours[fill]}" stroke="{colours[rim]}" stroke-width="1.5"/>'
+    )
+    label, _, client = name.partition(" ")
+    figure.y += 24
+    figure.text(_LEFT + 16, label, 16, "ink", 700)
+    figure.go_on(textwrap.shorten(client, letters - 12, placeholder="\u2026"), "faint")
+    figure.text(figure.width - 16, request.when, 13, "faint", anchor="end")
+    for line in lines:
+        figure.y += _LINE
+        figure.text(_LEFT + 16, line, 15)
+    figure.y = top + high
+
+
+def _remark(
+    figure: Drawing, request: Request, letters: int, has_arrow: bool, is_last: bool, top: float
+) -> None:
+    """What is said of a transaction, beside the arrow that leaves it. `top`: of the first card."""
+    begin, colour = figure.y, "stale" if request.wrong else "ink"
+    figure.y += 8 if has_arrow else 0
+    for line in textwrap.wrap(request.answer, letters):
+        figure.y += _LINE
+        tone = "said" if request.wrong else "ink"
+        figure.text(_STEM + 16 if has_arrow else _LEFT + 16, line, 15, tone, 600)
+    figure.y += 19
+    if not has_arrow:
+        return
+    if is_last:
+        home = top + 20
+        way = (
+            f"M{_STEM} {begin:g}V{figure.y - 14:g}q0 14 -14 14H{_BACK + 14}q-14 0 -14 -14"
+            f"V{home + 14:g}q0 -14 14 -14H{_LEFT - 2}m-9 -6l9 6l-9 6"
+        )
+    else:
+        way = f"M{_STEM} {begin:g}V{figure.y - 2:g}m-6 -9l6 9l6 -9"
+    figure.path(way, colour, 2.5, 'stroke-linejoin="round"')

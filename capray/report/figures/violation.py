@@ -1,0 +1,298 @@
+"""An invalid history as a figure: who asked what when, and what contradicts the rest.
+
+Decides: colours, marks, the axis. `draw_told` is what `capray check --figure` writes, a row for
+each request: left to right stands what came first, and not how long it took, so that a millisecond
+and a minute can be read side by side. `timeline` has the formal window on an axis of seconds.
+May not know: how the window was found (checkers/evidence.py), the command line.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from html import escape
+from pathlib import Path
+from typing import Any
+
+import plotly.graph_objects as go
+
+from capray.atomic_write import write_file
+from capray.checkers.check import infer_initial
+from capray.checkers.linearizability.check import linearizable
+from capray.checkers.linearizability.evidence import (
+    NO_NAMES,
+    Names,
+    explain,
+    named,
+    say_operation,
+    shown_operations,
+    text,
+)
+from capray.checkers.specs.builtin import MODELS
+from capray.checkers.verdict import Evidence, end_of
+from capray.errors import InputError
+from capray.record.record import Operation, Record
+from capray.report.figures.files import write_pictures
+from capray.report.figures.interactive.style import as_text, style
+from capray.report.figures.static.canvas import PAGE, Drawing, even_lines
+from capray.report.figures.static.transaction_cycle import draw_circle
+from capray.report.prose.violation import Request, Told, tell
+from capray.theme import LIGHT, css
+
+REGISTER = MODELS["cas-register"]
+QUICK = 100_000  # states for what one copy might have said
+
+_LOOKS = {  # what the legend says of the operations of a kind, and their colour
+    "prefix": ("in the longest linearizable prefix", "#56B4E9"),
+    "offending": ("contradicts the rest", "#D55E00"),
+    "other": ("completed later", "#999999"),
+    "unknown": ("outcome unknown", "#E69F00"),
+}
+
+
+LEFT, RIGHT = 340, 640  # where the strokes begin and end, in a wide picture
+NARROW_LEFT, NARROW_RIGHT = 12, 216
+
+
+_DOTTED = 'stroke-dasharray="2 4"'
+
+
+def write_told(told: Told, file: str, count: int, path: Path) -> None:
+    """Write the figure as its file's name says: a page has one for a telephone too, light and dark.
+    `count`: the requests of the whole history. Raises InputError."""
+    draw = draw_circle if told.requests[0].parts else draw_told
+    if path.suffix.lower() in (".png", ".pdf"):
+        if problem := write_pictures({path: draw(told, file, count)}):
+            raise InputError(f"figure: {problem}")
+        return
+    text = draw(told, file, count)
+    if path.suffix.lower() != ".svg":
+        wide, narrow = (draw(told, file, count, is_wide, PAGE) for is_wide in (True, False))
+        text = _PAGE.format(title=escape(told.problem), css=css(), wide=wide, narrow=narrow)
+    write_file("figure", path, text)
+
+
+_PAGE = """<!doctype html>
+<html lang="en"><meta charset="utf-8"><meta name="viewport" content="width=device-width">
+<title>{title}</title>
+<style>{css}
+body {{ margin: 24px auto; padding: 0 9px; max-width: 840px; background: var(--paper) }}
+svg {{ width: 100%; height: auto }}
+.narrow {{ display: none; max-width: 420px; margin: auto }}
+@media (max-width: 700px) {{ .wide {{ display: none }} .narrow {{ display: block }} }}
+</style>
+<div class="wide">{wide}</div><div class="narrow">{narrow}</div>
+"""
+
+
+def draw_told(
+    told: Told,
+    file: str,
+    count: int,
+    is_wide: bool = True,
+    colours: Mapping[str, str] = LIGHT,
+) -> str:
+    """Why a history is not one truth, as SVG; `count`: the requests of the whole history."""
+    figure = Drawing(840 if is_wide else 372, dict(colours))
+    figure.parts.append(
+        f'<path d="M0 0h{figure.width:g}v9999h-{figure.width:g}z" fill="{colours["paper"]}"/>'
+    )
+    for words, size, colour in ((told.problem, 23, "ink"), (told.one_copy, 18, "said")):
+        for line in even_lines(words, 62 if is_wide else 34) if words else ():
+            figure.y += size + 3 if is_wide else size
+            figure.text(0, line, size if is_wide else size - 4, colour, 700)
+    figure.y += 20
+    top, places = figure.y, _places(told, is_wide)
+    words = f"from here on {told.since[1]}" if told.since else ""
+    is_said = is_wide  # between two rows, where there is no room for a line through all
+    for number, request in enumerate(told.requests):
+        if told.since and not is_said and request.begin > told.since[0]:
+            figure.text(12, words, 13, "said", 600, down=18)
+            figure.y, is_said = figure.y + 27, True
+            figure.path(f"M0 {figure.y:g}H{figure.width:g}", "said", 1.5, _DOTTED)
+        _draw_request(figure, request, number == told.guilty, places, is_wide)
+    if told.since and is_wide:
+        x = places[told.since[0]] + 10
+        figure.path(f"M{x:g} {top:g}V{figure.y + 6:g}", "said", 1.5, _DOTTED)
+        figure.y += 20
+        figure.text(x, words, 13, "said", 600, "middle")
+    figure.y += 26
+    whose = f"{file}, {count:,} requests" if is_wide else f"{count:,} requests"
+    figure.text(0, f"{whose}. Left to right: what came first.", 12, "faint")
+    figure.y += 8
+    return figure.svg(f"{told.problem} {told.one_copy}")
+
+
+def _places(told: Told, is_wide: bool) -> dict[int, float]:
+    """Where each instant stands: they follow one another at one distance."""
+    left, right = (LEFT, RIGHT) if is_wide else (NARROW_LEFT, NARROW_RIGHT)
+    times = {at for one in told.requests for at in (one.begin, one.end) if at is not None}
+    instants = sorted(times | ({told.since[0]} if told.since else set()))
+    apart = (right - left - 16) / max(1, len(instants) - 1)
+    return {at: left + 8 + apart * number for number, at in enumerate(instants)}
+
+
+def _draw_request(
+    figure: Drawing, request: Request, is_guilty: bool, places: Mapping[int, float], is_wide: bool
+) -> None:
+    """A row: when, who asked what, the stroke from the question to the answer, the answer."""
+    high = 40 if is_wide else 58
+    top, width, colours = figure.y, figure.width, figure.colours
+    if is_guilty:
+        ground = f'<path d="M0 {top:g}h{width:g}v{high}h-{width:g}z" fill="{colours["warn"]}"/>'
+        edge = f'<path d="M0 {top:g}h4v{high}h-4z" fill="{colours["stale"]}"/>'
+        figure.parts += [ground, edge]
+    without = request.end is None or request.answer == "no answer"
+    colour = "stale" if request.wrong else "missing" if without else "answered"
+    tone = (
+        "said" if request.wrong else "ink" if without or request.answer == "refused" else "answered"
+    )
+    begin = places[request.begin]
+    end = (RIGHT if is_wide else NARROW_RIGHT) if request.end is None else places[request.end]
+    figure.y = top + (high / 2 if is_wide else high - 16)
+    look = 'stroke-linecap="round"' + (' stroke-dasharray="2 16"' if without else "")
+    figure.path(f"M{begin:g} {figure.y:g}H{max(end, begin + 9):g}", colour, 13, look)
+    answer = figure.width - (RIGHT if is_wide else NARROW_RIGHT) - 24
+    told = _cut(request.answer if is_wide else request.answer.partition(";")[0], answer / 8.6)
+    figure.text(
+        (RIGHT if is_wide else NARROW_RIGHT) + 18, told, 15 if is_wide else 13, tone, 700, down=5
+    )
+    figure.y = top + (25 if is_wide else 20)
+    figure.text(12, request.when, 13, "faint")
+    figure.text(
+        84 if is_wide else 70, _cut(request.asked, 33 if is_wide else 40), 15 if is_wide else 13.5
+    )
+    figure.y = top + high
+    figure.path(f"M0 {figure.y:g}H{width:g}", "rule", 1)
+
+
+def _cut(text: str, most: float) -> str:
+    """A text that fits into so many letters."""
+    return text if len(text) <= most else text[: int(most) - 1] + "\u2026"
+
+
+def told_of(record: Record) -> tuple[Told, str] | None:
+    """Why a record's history is not one truth, in words, and the formal evidence as text; None for
+    one that is, or that cannot be decided."""
+    evidence = _evidence(record)
+    if evidence is None:
+        return None
+    initial = infer_initial(record.history, REGISTER)
+
+    def is_valid(some: Sequence[Operation]) -> bool:
+        return linearizable(some, REGISTER, initial, QUICK).status == "valid"
+
+    told = tell(record.history, evidence, REGISTER.name, initial, is_valid)
+    return told, text(record.history, evidence)
+
+
+def _evidence(record: Record) -> Evidence | None:
+    """The smallest window that fails."""
+    if not {op.f for op in record.history} <= set(REGISTER.functions):
+        return None
+    initial = infer_initial(record.history, REGISTER)
+    verdict = linearizable(record.history, REGISTER, initial)
+    return explain(record.history, REGISTER, initial, verdict)
+
+
+def evidence_of(record: Record, title: str) -> tuple[Any, str] | None:
+    """(figure, text) for a record whose history is not linearizable; None for one that is, or that
+    cannot be decided."""
+    evidence = _evidence(record)
+    if evidence is None:
+        return None
+    figure = timeline(record.history, evidence)
+    processes = len({name for trace in figure.data for name in trace.y})
+    said = as_text(f"key {evidence.key}; " if evidence.key is not None else "")
+    said += (
+        f"the {len(evidence.operations)} operations that prove it, by process, from invocation to "
+        "completion; dotted: by then it could not be linearized"
+    )
+    words = "Why it was not linearizable: " + as_text(title)
+    style(figure, words, said, 190 + 44 * max(2, processes))
+    return figure.update_layout(margin={"t": 84, "b": 96}), text(record.history, evidence)
+
+
+def timeline(
+    ops: Sequence[Operation], evidence: Evidence, title: str = "", names: Names = NO_NAMES
+) -> Any:
+    """A plotly Figure: the window's operations as bars by process (one too short to see is a mark),
+    what each asked and got beside it, offending ones marked, the longest linearizable prefix
+    shaded. The axis is in seconds."""
+    shown = shown_operations(ops, evidence)
+    ends = [end for i in shown if (end := ops[i].complete) is not None]
+    high = max([ops[i].invoke for i in shown] + ends, default=1)
+    low = min((ops[i].invoke for i in shown), default=0)
+    pad = max(1, (high - low) // 12)
+    prefix = set(evidence.prefix)
+    figure = go.Figure()
+    for kind, (legend, colour) in _LOOKS.items():
+        group = [i for i in shown if _kind(ops[i], i, prefix, evidence) == kind]
+        if group:
+            figure.add_traces(_bars(ops, group, legend, colour, (low, high + pad), names))
+    if evidence.prefix and evidence.end_us is not None:
+        start, until, colour = (low - pad) / 1e6, evidence.end_us / 1e6, _LOOKS["prefix"][1]
+        figure.add_vrect(x0=start, x1=until, fillcolor=colour, opacity=0.10, line_width=0)
+        figure.add_vline(x=until, line_color=_LOOKS["offending"][1], line_dash="dot")
+    processes = list(dict.fromkeys(named(f"process {ops[i].process}", names) for i in shown))
+    return figure.update_layout(
+        title=title or named(evidence.problem, names)[:120],
+        xaxis={"title": "virtual time (s)", "range": [(low - pad) / 1e6, (high + 2 * pad) / 1e6]},
+        yaxis={"categoryarray": processes[::-1], "range": [-0.6, len(processes) - 0.4]},
+        template="plotly_white",
+        showlegend=True,
+    )
+
+
+def _bars(
+    ops: Sequence[Operation],
+    group: Sequence[int],
+    legend: str,
+    colour: str,
+    span: tuple[int, int],
+    names: Names,
+) -> list[Any]:
+    """The operations of one kind: strokes from invocation to completion (to the end of `span` where
+    there was none), and a mark with its words at each beginning, on the side that has more room."""
+    lane = [named(f"process {ops[i].process}", names) for i in group]
+    begin = [ops[i].invoke / 1e6 for i in group]
+    end = [(span[1] if ops[i].complete is None else end_of(ops[i])) / 1e6 for i in group]
+    lasts = [
+        "never completed"
+        if (done := ops[i].complete) is None
+        else f"{done - ops[i].invoke} µs long"
+        for i in group
+    ]
+    told = [
+        f"{say_operation(ops[i], names)}<br>from {ops[i].invoke / 1e6:.6f} s, {last}"
+        for i, last in zip(group, lasts)
+    ]
+    stroke = go.Scatter(
+        x=[at for pair in zip(begin, end) for at in (*pair, None)],
+        y=[at for name in lane for at in (name, name, None)],
+        mode="lines",
+        name=legend,
+        legendgroup=legend,
+        line={"color": colour, "width": 9},
+        hoverinfo="skip",
+    )
+    mark = go.Scatter(
+        x=begin,
+        y=lane,
+        mode="markers+text",
+        text=[say_operation(ops[i], {}).split(" ", 2)[2] for i in group],
+        textposition=["top left" if at > sum(span) / 2e6 else "top right" for at in begin],
+        textfont={"size": 11},
+        name=legend,
+        legendgroup=legend,
+        showlegend=False,
+        hovertext=told,
+        hoverinfo="text",
+        marker={"color": colour, "size": 9, "symbol": "square"},
+    )
+    return [stroke, mark]
+
+
+def _kind(op: Operation, i: int, prefix: set[int], evidence: Evidence) -> str:
+    if i in evidence.offending:
+        return "offending"
+    return "unknown" if op.complete is None else ("prefix" if i in prefix else "other")

@@ -1,0 +1,153 @@
+"""The first screen of a sweep's page: one sentence, its proof, and the figure that shows it.
+
+Decides: how the answer is laid out, and what changes with its two menus: the length of the cut, the
+size of the clusters.
+May not know: how sentences are made (headline.py), how figures are drawn.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from html import escape
+from typing import Any, NamedTuple
+
+from capray.errors import duration_us
+from capray.report.figures.static.by_duration import by_length
+from capray.report.figures.static.canvas import PAGE
+from capray.report.figures.static.headline_dots import draw_cut, draw_narrow
+from capray.report.pages.html import embedded, folded
+from capray.report.pages.summary_table import numbers
+from capray.report.partition_summary import Cut, at_each_size, cut_at, every_cut, opens_with
+from capray.report.plot_series import Row, deadline_of, labels
+from capray.report.prose.headline import headline, in_words
+
+MOST_CUTS = 60  # that a page holds drawn; of more, some lengths are left out of its menu
+FIRST = """
+<section id=answer class=first>{heading}<p class=lead id=proof>{proof}</p>{menus}
+<div class=figure><p class=hint>A click on a database shows it second by second.</p>
+<div class=desk id=dots>{dots}</div><div class=phone id=dots-narrow>{narrow}</div>
+<p class=hint>Lost and out of date are shares of the requests that got an answer.</p></div>
+{links}{data}</section>"""
+LONGER = """
+<section id=longer><h2>When the cut is shorter, or longer</h2>
+<p class=key>Answered <i class=large></i>on the larger side <i class=small></i>on the smaller side
+<i class=old></i>reads out of date <i class=lost></i>confirmed writes lost</p>
+<div class=panels id=panels>{panels}</div></section>"""
+NUMBERS = "<div id=numbers-at>{numbers}</div>"
+OTHERS = "<details class=fold><summary>The other databases</summary>{others}</details>"
+ONE_LENGTH = "<p class=faint>At this size there was one length of the cut.</p>"
+MENUS = """<p class=menus><label{uncut}>Cut for <select id=length>{lengths}</select></label>
+<label{hidden}>on <select id=size>{sizes}</select></label>
+<span id=instead class=faint role=status></span></p>"""
+
+
+class Answer(NamedTuple):
+    """What a sweep says. `pieces`: for each size and length of the cut the HTML that stands in the
+    page, by the id of its place; `shown`: of which of them the page opens with."""
+
+    cuts: Mapping[tuple[int, str], Cut]
+    pieces: Mapping[tuple[int, str], Mapping[str, str]]
+    shown: tuple[int, str]
+
+    @property
+    def sentence(self) -> str:
+        """The answer in one sentence."""
+        return headline(self.cuts[self.shown])[0]
+
+    def first(self, links: str, heads: bool) -> str:
+        """The first section; `heads`: its sentence is the page's heading already."""
+        place = self.pieces[self.shown]
+        return FIRST.format(
+            heading="" if heads else f"<h2 id=heading>{escape(self.sentence)}</h2>",
+            proof=place["proof"],
+            menus=self._menus(),
+            dots=place["dots"],
+            narrow=place["dots-narrow"],
+            links=links,
+            data=self._data(),
+        )
+
+    def longer(self) -> str:
+        """How stores fare as the cut gets longer; empty where there is one length."""
+        drawn = self.pieces[self.shown]["panels"]
+        return "" if drawn == ONE_LENGTH else LONGER.format(panels=drawn)
+
+    def numbers(self) -> str:
+        """The table of the chosen cut."""
+        body = NUMBERS.format(numbers=self.pieces[self.shown]["numbers-at"])
+        return folded("numbers", "The numbers", body)
+
+    def _menus(self) -> str:
+        if len(self.cuts) < 2:
+            return ""
+        nodes, length = self.shown
+        sizes = dict.fromkeys(size for size, _ in self.cuts)
+        own = [one for size, one in self.cuts if size == nodes]
+        every = [own, *([one for at, one in self.cuts if at == size] for size in sizes)]
+        return MENUS.format(
+            lengths="".join(
+                _option(one, in_words(one), one == length, one not in own)
+                for one in in_order(every)
+            ),
+            sizes="".join(_option(str(one), f"{one} machines", one == nodes) for one in sizes),
+            uncut="" if any(cut.length for cut in self.cuts.values()) else " hidden",
+            hidden=" hidden" if len(sizes) < 2 else "",
+        )
+
+    def _data(self) -> str:
+        """What the menus put in place of what is shown."""
+        if len(self.cuts) < 2:
+            return ""
+        by_size: dict[int, dict[str, Any]] = {}
+        for (nodes, length), pieces in self.pieces.items():
+            at = by_size.setdefault(nodes, {"pieces": {"panels": pieces["panels"]}, "lengths": {}})
+            own = {name: piece for name, piece in pieces.items() if name != "panels"}
+            at["lengths"][length] = {"said": in_words(length), "pieces": own}
+        return embedded("cuts", by_size)
+
+
+def in_order(lists: Sequence[Sequence[str]]) -> list[str]:
+    """All lengths of the cut that some size has, the shortest first; named ones come last."""
+    lengths = dict.fromkeys(one for own in lists for one in own)
+    measured = [one for one in lengths if one[:1].isdigit()]
+    return [*sorted(measured, key=duration_us), *(one for one in lengths if one not in measured)]
+
+
+def _option(value: str, said: str, chosen: bool, missing: bool = False) -> str:
+    """`missing`: was not measured there, and cannot be chosen."""
+    state = " selected" * chosen + " disabled" * missing
+    return f"<option value='{escape(value)}'{state}>{escape(said)}</option>"
+
+
+def answer(rows: Sequence[Row], manifest: Mapping[str, Any]) -> Answer:
+    """The answer of a sweep at every length of the cut and every size. `rows`: tidied."""
+    shown = opens_with(manifest, rows)
+    sizes, deadline_us, alone = every_cut(rows), deadline_of(manifest), len(labels(rows)) == 1
+    cuts: dict[tuple[int, str], Cut] = {}
+    pieces: dict[tuple[int, str], dict[str, str]] = {}
+    for nodes, lengths in sizes.items():
+        step = -(-len(lengths) * len(sizes) // MOST_CUTS)
+        kept = [one for i, one in enumerate(lengths) if not i % step or (nodes, one) == shown]
+        own = [cut_at(rows, nodes, one, deadline_us) for one in kept]
+        drawn = "".join(by_length(own)) if len(own) > 1 else ONE_LENGTH
+        for length, cut in zip(kept, own):
+            at = [row for row in rows if (row["nodes"], row["duration"]) == (nodes, length)]
+            cuts[nodes, length] = cut
+            pieces[nodes, length] = {
+                **_pieces_of(cut, at_each_size(rows, length, deadline_us) if alone else ()),
+                "numbers-at": numbers(at, cut),
+                "panels": drawn,
+            }
+    return Answer(cuts, pieces, shown)
+
+
+def _pieces_of(cut: Cut, sizes: Sequence[Cut]) -> dict[str, str]:
+    """The sentence, its proof and the figure."""
+    bold, proof = headline(cut, sizes)
+    first, others = draw_narrow(cut, PAGE)
+    return {
+        "heading": escape(bold),
+        "proof": "".join(f"<span>{escape(line)}</span>" for line in proof.splitlines()),
+        "dots": draw_cut(cut, True, PAGE, titled=False),
+        "dots-narrow": first + OTHERS.format(others=others) * bool(others),
+    }

@@ -1,0 +1,110 @@
+"""The sections that every page of a sweep has: a figure with its words, what was run, and what each
+measure means.
+
+Decides: what stands around a figure.
+May not know: how figures are drawn, in which order sections stand.
+"""
+
+from __future__ import annotations
+
+import html
+import json
+from collections.abc import Mapping, Sequence
+from typing import Any
+
+from capray.report.figures.interactive.sweep_figures import length_axis
+from capray.report.pages.figure_html import figure_as_html, narrowed
+from capray.report.pages.html import folded, plot
+from capray.report.pages.labels_and_captions import CAPTIONS, DEFINITIONS, definition_of
+from capray.report.plot_series import Row, tidy
+
+CAPTION = """
+<p class=caption>{text}</p>
+<p class=caption>Its numbers: <a href='#trials' data-rows="{rows}">its rows in the table</a>;
+defined as: {links}. A click on a point shows its trials.</p>"""
+
+RUN = """
+<section id=run><h2>Run it again</h2>{command}{replay}
+<details><summary>What was run</summary><dl class=run>{items}</dl></details>
+<details><summary>The whole scenario</summary><pre>{spec}</pre></details></section>"""
+COMMAND = "<div class=copied><pre>{command}</pre><button data-copy>copy</button></div>"
+REPLAY = """
+<p>Every run can be replayed to the same bytes: a click on it in <a href='#trials'>the table</a>
+shows the command.</p>"""
+
+MEANINGS = """
+<p>A column is a measure's name, then phase (<code>before</code>, <code>during</code>,
+<code>after</code> the fault), side (<code>majority</code>, <code>minority</code>,
+<code>largest</code>) and kind (<code>read</code>, <code>write</code>) as far as it is narrowed, the
+unit last: <code>availability_during_minority_write</code>. What was not measured, or has no meaning
+there, is null, never 0. A point is the mean over seeds with its 95 % interval: Student's t, from 20
+trials on a BCa bootstrap, Wilson's for shares of trials; operations of one trial fail together and
+are not independent, so intervals are over seeds only. Intervals of shares are cut off at 0 and
+1.</p>
+<div class=scroll><table><thead><tr><th>measure</th><th>from</th><th>definition</th><th>source</th>
+</tr></thead><tbody>{lines}</tbody></table></div>"""
+KINDS = {
+    "H": "history and faults alone",
+    "V": "versions that replicas applied",
+    "C": "the run's counters and placement",
+}
+
+
+def figure_section(name: str, figure: Mapping[str, Any], fold: bool = False) -> str:
+    """A figure with its heading and caption, folded if asked for."""
+    titled = figure["layout"]["title"]["text"]
+    drawn = figure_as_html(name, figure)[1] if titled else plot(name, figure, narrowed(figure))
+    body = drawn + caption(name)
+    heading = CAPTIONS[name].heading
+    if fold:
+        return folded(name, heading, body)
+    return f"<section id={name}><h2>{html.escape(heading)}</h2>{body}</section>"
+
+
+def caption(name: str) -> str:
+    """How to read a figure, and where its numbers and their definitions are."""
+    own = CAPTIONS[name]
+    wanted = json.dumps({"columns": own.columns, "figure": f"fig-{name}"})
+    defined = dict.fromkeys(one.measure for column in own.columns if (one := definition_of(column)))
+    return CAPTION.format(
+        text=html.escape(own.text),
+        rows=html.escape(wanted, quote=True),
+        links=", ".join(f"<a href='#def-{measure}'>{measure}</a>" for measure in defined),
+    )
+
+
+def run_section(rows: Sequence[Row], manifest: Mapping[str, Any]) -> str:
+    """What the manifest says, and which cuts there were."""
+    first = ("name", "digest", "kind", "engine", "version")
+    known = {name: manifest[name] for name in first if manifest.get(name)} | {"trials": len(rows)}
+    for name, value in manifest.items():
+        plain = isinstance(value, (str, int, float)) and value != ""
+        if plain and name not in {*first, "command", "trials", "format"}:
+            known[name] = value
+    filled = tidy(rows)
+    shapes = dict.fromkeys(row["shape"] for row in filled if row["shape"] != "none")
+    known["lengths of the cut"] = ", ".join(length_axis(filled).values)
+    known["shapes of the cut"] = ", ".join(shapes) or "none"
+    untouched = sum(row.get("fault_touched_nothing") is True for row in rows)
+    if untouched:
+        known["warning"] = f"in {untouched} trials some fault touched no message: it tested nothing"
+    plain_text = ((html.escape(str(name)), html.escape(str(one))) for name, one in known.items())
+    items = "".join(f"<dt>{name}</dt><dd class='{name}'>{said}</dd>" for name, said in plain_text)
+    spec = json.dumps(manifest.get("spec", {}), indent=1, ensure_ascii=False)
+    command = html.escape(str(manifest.get("command") or ""))
+    return RUN.format(
+        command=COMMAND.format(command=command) if command else "",
+        replay=REPLAY if len(rows) > 1 else "",
+        items=items,
+        spec=html.escape(spec),
+    )
+
+
+def definitions_section() -> str:
+    """Every measure, folded."""
+    lines = "".join(
+        f"<tr id='def-{one.measure}'><td><code>{one.measure}</code></td><td>{KINDS[one.of]}</td>"
+        f"<td>{html.escape(one.text)}</td><td>{html.escape(one.source)}</td></tr>"
+        for one in DEFINITIONS
+    )
+    return folded("definitions", "What the words mean", MEANINGS.format(lines=lines))

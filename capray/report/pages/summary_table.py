@@ -1,0 +1,88 @@
+"""The numbers of a sweep at one length of the cut and one size: a line a store. Five columns are
+seen; the other measures are folded below them.
+
+Decides: which columns, and how numbers are written.
+May not know: figures, how anything is measured.
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Sequence
+from html import escape
+
+from capray.report.figures.interactive.style import brief, of_trials
+from capray.report.pages.labels_and_captions import Measured, definition_of, numbers_of
+from capray.report.partition_summary import Cut, Store
+from capray.report.plot_series import Estimate, Row, best_estimate
+from capray.report.prose.headline import what_broke
+
+SEEN = (  # of these columns, those that were measured
+    "availability_during",
+    "stale_share_ordered_during",
+    "stale_share_during",
+    "lost_writes",
+    "convergence_us",
+)
+WHOLE = """<p>{said}. Mean over seeds, and below it its 95% interval where seeds differ; a dash: not
+measured, or it never happened.</p>{seen}{others}"""
+TABLE = """<div class=scroll><table class=summary><thead><tr><th>database</th>{head}</tr></thead>
+<tbody>{lines}</tbody></table></div>"""
+TRUTH = "<th class=n><a href='#def-linearizable'>told one truth</a></th>"
+OTHERS = "<details><summary>{count} more measures</summary>{table}</details>"
+
+
+def numbers(rows: Sequence[Row], cut: Cut) -> str:
+    """`rows`: the trials of that cut."""
+    columns = numbers_of(rows)
+    seen = [one for one in columns if one.column in SEEN]
+    others = [one for one in columns if one not in seen]
+    more = OTHERS.format(count=len(others), table=_table(rows, cut, others, truth=False))
+    return WHOLE.format(
+        said=escape(f"With {what_broke(cut)}"),
+        seen=_table(rows, cut, seen, truth=True),
+        others=more if others else "",
+    )
+
+
+def _table(rows: Sequence[Row], cut: Cut, columns: Sequence[Measured], truth: bool) -> str:
+    """`truth`: with a column that says in how many runs one truth was told."""
+    head = "".join(f"<th class=n>{_heading(one)}</th>" for one in columns)
+    lines = []
+    for store in cut.stores:
+        own = [row for row in rows if row["label"] == store.label]
+        told = [f"<td class=n>{_truth(store, cut, own)}</td>"] if truth else []
+        cells = [_estimated(best_estimate(own, one.column), one.how, own) for one in columns]
+        exact = f"<small>{escape(store.label)}</small>" if store.label != store.name else ""
+        shown = "".join([*told, *(f"<td class=n>{cell}</td>" for cell in cells)])
+        lines.append(f"<tr><td class=w>{escape(store.name)}{exact}</td>{shown}</tr>")
+    return TABLE.format(head=TRUTH * truth + head, lines="".join(lines))
+
+
+def _heading(one: Measured) -> str:
+    """What a column is called, with a link to its definition where it has one."""
+    definition = definition_of(one.column)
+    if definition is None:
+        return escape(one.title)
+    return f"<a href='#def-{definition.measure}'>{escape(one.title)}</a>"
+
+
+def _truth(store: Store, cut: Cut, own: Sequence[Row]) -> str:
+    """`8 of 8 runs`, with a link to them; of those that have a verdict."""
+    verdicts = [row.get("linearizable") for row in own]
+    told, known = verdicts.count("valid"), verdicts.count("valid") + verdicts.count("invalid")
+    said = f"{told} of {known} runs" if known else f"{len(own)} runs, not known"
+    length = str(own[0]["duration"])
+    wanted = {"pick": {"label": store.label, "nodes": str(cut.nodes), "duration": length}}
+    return f"<a href='#trials' data-rows='{escape(json.dumps(wanted))}'>{said}</a>"
+
+
+def _estimated(estimate: Estimate | None, how: str, rows: Sequence[Row]) -> str:
+    """A mean, below it its interval (none where all seeds agree), and of how many trials it is
+    where others have no value."""
+    if estimate is None:
+        return "\N{EN DASH}"
+    mean, _, interval = brief(estimate, how).partition(" [")
+    below = [f"[{interval}"] if interval else []
+    below += [] if estimate.trials == len(rows) else [f"in {of_trials(estimate, rows)}"]
+    return escape(mean) + "".join(f"<br><span class=ci>{escape(text)}</span>" for text in below)

@@ -1,0 +1,256 @@
+"""A sweep's table and a few of its trials -> one page that opens offline: the answer first, then
+what it was made of.
+
+Decides: the order of the page's sections, and how large it may be.
+May not know: how trials are run, how figures are drawn. The page stays under 10 MB: plotly.js once
+(2 MB as it is packed), the table within table.TABLE_BYTES (what does not fit is named, and is in
+table.parquet), single trials within single.TRIAL_BYTES; both packed to a third of that or less.
+"""
+
+from __future__ import annotations
+
+import html
+from collections import Counter
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from pathlib import Path
+from typing import Any
+
+from capray.record.record import Record
+from capray.report.cap_points import LARGEST
+from capray.report.figures.interactive import sweep_figures as plots
+from capray.report.figures.interactive.measure_vs_setting import against_settings
+from capray.report.figures.interactive.outage_vs_timeout import asks_for_times, times_figure
+from capray.report.figures.static.by_duration import what_copies_allow
+from capray.report.pages.figure_html import figure_as_html
+from capray.report.pages.first_screen import Answer, answer
+from capray.report.pages.html import INSIDE, LESSON, Status, folded, plot, write_page
+from capray.report.pages.labels_and_captions import CAPTIONS
+from capray.report.pages.sections import caption, definitions_section, figure_section, run_section
+from capray.report.pages.theory_section import theorem_section
+from capray.report.pages.trial_section import single_section
+from capray.report.pages.trial_table import COORDINATES, FIRST, MOST_ROWS, points, trials_table
+from capray.report.partition_summary import Cut, at_each_size, opens_with
+from capray.report.plot_series import BROKE, Row, deadline_of, labels, narrow, ordered, tidy
+from capray.report.prose.sweep_faults import own_faults
+from capray.report.prose.trial_faults import Asked
+from capray.sweep.grid import plain_names
+from capray.theme import database_name
+
+DRAWN_FROM = (  # what figures, sentences and tables read of a row, beside who was served
+    *("key", "policy", "record", "duration_us", "fault_touched_nothing", "linearizable"),
+    *COORDINATES,
+    *FIRST,
+    *LARGEST,
+)
+
+
+NEW = f"""<li><a href={LESSON}>New to this? Play the lesson</a>
+<span>one seat, two people, two minutes</span>"""
+BY = "<section id=by-{i}><h2>By {name}</h2>{drawn}</section>"
+LINKS = {  # from the first screen to a section
+    "times": "How long the cut was felt",
+    "by-0": "By setting",
+    "longer": "Longer and shorter cuts",
+    "single": "One database, second by second",
+    "theorem": "The theorem",
+    "numbers": "The numbers",
+    "trials": "Every run",
+    "run": "Run it again",
+}
+
+
+def write_report(
+    rows: Sequence[Row],
+    manifest: Mapping[str, Any],
+    trials: Sequence[tuple[str, Record]],
+    path: Path,
+    own: Sequence[tuple[str, str]] = (),
+    notes: Sequence[str] = (),
+    at_last: Callable[[], Mapping[str, Any]] | None = None,
+    asked: Sequence[Asked] = (),
+) -> None:
+    """Write the page. `rows` is the sweep's table, `manifest` what its directory says about it,
+    `trials` single records to draw, with titles; `own` figures of the script that asked for the
+    sweep, by name, as plotly's JSON; `notes` what must be known of the faults in `trials`, `asked`
+    what the scenarios say of them;
+    `at_last` gives the manifest once more when all else is drawn, with the digest. Rows that are
+    many are read one by one (twice), and only what the figures are drawn from is kept of each."""
+    deadline_us, names = deadline_of(manifest), variants_of(manifest)
+    if len(rows) > MOST_ROWS:
+        means = ordered(points(rows, manifest), names)
+        table = trials_table(means, manifest, deadline_us, len(rows))
+        rows = ordered(narrow(rows, DRAWN_FROM), names)
+    else:
+        rows = ordered(rows, names)
+        table = trials_table(rows, manifest, deadline_us)
+    tidied = tidy(with_names(rows, manifest))
+    answered = answer(tidied, manifest)
+    further = plots.further_figures(tidied, answered.shown)
+    sections = {
+        **_first(tidied, manifest, answered),
+        "single": single_section(
+            _named(trials, manifest), notes=notes, asked=asked, among=_among(rows)
+        ),
+        "theorem": theorem_section(tidied, manifest, answered.shown),
+        "numbers": answered.numbers(),
+        **{name: figure_section(name, figure, fold=True) for name, figure in further.items()},
+        "allowed": _allowed(tidied, answered),
+        "trials": table,
+        "definitions": definitions_section(),
+        "run": run_section(rows, manifest if at_last is None else at_last()),
+    }
+    _write(path, answered, sections, rows, manifest, own)
+
+
+def write_early_report(
+    rows: Sequence[Row],
+    manifest: Mapping[str, Any],
+    trials: Sequence[tuple[str, Record]],
+    path: Path,
+    status: Status,
+) -> None:
+    """Write the page of a sweep that is not complete: the answer so far, cheap to draw."""
+    rows = ordered(rows, variants_of(manifest))
+    tidied = tidy(with_names(rows, manifest))
+    answered = answer(tidied, manifest)
+    sections = {
+        **_first(tidied, manifest, answered),
+        "single": single_section(trials, light=True),
+        "numbers": answered.numbers(),
+        "run": run_section(rows, manifest),
+    }
+    _write(path, answered, sections, rows, manifest, (), status)
+
+
+def _among(rows: Sequence[Row]) -> dict[str, int]:
+    """How many runs the point of each trial has, by the digest of its record."""
+    places = [(row.get("label"), row.get("nodes"), row.get("duration")) for row in rows]
+    runs = Counter(places)
+    return {str(row.get("record")): runs[place] for row, place in zip(rows, places)}
+
+
+def _first(tidied: Sequence[Row], manifest: Mapping[str, Any], answered: Answer) -> dict[str, str]:
+    """What follows the first screen: the figure that a sweep over time-outs asks for, and what
+    becomes of each store as the cut gets longer."""
+    at = [row for row in tidied if (row["nodes"], row["duration"]) == answered.shown]
+    swept = {
+        f"by-{i}": BY.format(i=i, name=html.escape(name), drawn=plot(f"by-{i}", figure))
+        for i, (name, figure) in enumerate(against_settings(at).items())
+    }
+    sections = {**swept, "longer": answered.longer()}
+    deadline_us = deadline_of(manifest)
+    times = times_figure(tidied, deadline_us) if asks_for_times(manifest) else None
+    return sections if times is None else {"times": figure_section("times", times), **sections}
+
+
+def _allowed(tidied: Sequence[Row], answered: Answer) -> str:
+    """What ring and cut allow; empty where each machine has every copy."""
+    nodes, _ = answered.shown
+    lengths = [length for size, length in answered.cuts if size == nodes]
+    own = [row for row in tidied if row["nodes"] == nodes]
+    drawn = "".join(what_copies_allow(own, lengths))
+    if not drawn:
+        return ""
+    body = f"<div class=panels>{drawn}</div>{caption('allowed')}"
+    return folded("allowed", CAPTIONS["allowed"].heading, body)
+
+
+def _write(
+    path: Path,
+    answered: Answer,
+    sections: Mapping[str, str],
+    rows: Sequence[Row],
+    manifest: Mapping[str, Any],
+    own: Sequence[tuple[str, str]],
+    status: Status | None = None,
+) -> None:
+    """`own`: where a script's figures answer, they stand first, under the first one's title."""
+    drawn = [figure_as_html(f"own-{i}", text) for i, (_, text) in enumerate(own)]
+    heading = drawn[0][0] if drawn else ""
+    figures = "".join(figure for _, figure in drawn)
+    there = [
+        f"<li><a href='#{name}'>{link}</a><span>{INSIDE[name]}</span>"
+        for name, link in LINKS.items()
+        if sections.get(name)
+    ]
+    if (path.parent / LESSON).exists():
+        there.insert(0, NEW)
+    first = answered.first(f"<ul class=on>{''.join(there)}</ul>", heads=not heading)
+    write_page(
+        path,
+        f"capray: {manifest.get('name', 'report')}",
+        _kicker(rows, manifest),
+        [],
+        [
+            *([f"<section id=own>{figures}</section>"] if drawn else []),
+            first,
+            *(text for text in sections.values() if text),
+        ],
+        heading or answered.sentence,
+        status,
+    )
+
+
+def _kicker(rows: Sequence[Row], manifest: Mapping[str, Any]) -> str:
+    """`9 set-ups of 4 databases, 1,224 runs`."""
+    setups = len(labels(tidy(rows)))
+    databases = len({row.get("policy", row.get("label")) for row in rows})
+    counted = ((setups, "set-up"), (databases, "database"), (len(rows), "run"))
+    one, other, runs = (f"{count:,} {what}{'s' * (count != 1)}" for count, what in counted)
+    note = f", note: {manifest['read as']}" if manifest.get("read as") else ""
+    return html.escape(f"{one} of {other}, {runs}{note}")
+
+
+def shown_cut(rows: Sequence[Row], manifest: Mapping[str, Any]) -> Cut:
+    """The databases at the size and the length of the cut that a sweep's page opens with."""
+    return shown_cuts(rows, manifest)[0]
+
+
+def shown_cuts(rows: Iterable[Row], manifest: Mapping[str, Any]) -> tuple[Cut, list[Cut]]:
+    """The same, and that cut in clusters of each size."""
+    tidied = tidy(with_names(ordered(narrow(rows, DRAWN_FROM), variants_of(manifest)), manifest))
+    nodes, length = opens_with(manifest, tidied)
+    sizes = at_each_size(tidied, length, deadline_of(manifest))
+    return next(cut for cut in sizes if cut.nodes == nodes), sizes
+
+
+def with_names(rows: Sequence[Row], manifest: Mapping[str, Any]) -> list[Row]:
+    """The rows with what their stores are called in clusters of their size, where that tells them
+    apart; and with what broke beside the cut."""
+    names, broke = {}, own_faults(manifest)
+    for nodes in {row.get("nodes") or 0 for row in rows}:
+        by_label = _names(manifest, nodes)
+        called = list(by_label.values())
+        names[nodes] = {label: name for label, name in by_label.items() if called.count(name) == 1}
+
+    def named(row: Row) -> Row:
+        label, nodes = str(row.get("label")), row.get("nodes") or 0
+        place = label, nodes, str(row.get("duration"))
+        words = {"name": names[nodes].get(label), BROKE: broke.get(place)}
+        more = {column: said for column, said in words.items() if said}
+        return row | more if more else row
+
+    return list(map(named, rows))
+
+
+def _names(manifest: Mapping[str, Any], nodes: int) -> dict[str, str]:
+    """What the stores of a sweep, or of a single run, are called in clusters of so many nodes."""
+    ran = (manifest.get("spec") or {}).get("scenario") if manifest.get("kind") == "run" else None
+    if not isinstance(ran, dict) or not isinstance(policy := ran.get("policy"), str):
+        return plain_names({"kind": "", **manifest}, nodes)
+    return {policy: database_name(policy, ran.get("settings") or {}, nodes)}
+
+
+def _named(
+    trials: Sequence[tuple[str, Record]], manifest: Mapping[str, Any]
+) -> list[tuple[str, Record]]:
+    """Single records with their stores' plain names as titles."""
+    return [(_names(manifest, record.nodes).get(title, title), record) for title, record in trials]
+
+
+def variants_of(manifest: Mapping[str, Any]) -> list[str]:
+    """The labels of a sweep's variants, in its order; empty for anything else."""
+    spec = manifest.get("spec") or {}
+    if any(isinstance(one, dict) and one.get("over") for one in spec.get("grids") or ()):
+        return list(plain_names(dict(manifest), 0))  # a line for each value
+    return [str(one.get("label")) for one in spec.get("variants") or () if isinstance(one, dict)]

@@ -1,0 +1,122 @@
+"""The theorem, held against what was measured: the plane of consistency and availability, and what
+theory expects of each store. A folded section of the page.
+
+Decides: what is said of the theorem, and which measured numbers stand beside what was expected. The
+expectations themselves are the sweep's (a variant's `note`).
+May not know: how the figures are drawn.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from html import escape
+from typing import Any
+
+from capray.report.cap_points import counterexamples
+from capray.report.figures.interactive.cap_plane import NARROW, WIDE, plane
+from capray.report.figures.interactive.style import brief, of_trials
+from capray.report.pages.figure_html import figure_as_html
+from capray.report.pages.html import folded
+from capray.report.pages.sections import caption
+from capray.report.plot_series import (
+    Estimate,
+    Row,
+    best_estimate,
+    deadline_of,
+    partitioned,
+    share_linearizable,
+)
+
+EXPECTED = """
+<h3>What theory expects, and what was measured</h3>
+<p>On {nodes} machines, cut for {length}; mean over seeds [95% interval; none where all seeds
+agree].</p><dl class=theory>{lines}</dl>"""
+NOT_TESTED = """
+<p class=check>No run had a cut longer than a client waits: the theorem was not put to the test.</p>"""
+HOLDS = """<p class=check>Of {groups} databases and sizes, cut {trials} times for longer than a client
+waits, none answered everybody and told one truth.</p>"""
+BROKEN = """<p class='check bad'>Answered everybody and told one truth, although cut: {names}. The
+theorem allows that only where the cut kept no client from the copies that it needs: look at what the cut
+touched.</p>"""
+MEASURED = (
+    ("answered on the smaller side", "availability_during_minority", "share"),
+    ("on the larger one", "availability_during_majority", "share"),
+    ("reads out of date during the cut", "stale_share_ordered_during", "share"),
+    ("writes answered ok and lost", "lost_writes", "count"),
+    ("never visible", "never_visible_writes", "count"),
+    ("conflicting pairs", "conflicts", "count"),
+    ("all copies alike after heal", "convergence_us", "us"),
+)
+
+
+def theorem_section(
+    tidied: Sequence[Row], manifest: Mapping[str, Any], shown: tuple[int, str]
+) -> str:
+    """`shown`: the cluster size and the length of the cut that the page speaks of."""
+    nodes, length = shown
+    deadline_us = deadline_of(manifest)
+    of_size = [row for row in tidied if row["nodes"] == nodes]
+    drawn = [row for row in of_size if not row["duration_us"] or row["duration"] == length]
+    wide = plane(drawn, deadline_us, WIDE)
+    parts = []
+    if wide is not None:
+        narrow = plane(drawn, deadline_us, NARROW)
+        parts += [figure_as_html("signature", wide, narrow)[1], caption("signature")]
+    parts.append(theorem(tidied, deadline_us))
+    own = [row for row in tidied if (row["nodes"], row["duration"]) == (nodes, length)]
+    parts.append(expectations(own, manifest))
+    return folded("theorem", "The theorem", "".join(parts))
+
+
+def theorem(tidied: Sequence[Row], deadline_us: int) -> str:
+    """What the theorem says, held against the rows."""
+    cut = partitioned(tidied, deadline_us)
+    if not cut:
+        return NOT_TESTED
+    if against := counterexamples(tidied, deadline_us):
+        return BROKEN.format(names=escape(", ".join(against)))
+    groups = len({(row["label"], row["nodes"]) for row in cut})
+    return HOLDS.format(groups=groups, trials=f"{len(cut):,}")
+
+
+def expectations(rows: Sequence[Row], manifest: Mapping[str, Any]) -> str:
+    """One paragraph a variant: what is expected and why, then its numbers. `rows`: of one size and
+    one length of the cut. Empty where no variant carries a note."""
+    spec = manifest.get("spec") or {}
+    notes = [
+        (str(one["label"]), str(one["note"])) for one in spec.get("variants", ()) if one.get("note")
+    ]
+    if not notes or not rows or not rows[0]["duration_us"]:
+        return ""
+    lines = []
+    for label, note in notes:
+        own = [row for row in rows if row["label"] == label]
+        numbers_told = [
+            f"{text} {brief(value, how)}{some_of(value, own)}"
+            for text, column, how in MEASURED
+            if (value := best_estimate(own, column)) is not None
+        ]
+        if (linear := share_linearizable(own)) is not None:
+            numbers_told.append(f"runs that told one truth {brief(linear)}")
+        numbers = (
+            f"<br><span class=note>Measured: {escape('; '.join(numbers_told))}; "
+            f"{len(own)} runs.</span>"
+            if own
+            else ""
+        )
+        lines.append(f"<dt>{escape(label)}</dt><dd>{_marked(note)}{numbers}</dd>")
+    return EXPECTED.format(nodes=rows[0]["nodes"], length=rows[0]["duration"], lines="".join(lines))
+
+
+def some_of(value: Estimate, rows: Sequence[Row]) -> str:
+    """` (in 3 of 8 trials)` where the others have no value: a mean over the trials that got there,
+    and so said; else nothing."""
+    return "" if value.trials == len(rows) else f" (in {of_trials(value, rows)})"
+
+
+def _marked(note: str) -> str:
+    """A note with its two halves told apart: what theory says, how it came out."""
+    text = escape(note)
+    for words in ("Theory", "As built", "So it is"):
+        text = text.replace(words, f"<b>{words}</b>", 1)
+    return text

@@ -1,0 +1,1 @@
+"""Describe results in sentences. The terminal and the HTML reports use the same sentences."""

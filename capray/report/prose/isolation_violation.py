@@ -1,0 +1,120 @@
+"""Why transactions are not isolated, in words: who read and wrote what, and why each must come
+before the next.
+
+Decides: which steps are shown, and what is said of each transaction.
+May not know: how a circle is found, how this is printed or drawn.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Mapping, Sequence
+from typing import Any
+
+from capray.checkers.transactions.anomalies import REAL_TIME, RW, SESSION, WR, WW
+from capray.checkers.transactions.micro_ops import APPEND, READ, Step, steps_of, verb_of
+from capray.checkers.value_equality import canonical
+from capray.checkers.verdict import Evidence, Link
+from capray.record.record import Operation
+from capray.report.prose.requests import Told, requests_of, shown, who
+
+MOST_SHOWN = 8  # transactions
+_MOST_STEPS = 4  # of one
+_TAIL = 4  # elements of a list
+_BEFORE = {
+    RW: "did not see {other}'s {write} {key}",
+    WR: "{other} saw its {write} {key}",
+    WW: "{other}'s {write} {key} came after its own",
+    SESSION: "its client asked {other} later",
+    REAL_TIME: "ended before {other} began",
+}
+# What is said of the guilty transaction, and of the other one.
+_FOUND = {
+    "garbage read": ("nobody wrote {value}", ""),
+    "duplicate write": ("found {value} twice", "appended {value} once"),
+    "aborted read": ("saw {value}", "was refused"),
+    "intermediate read": ("saw {value}, and not what followed", "went on after {value}"),
+    "dirty update": ("built on it", "was refused"),
+    "future read": ("read {value} before it wrote it", ""),
+    "two orders": ("saw another order", "has one order"),
+    "missed own write": ("did not find its own write", ""),
+    "non-repeatable read": ("found something else the second time", ""),
+}
+
+
+def tell_transactions(
+    ops: Sequence[Operation],
+    evidence: Evidence,
+    strongest: str,
+    names: Mapping[int, str] = {},
+    timed: bool = True,
+) -> Told:
+    """An anomaly in words. `strongest`: the level that holds; `names`: of processes; `timed`:
+    whether the times are times."""
+    circle = evidence.circle
+    places = [link.before for link in circle] or _taking_part(ops, evidence)
+    labels = {at: f"T{number}" for number, at in enumerate(places, 1)}
+    remarks = {link.before: _before(ops, link, labels) for link in circle[:MOST_SHOWN]}
+    guilty = {link.before for link in circle if link.why == RW} or set(evidence.offending)
+    if evidence.anomaly in _FOUND:
+        said = _FOUND[evidence.anomaly]
+        remarks = {at: said[at not in guilty].format(value=shown(evidence.value)) for at in places}
+    some = places[:MOST_SHOWN]
+    requests = requests_of(ops, some, remarks, guilty, names, timed)
+    for number, at in enumerate(some):
+        keys = {str(link.key) for link in circle if at in link[:2]} | {str(evidence.key)}
+        steps, name = _steps(ops[at], keys, evidence), f"{labels[at]} {who(ops[at], names)}"
+        line = f"{name} {'; '.join(steps)}"
+        requests[number] = requests[number]._replace(asked=line, parts=(name, *steps))
+    more = f" The first {len(some)} of {len(places):,} are shown." * (len(places) > len(some))
+    first = next((number for number, at in enumerate(some) if at in guilty), 0)
+    return Told(
+        f"{evidence.problem}.", _holds(strongest) + more, requests, first, circle=len(circle)
+    )
+
+
+def _taking_part(ops: Sequence[Operation], evidence: Evidence) -> list[int]:
+    """The guilty ones, and the latest of the others, in the order of time."""
+    others = sorted({*evidence.operations} - {*evidence.offending}, key=lambda at: -ops[at].invoke)
+    return sorted([*evidence.offending, *others][:MOST_SHOWN], key=lambda at: ops[at].invoke)
+
+
+def _holds(strongest: str) -> str:
+    if strongest in ("none", "unknown"):
+        return "No level holds." if strongest == "none" else "No level is known to hold."
+    return f"{strongest.replace('-', ' ').capitalize()} holds."
+
+
+def _before(ops: Sequence[Operation], link: Link, labels: Mapping[int, str]) -> str:
+    """Why a transaction comes before the next."""
+    steps = steps_of(ops[link.before if link.why == WR else link.after])
+    appends = any(verb_of(step) == APPEND and canonical(step[1]) == link.key for step in steps)
+    write = "append to" if appends else "write of"
+    return _BEFORE[link.why].format(other=labels[link.after], write=write, key=_key(link.key))
+
+
+def _steps(op: Operation, keys: Collection[str], evidence: Evidence) -> list[str]:
+    """The steps that touch these keys; the first where none does."""
+    steps = [step for step in steps_of(op) if op.type == "ok" or verb_of(step) != READ]
+    some = [step for step in steps if str(canonical(step[1])) in keys] or steps
+    told = list(dict.fromkeys(_step(step, evidence.value) for step in some))
+    return told[:_MOST_STEPS] + ["\u2026"] * (len(told) > _MOST_STEPS)
+
+
+def _step(step: Step, wanted: Any) -> str:
+    key, verb, value = _key(step[1]), verb_of(step), step[2] if len(step) > 2 else None
+    if verb != READ:
+        return (
+            f"appends {shown(value)} to {key}"
+            if verb == APPEND
+            else f"writes {key} = {shown(value)}"
+        )
+    if not isinstance(value, list) or len(value) <= _TAIL:
+        return f"reads {key}: {shown(value)}"
+    end = max(_TAIL, len(value) - value[::-1].index(wanted)) if wanted in value else len(value)
+    around = "\u2026, " * (end > _TAIL) + shown(value[end - _TAIL : end])
+    return f"reads {key}: {around}" + ", \u2026" * (end < len(value))
+
+
+def _key(key: Any) -> str:
+    """A key that is a number would be taken for a value."""
+    return "it" if key is None else f"key {key}" if isinstance(key, int) else shown(key)

@@ -1,0 +1,75 @@
+"""Why a log did not keep what it should, in words: which record, and what was said of its place.
+
+Decides: which requests are shown, what is said of each.
+May not know: how a log is judged, how this is printed or drawn.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+
+from capray.checkers.append_only_logs import (
+    GONE,
+    LOST,
+    MOVED,
+    ORDER,
+    REFUSED,
+    TWICE,
+    UNKNOWN,
+    UNSENT,
+    Fault,
+    offset_of,
+    partitions,
+    worst_of,
+)
+from capray.checkers.value_equality import canonical
+from capray.record.record import Operation
+from capray.report.prose.violation import Told, answered, requests_of, shown
+
+# what a log would have done that keeps what it is told
+_ONE_LOG = {
+    LOST: "One log would have had {record}.",
+    GONE: "One log would have kept {record}.",
+    REFUSED: "One log would not have had {record}.",
+    UNSENT: "One log would not have had {record}.",
+    TWICE: "One log would have had {record} once.",
+    MOVED: "One log would have given each a place of its own.",
+    ORDER: "One log would have had {record} later.",
+}
+
+
+def tell_log(ops: Sequence[Operation], names: Mapping[int, str] = {}, timed: bool = True) -> Told:
+    """A log that did not keep what it should, in words. `names`: of processes; `timed`: whether the
+    times are times."""
+    judged = worst_of(partitions(ops).values())
+    assert judged is not None, "nothing is wrong with this log"
+    fault = judged.fault
+    about = ops[fault.at]
+    value = about.value if about.f == "append" else _at(about, fault.offset)
+    places = sorted(judged.partition.proof(fault), key=lambda i: (ops[i].invoke, i))
+    answers = {i: _answer(ops[i], value, fault) for i in places}
+    requests = requests_of(ops, places, answers, [fault.at], names, timed)
+    problem = f"{judged.problem[0].upper()}{judged.problem[1:]}."
+    one_log = _ONE_LOG[fault.how].format(record=shown(value))
+    return Told(problem, one_log, requests, places.index(fault.at))
+
+
+def _at(poll: Operation, offset: int) -> object:
+    """What a poll gave at an offset."""
+    return dict(poll.result)[offset]
+
+
+def _answer(op: Operation, value: object, fault: Fault) -> str:
+    """What somebody was told, as far as it is about the record with the fault."""
+    if op.f == "append":
+        said = "ok" if op.type == "ok" else answered(op)
+        where = f", at {offset_of(op)}" * (offset_of(op) != UNKNOWN)
+        return said + where + ", but lost" * (fault.how == LOST)
+    had = [offset for offset, one in op.result if canonical(one) == canonical(value)]
+    if had:
+        return f"{shown(value)} at {' and '.join(map(str, had))}"
+    behind = [(offset, one) for offset, one in op.result if offset >= fault.offset]
+    if not behind:
+        return f"nothing behind {max([offset for offset, _ in op.result], default='the beginning')}"
+    offset, other = min(behind, key=lambda one: one[0])
+    return f"{shown(other)} at {offset}"

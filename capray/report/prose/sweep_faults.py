@@ -1,0 +1,72 @@
+"""What a sweep breaks beside its cut, in words that follow "with": `2 of 5 machines without power
+for 20 s`.
+
+Decides: those words. They are read from what was asked, since a row does not hold its faults.
+May not know: what clients met.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+from typing import Any
+
+from capray.record.record import FaultWindow
+from capray.report.prose.trial_faults import words_of
+from capray.sweep.grid import points, sweep_of
+from capray.sweep.import_runs import runs_of
+from capray.sweep.partition_sides import side_sizes
+from capray.sweep.planned_faults import faults_asked
+from capray.theme import took
+
+Place = tuple[str, int, str]  # label, nodes, length of the cut
+
+
+def own_faults(manifest: Mapping[str, Any]) -> dict[Place, str]:
+    """The words for each point of a results directory that has such faults."""
+    return {place: in_words(faults, place[1]) for place, faults in _faults(manifest) if faults}
+
+
+def _faults(manifest: Mapping[str, Any]) -> Iterator[tuple[Place, Sequence[FaultWindow]]]:
+    if manifest.get("kind") == "recorded":
+        for run in runs_of(dict(manifest)):
+            others = [fault for fault in run.faults if fault.kind != "partition"]
+            yield (run.label, run.nodes, run.duration), others
+    elif manifest.get("kind") == "sweep":
+        sweep = sweep_of(dict(manifest))
+        for point in points(sweep):
+            place = point.variant.label, point.nodes, point.duration
+            yield place, faults_asked(sweep, point)
+
+
+def in_words(faults: Sequence[FaultWindow], nodes: int) -> str:
+    """Faults of one kind by whom they strike, others by their number."""
+    first, cuts = faults[0], any(fault.kind == "partition" for fault in faults)
+    if len({fault.kind for fault in faults}) > 1 or (cuts and len(faults) > 1):
+        return f"{len(faults):,} faults among {nodes} machines"
+    lengths = {None if fault.until is None else fault.until - fault.at for fault in faults}
+    length = lengths.pop() if len(lengths) == 1 else None
+    lasting = f" for {took(length)}" if length else ""
+    if cuts:
+        return parted(side_sizes(first.shape, nodes), nodes) + lasting
+    state = words_of(first).state.format(who=_who(faults, nodes), kind=first.kind.split(":")[-1])
+    in_turn = len({fault.at for fault in faults}) > 1
+    return state + lasting + ", one after another" * in_turn
+
+
+def _who(faults: Sequence[FaultWindow], nodes: int) -> str:
+    struck = {node for fault in faults for node in fault.nodes}
+    if not struck:
+        return f"some of {nodes} machines"
+    if min(struck) < 0:  # whoever leads then
+        others = f" and {len(struck) - 1} more" * (len(struck) > 1)
+        return f"the leader{others} of {nodes} machines"
+    return f"all {nodes} machines" if len(struck) == nodes else f"{len(struck)} of {nodes} machines"
+
+
+def parted(sides: Sequence[int], nodes: int) -> str:
+    """A cut: `2 of 5 machines cut off`. `sides`: as `side_sizes` has them."""
+    if len(sides) == 2:
+        return f"{sides[0]} of {nodes} machines cut off"
+    if not sides:
+        return f"some links between {nodes} machines cut"
+    return f"the network of {nodes} machines cut" + f" in {len(sides)} parts" * (len(sides) > 2)

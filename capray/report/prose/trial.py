@@ -1,0 +1,344 @@
+"""What one trial's clients met, in one sentence, with the rows that it takes its numbers from.
+
+Decides: what is said of a trial in the terminal, on its page and at the end of a story.
+May not know: how a trial is drawn, what a scenario asked for.
+
+The sentence has two parts: what broke, and what people met. Of the second the first that fits:
+wrong answers; beside machines that were down what the others answered; that everybody was served;
+who was not.
+"""
+
+from __future__ import annotations
+
+from bisect import bisect_right
+from collections.abc import Mapping, Sequence
+from itertools import pairwise
+from typing import NamedTuple
+
+from capray.measures.applications.bank_anomalies import harms
+from capray.measures.consistency.lost_updates import lost_updates
+from capray.measures.consistency.wrong_answers import (
+    LOST,
+    OLD,
+    Wrong,
+    tells_one_truth,
+    wrong_answers,
+)
+from capray.measures.inputs.history_columns import HistoryColumns, with_columns
+from capray.measures.inputs.phases import FAILED_KINDS, Calendar, due, is_ok, kind_of
+from capray.measures.inputs.trial_data import Observed
+from capray.measures.service.availability import boots, once_booted
+from capray.record.record import FaultWindow, Operation, Record
+from capray.report.prose.story import is_partial
+from capray.report.prose.trial_faults import MOST_PARTS, UNASKED, Asked, what_broke, words_of
+from capray.report.request_tallies import Request as Request  # noqa: PLC0414 (strips.py has it from here)
+from capray.report.request_tallies import Row, Rows, row_of
+from capray.theme import percent, took
+
+S = 1_000_000
+FEW = 0.03  # a smaller share of requests that fared otherwise is not told
+AROUND = 3  # requests before and after one that say with it how it went
+BRIEF = 3  # requests: a shorter phase is none, nor one of less than a fiftieth of the fault
+WELL = 0.95  # of requests: a side that answers so many is served
+NONE = 0.02  # of requests: one that answers no more answers nobody
+MARKS = {OLD: "stale", LOST: "lost"}
+MOST_SHOWN = 6  # faults of a figure
+MOST_NAMED = 3  # machines in a row's name
+BAD = ("stale", "missing", "lost")
+DOWN = (*FAILED_KINDS, "disk-full")  # nobody expects an answer of a machine that has one of these
+
+
+class Met(NamedTuple):
+    """What requests of one kind met on one side, from one second to another; `share`: of them, 1
+    where it was all, as far as a person would say."""
+
+    mark: str
+    since: float
+    until: float
+    share: float = 1.0
+
+    @property
+    def lasted(self) -> float:
+        """Seconds."""
+        return self.until - self.since
+
+    def said(self, what: str) -> str:
+        """`no answer for 23 s`; `47% out of date`."""
+        if self.share < 1:
+            return f"{percent(self.share)} {what}"
+        return f"{what} for {self.lasted:.{int(self.lasted < 1.5)}f} s"
+
+
+class Trial(NamedTuple):
+    """A record as its clients saw it. `groups`: the machines on each side of the first cut, the
+    smallest first, all in one where nothing was parted; `fault`: the one that is drawn, None for
+    none; `broke`: all that broke, in words; `truth`: whether one copy could have said all that
+    clients were told, null where nobody knows."""
+
+    requests: list[Request]
+    groups: list[tuple[int, ...]]
+    fault: FaultWindow | None
+    end: float
+    wrong: Mapping[int, Wrong]  # answers that were ok and wrong, by their positions in the history
+    broke: str
+    rows: Rows
+    truth: bool | None
+    others: tuple[FaultWindow, ...] = ()  # further faults, as many as a figure shows
+    harm: str = ""  # the worst that transactions did
+
+    @property
+    def partial(self) -> bool:
+        """Whether machines of different sides still reach each other."""
+        fault = self.fault  # a real store's history does not name links
+        return fault is not None and bool(fault.blocked) and is_partial(fault)
+
+    @property
+    def during(self) -> tuple[float, float]:
+        """From when to when the fault lasted, seconds."""
+        return (self.end, self.end) if self.fault is None else self.lasted(self.fault)
+
+    def lasted(self, fault: FaultWindow) -> tuple[float, float]:
+        """From when to when one of the faults lasted, seconds."""
+        return fault.at / S, self.end if fault.until is None else fault.until / S
+
+
+def trial_of(record: Record, asked: Asked = UNASKED) -> Trial:
+    """What became of every request but the closing reads, and those that waited for the cluster to
+    boot."""
+    calendar = Calendar(record.faults, record.nodes)
+    seen = Observed(record.history, calendar, record=record)
+    wrong = wrong_answers(record, seen)
+    requests = sorted(_requests(record, seen, wrong))
+    cut = next((fault for fault in record.faults if fault.groups), None)
+    fault = cut or next(iter(record.faults), None)
+    every = [tuple(range(record.nodes))]
+    groups = sorted(cut.groups, key=len) if cut and len(cut.groups) <= MOST_PARTS else every
+    end = max([requests[-1].at if requests else 0.0, (fault.at if fault else 0) / S]) + 0.5
+    rows = _rows(record, calendar, requests, asked.nodes)
+    truth = False if wrong else tells_one_truth(seen)
+    others = tuple(one for one in record.faults[:MOST_SHOWN] if one is not fault)
+    broke = what_broke(record, asked)
+    harm = next((one.said for one in harms(record)), "") if truth is False else ""
+    return Trial(requests, groups, fault, end, wrong, broke, rows, truth, others, harm)
+
+
+def _requests(record: Record, seen: Observed, wrong: Mapping[int, Wrong]) -> list[Request]:
+    """Each request of the workload. One that reached no machine counts where its client was
+    answered last."""
+    booted = {id(op) for op in _booted(seen)}
+    unread = {id(op) for op in lost_updates(seen)} if record.visitors else set()
+    last_node: dict[int | None, int] = {}
+    requests = []
+    for i, op in enumerate(record.history):
+        if op.final or id(op) not in booted:
+            continue
+        mark = MARKS[wrong[i].how] if i in wrong else "answered" if is_ok(op) else "missing"
+        node = last_node.get(op.session, 0) if op.node is None else op.node
+        last_node[op.session] = node
+        waits = 0 if op.complete is None else op.complete - due(op)
+        wait = None if op.f == "poll" else waits  # for what is new
+        group = "" if op.session is None else record.visitors[op.session].group
+        requests.append(
+            Request(due(op) / S, node, kind_of(op), mark, wait, id(op) in unread, group)
+        )
+    return requests
+
+
+def _booted(seen: Observed) -> Sequence[Operation]:
+    history: HistoryColumns = with_columns(seen.history)
+    return once_booted(history, boots(history, seen.calendar) if seen.from_boot else {})
+
+
+# ---- rows ----------------------------------------------------------------------------------------
+def _rows(
+    record: Record, calendar: Calendar, requests: Sequence[Request], nodes: tuple[int, ...]
+) -> Rows:
+    """The requests before, during and after what broke; those of the time between count as
+    after."""
+    phases: dict[str, list[Request]] = {"": [], "before": [], "during": [], "after": []}
+    for request in requests:
+        phases[_phase(calendar, round(request.at * S))].append(request)
+    if not record.faults:
+        whole = row_of(f"all {took(requests[-1].at * S) if requests else ''}".rstrip(), phases[""])
+        return Rows(row_of("", ()), whole, _groups(record, requests), row_of("", ()))
+    during = phases["during"]
+    words = words_of(record.faults[0])
+    label = words.during if len({fault.kind for fault in record.faults}) == 1 else "while broken"
+    after = row_of("after it" if len(record.faults) == 1 else "after that", phases["after"])
+    main = row_of(label, during)
+    sides = _groups(record, during) or _sides(record, during, nodes)
+    return Rows(row_of("before", phases["before"]), main, sides, after)
+
+
+def phases_of(own: Sequence[Request], during: tuple[float, float]) -> list[Met]:
+    """One phase after the other; where they would be many, or none is clean, the share while the
+    fault lasted. `own`: the requests of one kind on one side."""
+    marks = [one.mark for one in own]
+    near = [marks[max(0, i - AROUND) : i + AROUND + 1] for i in range(len(marks))]
+    # what most met of those around each: one that fared otherwise does not end a phase
+    smooth = [max(sorted(set(seen)), key=seen.count) for seen in near]
+    starts = [i for i in range(len(smooth)) if not i or smooth[i] != smooth[i - 1]] + [len(smooth)]
+    phases = [
+        Met(smooth[i], own[i].at, own[min(after, len(own) - 1)].at)
+        for i, after in pairwise(starts)
+        if smooth[i] != "answered" and after - i > BRIEF
+    ]
+    phases = [one for one in phases if one.lasted > (during[1] - during[0]) / 50]
+    longest = {one.mark: one.lasted for one in sorted(phases, key=lambda one: one.lasted)}
+    # "no answer for 23 s, then no answer for 0.7 s" says too much
+    phases = [one for one in phases if one.lasted > longest[one.mark] / 10]
+    if 1 <= len(phases) <= 2:
+        return phases
+    then = [one.mark for one in own if during[0] <= one.at < during[1]]
+    worst = max(BAD, key=then.count)
+    if len(then) <= BRIEF or then.count(worst) < FEW * len(then):
+        return []
+    # as in the rows: no answer is a share of all, a wrong answer one of those that were answered
+    of = len(then) if worst == "missing" else len(then) - then.count("missing")
+    return [Met(worst, *during, then.count(worst) / of)]
+
+
+def _phase(calendar: Calendar, at_us: int) -> str:
+    """`before`, `during` or `after` what broke; empty where nothing did."""
+    phases = calendar.cells[bisect_right(calendar.edges, at_us)].phases
+    return next((phase for phase in ("before", "during", "after") if phase in phases), "")
+
+
+def _groups(record: Record, requests: Sequence[Request]) -> list[Row]:
+    """A row for each group of clients that know several machines, where there are several."""
+    names = dict.fromkeys(visitor.group for visitor in record.visitors)
+    if len(names) < 2:
+        return []
+    return [row_of(name, [one for one in requests if one.group == name]) for name in names]
+
+
+def _sides(record: Record, requests: Sequence[Request], nodes: tuple[int, ...]) -> list[Row]:
+    """A row for each side of a cut, or for the machines that a fault struck and the others. None
+    where clients ask several machines, for then a machine's side is not theirs. `nodes`: those that
+    the fault struck, where its window does not say it."""
+    fault = record.faults[0]
+    if len(record.faults) > 1 or record.visitors:
+        return []
+    if fault.groups:
+        whole = 1 < len(fault.groups) <= MOST_PARTS and not (fault.blocked and is_partial(fault))
+        parts = sorted(fault.groups, key=len) if whole else []
+        sizes = [len(part) for part in parts]
+        labels = [_machines(part, sizes.count(len(part)) == 1) for part in parts]
+    else:
+        struck = nodes or tuple(fault.nodes)
+        others = tuple(node for node in range(record.nodes) if node not in struck)
+        parts = [struck, others] if struck and others else []
+        how = words_of(fault).struck
+        labels = [
+            f"the {how} one" if len(struck) == 1 else f"the {len(struck)} {how}",
+            f"the {len(others)} others" if len(others) > 1 else "the other one",
+        ]
+    return [
+        row_of(label, [one for one in requests if one.node in part])
+        for label, part in zip(labels, parts)
+    ]
+
+
+def _machines(part: Sequence[int], by_size: bool) -> str:
+    """`2 machines`; where another side has as many, `machines 0, 1`."""
+    many = "s" * (len(part) > 1)
+    if by_size:
+        return f"{len(part)} machine{many}"
+    return f"machine{many} {', '.join(map(str, part[:MOST_NAMED]))}" + (
+        " ..." if len(part) > MOST_NAMED else ""
+    )
+
+
+# ---- the sentence --------------------------------------------------------------------------------
+def in_words(trial: Trial) -> str:
+    """`2 of 5 machines were cut off for 20 s: 94% of requests got an answer, and 47% of reads were
+    out of date.` Its numbers are those of `trial.rows`."""
+    return f"{trial.broke}: {_what_people_met(trial)}."
+
+
+def _what_people_met(trial: Trial) -> str:
+    before, main, sides, after = trial.rows
+    if not main.asked:  # what broke was over at once
+        main, sides = (after, []) if after.asked else (before, [])
+    if not main.asked:
+        return "nobody asked anything"
+    got, nothing = _got(main), _nothing(trial, main)
+    if main.lost:  # the loss comes first
+        confirmed = main.by_kind["write"][1]
+        lost, *updates = _lost(main)
+        share = f"{lost}, {percent(main.lost / confirmed)} of the {confirmed:,} that it confirmed"
+        return f"{share}; {', and '.join([*updates, *_old(main), got])}"
+    if main.wrong:
+        *first, last = [got, *_wrong(main)]
+        joined = "but" if len(first) == 1 and (main.share or 0) >= WELL else "and"
+        return f"{', '.join(first)}, {joined} {last}"
+    if main is trial.rows.main and (after.wrong or before.wrong):
+        when, row = ("afterwards", after) if after.wrong else ("before it", before)
+        return f"{got}, but {when} {' and '.join(_wrong(row))}"
+    if trial.fault is not None and trial.fault.kind in DOWN and len(sides) == 2:
+        others = sides[-1]
+        served = "all" if others.share == 1 else f"{percent(others.share)} of"
+        return f"{others.label} answered {served} requests, and {nothing}"
+    if min([row.share or 0 for row in sides if row.asked] or [main.share or 0]) >= WELL:
+        return f"{got}, and {nothing}"
+    return f"{nothing}, but {_who_was_not_served(main, sides)} got an answer"
+
+
+def _got(row: Row) -> str:
+    who = "everybody" if row.share == 1 else f"{percent(row.share)} of requests"
+    return f"{who} got an answer"
+
+
+def _wrong(row: Row) -> list[str]:
+    """What was wrong with the answers of a row."""
+    return _old(row) + _lost(row)
+
+
+def _old(row: Row) -> list[str]:
+    return [f"{percent(row.old)} of reads were out of date"] * bool(row.stale)
+
+
+def _lost(row: Row) -> list[str]:
+    """How many writes were lost, and how many updates to others."""
+    said = []
+    for count, what in ((row.lost, "write{} lost"), (row.unread, "update{} lost to others")):
+        if count:
+            said.append(f"{count:,} {what.format(' was' if count == 1 else 's were')}")
+    return said
+
+
+def _nothing(trial: Trial, main: Row) -> str:
+    """That no answer was wrong, as far as that is known."""
+    if trial.truth is False:
+        return trial.harm or "some answers contradicted one another"
+    wrong = "out of date" if main.reads or not main.answered else "lost"
+    return f"nothing was {'seen to be ' if trial.truth is None else ''}{wrong}"
+
+
+def _who_was_not_served(main: Row, sides: Sequence[Row]) -> str:
+    if (main.share or 0) <= NONE:
+        return "nobody"
+    none = next((row for row in sides if row.asked and (row.share or 0) <= NONE), None)
+    if none is None:
+        return f"only {percent(main.share)} of requests"
+    by_size = none.label[0].isdigit()
+    return f"nobody {'on the side with' if by_size else 'at'} {none.label}"
+
+
+# ---- one truth -----------------------------------------------------------------------------------
+def one_truth(trial: Trial) -> str:
+    """Whether all were told one truth: `Yes`, or `No: 1 write was lost`."""
+    if trial.truth is None:
+        return "Nobody can say"
+    if trial.truth:
+        return "Yes"
+    return (
+        f"No: {' and '.join(_counted(trial.requests)) or 'some answers contradicted one another'}"
+    )
+
+
+def _counted(requests: Sequence[Request]) -> list[str]:
+    """What was wrong with some answers, counted."""
+    row = row_of("", requests)
+    reads = f"{row.stale:,} read{' was' if row.stale == 1 else 's were'} out of date"
+    return [reads] * bool(row.stale) + _lost(row)

@@ -1,0 +1,150 @@
+"""What broke in a trial, in words: how many machines, whether the leader was among them, how long.
+
+Decides: the words for each kind of fault, and for the machines that it struck.
+May not know: what clients met.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import NamedTuple
+
+from capray.measures.inputs.leadership_spans import leading
+from capray.record.record import FaultWindow, Record
+from capray.report.prose.story import is_partial
+from capray.theme import took
+
+
+class Broke(NamedTuple):
+    """Words for a kind of fault. `said`: `{who}` is `1 of 5 machines, the leader,`, `{was}` is or
+    are in the past, `{its}` its or their, `{manner}` how it was worse, if nothing says more;
+    `during`: the time while it lasts; `struck`: a machine that it struck, beside the others;
+    `state`: what follows "with" in a sweep's sentence."""
+
+    said: str
+    during: str = "while broken"
+    struck: str = "struck"
+    manner: str = ""
+    state: str = "{who} struck by {kind}"
+
+
+# kind of fault -> its words; of a kind of the user's own, OTHER
+WORDS = {
+    "partition": Broke("{who} {was} cut off", "while cut"),
+    "crash-process": Broke("{who} crashed", "while down", "crashed", state="{who} crashed"),
+    "crash-host": Broke("{who} lost power", "while down", "crashed", state="{who} without power"),
+    "pause": Broke("{who} stood still", "while paused", "paused", state="{who} standing still"),
+    "slow": Broke("{who} {was} slow", "while slow", "slow", state="{who} slow"),
+    "skew": Broke(
+        "The clock of {who} was {manner}", "while wrong", "wrong", "wrong", "a wrong clock on {who}"
+    ),
+    "link": Broke(
+        "The links of {who} {manner}", "while slow", "slow", "were worse", "worse links at {who}"
+    ),
+    "disk-full": Broke("{who} had a full disk", "while full", "full", state="a full disk on {who}"),
+    "add": Broke("{who} {was} added", state="{who} added"),
+    "remove": Broke("{who} {was} removed", state="{who} removed"),
+    "replace": Broke("{who} {was} replaced", state="{who} replaced"),
+    "wipe": Broke(
+        "{who} lost {its} disk and {was} down", "while down", "wiped", state="{who} wiped"
+    ),
+    "force-new-cluster": Broke("{who} went on alone", state="{who} going on alone"),
+}
+OTHER = Broke("{kind} struck {who}")
+MOST_PARTS = 4  # of a cut, that are told apart
+S = 1_000_000
+
+
+class Asked(NamedTuple):
+    """What a scenario says of a trial's only fault, and its record does not hold: how much worse
+    links or a clock were (`took 50 ms longer`), and of which machines the links were."""
+
+    manner: str = ""
+    nodes: tuple[int, ...] = ()
+
+
+UNASKED = Asked()
+
+
+def words_of(fault: FaultWindow) -> Broke:
+    """The words for its kind."""
+    return WORDS.get(fault.kind, OTHER)
+
+
+def what_broke(record: Record, asked: Asked = UNASKED) -> str:
+    """`2 of 5 machines, the leader among them, were cut off for 20 s`."""
+    faults = record.faults
+    if not faults:
+        return f"{record.nodes} machines, nothing broke" if record.nodes > 1 else "Nothing broke"
+    if len(faults) > 1:
+        return _several(record)
+    fault = faults[0]
+    said = _cut(record, fault) if fault.groups else _struck(record, fault, asked)
+    return f"{said[0].upper()}{said[1:]}{_for(record, fault)}"
+
+
+def _for(record: Record, fault: FaultWindow) -> str:
+    if fault.until == fault.at:
+        return ""
+    if fault.until is None:
+        return f" from {took(fault.at)} on"
+    return f" for {took(fault.until - fault.at)}"
+
+
+def _several(record: Record) -> str:
+    """Several faults: how many, and within what time; of one kind, whom they struck."""
+    faults = record.faults
+    first = min(fault.at for fault in faults)
+    last = max(record.end if fault.until is None else fault.until for fault in faults)
+    within = f" within {took(last - first)}" if last > first else ""
+    struck = {node for fault in faults for node in fault.nodes}
+    alike = len({fault.kind for fault in faults}) == 1 and not any(f.groups for f in faults)
+    if alike and len(struck) == len(faults) and all(len(fault.nodes) == 1 for fault in faults):
+        every = len(struck) == record.nodes
+        who = (
+            f"all {record.nodes} machines" if every else f"{len(struck)} of {record.nodes} machines"
+        )
+        said = _filled(faults[0], who, many=True)
+        return f"{said[0].upper()}{said[1:]}, one after another,{within}".rstrip(",")
+    return f"{len(faults):,} things broke{within}"
+
+
+def _cut(record: Record, fault: FaultWindow) -> str:
+    if fault.blocked and is_partial(fault):
+        return "some links of the network were cut"
+    if len(fault.groups) != 2:
+        return f"the network was cut into {len(fault.groups)} parts"
+    few = min(fault.groups, key=len)
+    whole = any(record.faults[number] is fault for number, _, _ in record.whole)
+    again = " again and again" if whole else ""
+    return _filled(fault, _machines(record, fault, few), many=len(few) > 1) + again
+
+
+def _struck(record: Record, fault: FaultWindow, asked: Asked) -> str:
+    nodes = asked.nodes or fault.nodes
+    return _filled(fault, _machines(record, fault, nodes), len(nodes) > 1, asked.manner)
+
+
+def _filled(fault: FaultWindow, who: str, many: bool, manner: str = "") -> str:
+    words = words_of(fault)
+    return words.said.format(
+        who=who,
+        was="were" if many else "was",
+        its="their" if many else "its",
+        kind=fault.kind.rpartition(":")[2],
+        manner=manner or words.manner,
+    )
+
+
+def _machines(record: Record, fault: FaultWindow, struck: Sequence[int]) -> str:
+    """`1 of 5 machines, the leader,`; without the leader `2 of 5 machines`."""
+    if not struck:
+        return "the cluster"
+    if record.nodes == 1:
+        return "the machine"
+    who = f"{len(struck)} of {record.nodes} machines"
+    if len(struck) == record.nodes:
+        return f"all {record.nodes} machines"
+    if set(struck).isdisjoint(leading(record, max(0, fault.at - 1))):
+        return who
+    return f"{who}, the leader{' among them' if len(struck) > 1 else ''},"

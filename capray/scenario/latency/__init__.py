@@ -1,0 +1,4 @@
+"""Latency distributions, and readers for files of measured latencies.
+
+Start with `distributions.py`.
+"""

@@ -1,0 +1,510 @@
+"""Distributions of times, drawn as integer microseconds through inverse-CDF tables.
+
+Decides: how long a message, a disk sync, a service, a pause between requests takes.
+May not know: who asks. A table entry is the smallest integer t with F(t) >= q. Floating point only
+proposes t; where it comes as near to the boundary as its own error could reach (`precision`),
+40-digit arithmetic decides, so that no ulp of any processor's logarithm or power reaches a result.
+Sources of the presets are beside them.
+"""
+
+from __future__ import annotations
+
+import math
+from bisect import bisect_right
+from collections.abc import Sequence
+from functools import lru_cache, partial
+from itertools import accumulate, pairwise
+from typing import Any
+
+import msgspec
+import numpy as np
+
+from capray.errors import InputError, note, wrong
+from capray.scenario.latency.benchmark_output import ROUND_TRIP, Lines
+from capray.scenario.latency.inverse_cdf import BINS, Table
+from capray.scenario.latency.sample_files import (
+    column_of,
+    is_number,
+    note_round_trips,
+    percentiles,
+    percentiles_side_by_side,
+    read_lines,
+    read_samples_lines,
+    share_and_time,
+    times_rise,
+    to_both_ends,
+    unit_us,
+)
+from capray.text_files import unit_in
+
+CEILING_US = 1 << 50  # about 36 years: no draw is longer
+# The import of scipy's takes as long as hundreds of tables.
+_erfc = np.frompyfunc(math.erfc, 1, 1)
+MOST_TIMES = 2000  # that a scenario, and so each trial and each results directory, carries
+
+
+class Distribution(msgspec.Struct, frozen=True, tag_field="shape", forbid_unknown_fields=True):
+    """A distribution over non-negative times. Subclasses say which parameters they take; times are
+    microseconds."""
+
+    def survival(self, t: np.ndarray) -> np.ndarray:
+        """P(T > t), vectorised, in floating point."""
+        raise TypeError("a distribution names its survival function")
+
+    def survival_exact(self, t: int) -> Any:
+        """P(T > t) as an mpmath number of 40 digits."""
+        raise TypeError("a distribution names its exact survival function")
+
+    def least(self) -> int:
+        """The smallest time it can give, rounded up to a microsecond."""
+        return 0
+
+    def precision(self) -> float:
+        """A relative error that floating point stays far below in `survival`."""
+        return 1e-10
+
+    def rounding(self) -> float:
+        """The absolute error that floating point may leave in `survival` beside the relative one;
+        above 0 where it subtracts."""
+        return 0.0
+
+    def problems(self) -> list[str]:
+        """Complaints about parameters, each `name: what it takes`."""
+        return [
+            f"{name} {value!r} is not accepted; it takes a number above 0 and at most {CEILING_US}"
+            for name in self.__struct_fields__
+            if isinstance(value := getattr(self, name), (int, float))
+            and not 0 < value <= CEILING_US
+        ]
+
+
+class Constant(Distribution, frozen=True, tag="constant"):
+    """Always `value_us`."""
+
+    value_us: float = 0
+
+    def survival(self, t: np.ndarray) -> np.ndarray:
+        return (t < self.value_us).astype(float)
+
+    def survival_exact(self, t: int) -> Any:
+        return 1 if t < self.value_us else 0
+
+    def least(self) -> int:
+        return -int(-self.value_us // 1)
+
+    def problems(self) -> list[str]:
+        if 0 <= self.value_us <= CEILING_US:
+            return []
+        takes = f"a number from 0 to {CEILING_US}"
+        return [f"value_us {self.value_us!r} is not accepted; it takes {takes}"]
+
+
+class Uniform(Distribution, frozen=True, tag="uniform"):
+    """Uniform on [low_us, high_us]."""
+
+    low_us: float
+    high_us: float
+
+    def survival(self, t: np.ndarray) -> np.ndarray:
+        return np.clip((self.high_us - t) / (self.high_us - self.low_us), 0.0, 1.0)
+
+    def survival_exact(self, t: int) -> Any:
+        mp = _mp()
+        low, high = mp.mpf(self.low_us), mp.mpf(self.high_us)
+        return min(mp.mpf(1), max(mp.mpf(0), (high - t) / (high - low)))
+
+    def least(self) -> int:
+        return -int(-self.low_us // 1)
+
+    def problems(self) -> list[str]:
+        if 0 <= self.low_us < self.high_us <= CEILING_US:
+            return []
+        given = f"low_us, high_us {self.low_us!r}, {self.high_us!r}"
+        return [f"{given} are not accepted; they take 0 <= low_us < high_us <= {CEILING_US}"]
+
+
+class Exponential(Distribution, frozen=True, tag="exponential"):
+    """Exponential with mean `mean_us`."""
+
+    mean_us: float
+
+    def survival(self, t: np.ndarray) -> np.ndarray:
+        return np.exp(-t / self.mean_us)
+
+    def survival_exact(self, t: int) -> Any:
+        mp = _mp()
+        return mp.exp(-mp.mpf(t) / mp.mpf(self.mean_us))
+
+
+class Lognormal(Distribution, frozen=True, tag="lognormal"):
+    """Lognormal: median `median_us`, and `sigma` the standard deviation of its natural
+    logarithm."""
+
+    median_us: float
+    sigma: float
+
+    def survival(self, t: np.ndarray) -> np.ndarray:
+        with np.errstate(divide="ignore"):
+            z = np.log(t / self.median_us) / (self.sigma * 2**0.5)
+        return 0.5 * np.asarray(_erfc(z), float)
+
+    def survival_exact(self, t: int) -> Any:
+        mp = _mp()
+        if t <= 0:
+            return mp.mpf(1)
+        deviation = mp.mpf(self.sigma) * mp.sqrt(2)
+        return mp.erfc(mp.log(mp.mpf(t) / mp.mpf(self.median_us)) / deviation) / 2
+
+    def precision(self) -> float:
+        """At z < 9 an error of the logarithm's argument is multiplied by z / sigma: (9 / sigma +
+        81) ulps, under 1e-14 / sigma + 1e-13 with erfc's own. Hours that are told to the
+        microsecond lie nearer to each other than 1e-10: were that the bound, most of their table
+        would be decided in 40 digits."""
+        return min(1e-10, 1e-12 + 1e-13 / self.sigma)
+
+
+class Pareto(Distribution, frozen=True, tag="pareto"):
+    """Pareto: scale `scale_us` (its minimum), tail index `alpha`."""
+
+    scale_us: float
+    alpha: float
+
+    def survival(self, t: np.ndarray) -> np.ndarray:
+        return np.asarray((self.scale_us / np.maximum(t, self.scale_us)) ** self.alpha)
+
+    def survival_exact(self, t: int) -> Any:
+        mp = _mp()
+        if t <= self.scale_us:
+            return mp.mpf(1)
+        return mp.power(mp.mpf(self.scale_us) / t, mp.mpf(self.alpha))
+
+    def least(self) -> int:
+        return -int(-self.scale_us // 1)
+
+
+class Empirical(Distribution, frozen=True, tag="empirical"):
+    """Measured quantiles: `points` are (probability, microseconds), both rising, from probability 0
+    to 1; linear in between. Or `file`: lines `probability,time` (CSV), read once when the scenario
+    is. Its times are microseconds, or as `unit` or the first line (`probability,time_ms`) says; of
+    `round_trip` times half is taken."""
+
+    points: tuple[tuple[float, float], ...] = ()
+    file: str = ""
+    unit: str = ""
+    round_trip: bool = False
+
+    def survival(self, t: np.ndarray) -> np.ndarray:
+        probability, time = np.array(self.points).T
+        return np.asarray(1.0 - np.interp(t, time, probability, left=0.0, right=1.0))
+
+    def survival_exact(self, t: int) -> Any:
+        mp = _mp()
+        if t < self.points[0][1]:
+            return mp.mpf(1)
+        for one, other in pairwise(self.points):
+            if t < other[1]:
+                (p0, t0), (p1, t1) = map(mp.mpf, one), map(mp.mpf, other)
+                return 1 - (p0 + (p1 - p0) * (mp.mpf(t) - t0) / (t1 - t0))
+        return mp.mpf(0)
+
+    def least(self) -> int:
+        return -int(-self.points[0][1] // 1) if self.points else 0
+
+    def rounding(self) -> float:
+        return 1e-15
+
+    def problems(self) -> list[str]:
+        if self.file:
+            return []
+        rising = all(a[0] < b[0] and a[1] < b[1] for a, b in pairwise(self.points))
+        if len(self.points) >= 2 and rising:
+            (first, least), (last, most) = self.points[0], self.points[-1]
+            if (first, last) == (0, 1) and 0 <= least and most <= CEILING_US:
+                return []
+        return ["points must rise in both columns, from probability 0 to probability 1"]
+
+
+class Samples(Distribution, frozen=True, tag="samples"):
+    """Measured times, raw: each draw is one of them, all alike.
+
+    They stand in `file` (one number a line, or `column` of a CSV file) or in `values`, in `unit`:
+    ns, us, ms, s, ...; of `round_trip` times half is taken. Reading makes `times_us` of them, and
+    `counts`, how often each was measured. Of more than MOST_TIMES different times the longest are
+    kept one by one and the others in groups of equal size.
+    """
+
+    file: str = ""
+    values: tuple[float, ...] = ()
+    column: str = ""
+    unit: str = ""
+    round_trip: bool = False
+    times_us: tuple[int, ...] = ()
+    counts: tuple[int, ...] = ()
+
+    def survival(self, t: np.ndarray) -> np.ndarray:
+        above = np.append(np.cumsum(self.counts[::-1])[::-1], 0)
+        return np.asarray(above[np.searchsorted(self.times_us, t, side="right")] / above[0])
+
+    def survival_exact(self, t: int) -> Any:
+        above = sum(self.counts[bisect_right(self.times_us, t) :])
+        return _mp().mpf(above) / sum(self.counts)
+
+    def quantiles(self, remains: list[tuple[int, int]]) -> list[int]:
+        """For each tail probability a/b: the smallest time that at most so many are longer than."""
+        longer = [0, *accumulate(self.counts[:0:-1])]  # than the last time, the one before, ...
+        total = sum(self.counts)
+        return [self.times_us[-bisect_right(longer, a * total // b)] for a, b in remains]
+
+    def least(self) -> int:
+        return self.times_us[0] if self.times_us else 0
+
+    def problems(self) -> list[str]:
+        rising = all(a < b for a, b in zip(self.times_us, self.times_us[1:]))
+        paired = len(self.times_us) == len(self.counts) > 0 and min(self.counts) > 0
+        if paired and rising and 0 <= self.times_us[0] and self.times_us[-1] <= CEILING_US:
+            return []
+        return [f"times_us must rise, from 0 to {CEILING_US}, each with a count above 0"]
+
+
+class Part(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+    """One component of a mixture: its weight, its distribution, and a constant added to it."""
+
+    weight: float
+    of: AnyDistribution
+    plus_us: int = 0
+
+
+class Mixture(Distribution, frozen=True, tag="mixture"):
+    """A mixture; weights are relative (they need not sum to 1)."""
+
+    parts: tuple[Part, ...]
+
+    def survival(self, t: np.ndarray) -> np.ndarray:
+        total, longer = sum(part.weight for part in self.parts), np.zeros(np.shape(t))
+        for part in self.parts:
+            beyond = part.of.survival(np.maximum(t - part.plus_us, 0.0))
+            longer = longer + part.weight / total * np.where(t < part.plus_us, 1.0, beyond)
+        return longer
+
+    def survival_exact(self, t: int) -> Any:
+        mp = _mp()
+        total = mp.fsum(mp.mpf(part.weight) for part in self.parts)
+        return mp.fsum(
+            mp.mpf(p.weight) / total * (1 if t < p.plus_us else p.of.survival_exact(t - p.plus_us))
+            for p in self.parts
+        )
+
+    def least(self) -> int:
+        return min(part.plus_us + part.of.least() for part in self.parts)
+
+    def precision(self) -> float:
+        return max(part.of.precision() for part in self.parts)
+
+    def rounding(self) -> float:
+        return max(part.of.rounding() for part in self.parts)
+
+    def problems(self) -> list[str]:
+        weighed = all(0 < part.weight <= CEILING_US for part in self.parts)
+        placed = all(0 <= part.plus_us <= CEILING_US for part in self.parts)
+        if not (self.parts and weighed and placed):
+            takes = "one or more, each with a weight above 0 and a plus_us of 0 or more"
+            return [f"parts must be {takes}"]
+        return [problem for part in self.parts for problem in part.of.problems()]
+
+
+AnyDistribution = (
+    Constant | Uniform | Exponential | Lognormal | Pareto | Empirical | Samples | Mixture
+)
+
+
+@lru_cache(maxsize=256)
+def table(distribution: AnyDistribution) -> Table:
+    """The table of a distribution; made once a process (some milliseconds a level)."""
+    least = distribution.least()
+    if isinstance(distribution, Constant):
+        return Table(lambda _: [least] * (BINS + 1), least, True)
+    return Table(partial(_level, distribution), least, False)
+
+
+def _level(distribution: AnyDistribution, level: int) -> list[int]:
+    """The entries of one level of a distribution's table."""
+    remains = [(BINS - i, BINS * 64**level) for i in range(BINS)]
+    # a finite end of an infinite tail; only the last level uses it
+    remains.append((1, 2 * BINS * 64**level))
+    if level == 0:
+        return [distribution.least(), *_quantiles(distribution, remains[1:])]
+    return _quantiles(distribution, remains)
+
+
+def _quantiles(distribution: AnyDistribution, remains: list[tuple[int, int]]) -> list[int]:
+    """For each tail probability a/b: the smallest integer t with P(T > t) <= a/b."""
+    if isinstance(distribution, Samples):
+        return distribution.quantiles(remains)
+    tail = np.array([a / b for a, b in remains])
+    top = 1  # beyond all of them
+    while top < CEILING_US and distribution.survival(np.array([float(top)]))[0] > tail.min():
+        top *= 2
+    low = np.full(len(tail), -1, dtype=np.int64)  # P(T > low) > tail, as far as floats can tell
+    high = np.full(len(tail), top, dtype=np.int64)
+    while bool(np.any(high - low > 1)):
+        middle = (low + high) // 2
+        enough = distribution.survival(middle.astype(float)) <= tail
+        high = np.where(enough, middle, high)
+        low = np.where(enough, low, middle)
+    unsure = np.zeros(len(tail), dtype=bool)
+    for t in (high - 1, high):
+        unsure |= (
+            np.abs(distribution.survival(np.maximum(t, 0).astype(float)) - tail)
+            <= distribution.precision() * tail + distribution.rounding()
+        )
+    out = [int(t) for t in high]
+    for i in np.flatnonzero(unsure):
+        out[i] = _decide(distribution, out[i], *remains[i])
+    return out
+
+
+def _decide(distribution: AnyDistribution, t: int, a: int, b: int) -> int:
+    """The exact answer, by 40-digit arithmetic, looked for from `t` outward in doubling steps (a
+    flat stretch may be long)."""
+    if isinstance(distribution, Lognormal) and 2 * a == b:
+        return math.ceil(distribution.median_us)  # without mpmath, which takes time to load
+    mp = _mp()
+    tail = mp.mpf(a) / b
+    low, high, step = t - 1, t, 1  # to be: P(T > low) > tail >= P(T > high)
+    while low >= 0 and distribution.survival_exact(low) <= tail:
+        high, low, step = low, max(-1, low - step), 2 * step
+    while high < CEILING_US and distribution.survival_exact(high) > tail:
+        low, high, step = high, min(CEILING_US, high + step), 2 * step
+    while high - low > 1:
+        middle = (low + high) // 2
+        if distribution.survival_exact(middle) <= tail:
+            high = middle
+        else:
+            low = middle
+    return high
+
+
+def _mp() -> Any:
+    import mpmath
+
+    mpmath.mp.dps = 40
+    return mpmath.mp
+
+
+def read_quantiles(path: str, field: str, unit: str = "", round_trip: bool = False) -> Empirical:
+    """Empirical quantiles from a CSV file of `probability,time` lines, or as HdrHistogram prints
+    them; times are microseconds unless `unit` or the first line says otherwise. Raises InputError
+    naming the line that is wrong."""
+    lines = read_lines(path, field, lambda cells: all(map(is_number, cells[:2])))
+    return _quantiles_of(
+        percentiles(lines) or percentiles_side_by_side(lines) or lines,
+        path,
+        field,
+        unit,
+        round_trip,
+    )
+
+
+def _quantiles_of(
+    lines: Lines, path: str, field: str, unit: str, round_trip: bool, column: str = ""
+) -> Empirical:
+    names = lines.names
+    share, time = share_and_time(names)
+    time = next((at for at, name in enumerate(names) if column and column == name), time)
+    name = names[time] if len(names) > 1 else ""
+    scale = unit_us(unit, name, field, "us") / (2 if round_trip else 1)
+    points, places = [], []
+    for number, cells in lines.cells:
+        given = [cells[at] if at < len(cells) else "" for at in (share, time)]
+        if not all(map(is_number, given)):
+            between = ";" if any("," in cell for cell in cells) else ","
+            raise InputError(
+                f"{field}: {path} line {number}: {between.join(cells)!r} is not accepted; it takes "
+                "probability,time_us: two numbers, whose unit the first line names"
+            )
+        points.append((float(given[0]), round(float(given[1]) * scale, 6)))
+        places.append(number)
+    for (low, high), number in zip(pairwise(points), places[1:]):
+        if low[0] > high[0] or low[1] > high[1]:
+            raise InputError(
+                f"{field}: {path} line {number}: probabilities and times must rise from line to"
+                f" line; {high[1] / scale:g} at {high[0]:g} is below the line before"
+            )
+    whole = 100 if max((share for share, _ in points), default=0) > 1 else 1
+    points = to_both_ends([(share / whole, at) for share, at in points], f"{field}: {path}")
+    found = Empirical(points=without_ties(points))
+    if problems := found.problems():
+        raise InputError(f"{field}: {path}: {problems[0]}")
+    if not unit and not unit_in(name):
+        note(
+            f"{field}: the times of {path} name no unit and are read as microseconds; a first line "
+            "probability,time_ms says milliseconds"
+        )
+    note_round_trips(name, round_trip, field)
+    return found
+
+
+def without_ties(points: Sequence[tuple[float, float]]) -> tuple[tuple[float, float], ...]:
+    """Points that rise in both columns. Where two have one time (half and 90 % of all messages took
+    31 ms) the earlier moves down by a millionth of a microsecond; where two have one probability,
+    by a millionth of that. Points that fall are left to be complained of."""
+    if any(low[0] > high[0] or low[1] > high[1] for low, high in pairwise(points)):
+        return tuple(points)
+    found: list[tuple[float, float]] = []
+    for share, at in reversed(points):
+        if found and (share, at) == points[-1]:
+            continue
+        if found:
+            after = found[-1]
+            share = share if share < after[0] else after[0] - 1e-12
+            at = at if at < after[1] else after[1] - 1e-6
+        if share < 0 or at < 0:
+            break
+        found.append((share, at))
+    return tuple(reversed(found))
+
+
+def read_samples(given: Samples, field: str) -> Samples | Empirical:
+    """The same samples, counted in microseconds; of a file of percentiles, those. Raises InputError
+    naming what is wrong, and the line where it is a file's."""
+    if bool(given.file) == bool(given.values):
+        raise wrong(field, given.file, "a file of measured times, or values: one of them")
+    name, values = "", list(given.values)
+    if given.file:
+        lines = read_samples_lines(given.file, field)
+        shares = percentiles(lines) or (None if given.column else percentiles_side_by_side(lines))
+        if shares and times_rise(shares):
+            return _in_place_of_samples(shares, given, field)
+        name, values = column_of(lines, given.file, given.column, field)
+    elif not all(0 <= value < float("inf") for value in values):
+        raise wrong(f"{field}.values", min(values), "numbers, 0 or more")
+    halved = given.round_trip or name == ROUND_TRIP
+    scale = unit_us(given.unit, name, field) / (2 if halved else 1)
+    note_round_trips(name, halved, field)
+    if max(values) * scale > CEILING_US:
+        raise wrong(field, max(values), f"times of at most {CEILING_US} microseconds")
+    return _counted(np.sort(np.rint(np.array(values) * scale).astype(np.int64)))
+
+
+def _in_place_of_samples(lines: Lines, given: Samples, field: str) -> Empirical:
+    """Percentiles in a file that was named as one of samples. Raises InputError."""
+    names, time = lines.names, share_and_time(lines.names)[1]
+    if given.column and given.column not in names:
+        raise wrong(f"{field}.column", given.column, "one of " + ", ".join(names))
+    unit_us(given.unit, given.column or names[time], field)  # which samples must have
+    note(f"{field}: {given.file} has percentiles, no samples: it is read with the shape empirical")
+    return _quantiles_of(lines, given.file, field, given.unit, given.round_trip, given.column)
+
+
+def _counted(ordered: np.ndarray) -> Samples:
+    """Rising times as their distinct values, each with its count."""
+    weights = np.ones(len(ordered), dtype=np.int64)
+    if len(np.unique(ordered)) > MOST_TIMES:
+        half = MOST_TIMES // 2
+        groups = np.array_split(ordered[:-half], half)
+        middles = np.array([group[len(group) // 2] for group in groups])
+        ordered = np.concatenate([middles, ordered[-half:]])
+        weights = np.concatenate([[len(group) for group in groups], weights[-half:]])
+    times, place = np.unique(ordered, return_inverse=True)
+    counts = np.bincount(place, weights=weights).astype(np.int64)
+    return Samples(times_us=tuple(times.tolist()), counts=tuple(counts.tolist()))

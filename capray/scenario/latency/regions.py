@@ -1,0 +1,158 @@
+"""Distances between regions as they were measured: a square table of them, or a log of pings.
+
+Decides: which microseconds lie between two regions, and what varies about them.
+May not know: nodes, messages.
+
+    rtt_ms,oslo,lima          at,from,to,rtt_ms
+    oslo,0.4,190              12:00,oslo,lima,190.4
+    lima,190,0.5              12:01,oslo,lima,204.1
+
+Of pings the least is the distance of two regions, and what each took beyond it is their jitter.
+A direction that is missing is as far as the other one. Whether a number is a round trip is told by
+the file (`rtt`, `round trip`, `one way` in the name of a column) or by who names it: it is never
+guessed.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping, Sequence
+from typing import Any
+
+import msgspec
+
+from capray.errors import InputError, wrong
+from capray.scenario.latency.benchmark_output import Lines
+from capray.scenario.latency.distributions import Samples, read_samples
+from capray.scenario.latency.sample_files import (
+    is_number,
+    measurements,
+    read_lines,
+    time_in,
+    times_in,
+    unit_us,
+    without_units,
+)
+from capray.text_files import unit_in, without_unit
+
+_PLACE = "(?:region|zone|site|city|host|node|dc|datacenter|location)?"
+_FROM = re.compile(f"{_PLACE}(?:from|src|source|origin|client|sending|sender){_PLACE}")
+_TO = re.compile(
+    f"{_PLACE}(?:to|dst|dest|destination|target|peer|server|receiving|receiver){_PLACE}"
+)
+_ROUND_TRIP = re.compile(r"(?i)rtt|round.?trip|ping")
+_ONE_WAY = re.compile(r"(?i)one.?way")
+_NO_DISTANCE = frozenset(
+    ("", "-", "--", "\u2013", "\u2014", "\u2212", "x", "n/a", "na", "nan", ".")
+)
+OPTIONS = frozenset(("file", "column", "unit", "round_trip"))
+Times = dict[tuple[str, str], list[float]]  # measured from one region to another
+
+
+def read_regions(given: str | Mapping[str, Any], field: str) -> dict[str, Any]:
+    """The fields of a link that a file tells: `regions`, `names`, `between`. `given`: the file's
+    name, or a table of `file`, `column`, `unit` and `round_trip`. Raises InputError."""
+    table = {"file": given} if isinstance(given, str) else dict(given)
+    path = table.get("file")
+    if not isinstance(path, str) or not table.keys() <= OPTIONS:
+        raise wrong(
+            field, given, "a square table of durations, or file, unit and round_trip, and column"
+        )
+    lines = read_lines(path, field, lambda cells: all(map(is_number, cells)))
+    if not lines.cells:
+        raise wrong(field, path, "a file with at least one distance; it has none")
+    plain = [without_unit(name) for name in lines.names]
+    ends = [
+        next((at for at, name in enumerate(plain) if end.fullmatch(name)), -1)
+        for end in (_FROM, _TO)
+    ]
+    is_corner = max(ends) == 0 and any(cells[0] in lines.names for _, cells in lines.cells)
+    if min(ends) < 0 <= max(ends) and not is_corner:
+        here = ", ".join(lines.names)
+        raise wrong(field, path, f"two columns of places, such as from and to; it has {here}")
+    if min(ends) >= 0:
+        column, names, times = _pings(lines, ends, str(table.get("column", "")), path, field)
+    else:
+        column, names, times = _square(lines, path, field)
+    scale = unit_us(table.get("unit", ""), column, field)
+    if _is_round_trip(table.get("round_trip"), column, path, field):
+        scale /= 2
+    return _as_link(names, times, scale, f"{field}: {path}")
+
+
+def _is_round_trip(given: Any, column: str, path: str, field: str) -> bool:
+    if isinstance(given, bool):
+        return given
+    if _ONE_WAY.search(column) or _ROUND_TRIP.search(column):
+        return _ONE_WAY.search(column) is None
+    raise wrong(
+        f"{field}.round_trip", given, f"true or false, since {path} does not say which it has"
+    )
+
+
+def _pings(
+    lines: Lines, ends: Sequence[int], column: str, path: str, field: str
+) -> tuple[str, list[str], Times]:
+    """The name of the measured column, the places in the order in which they come, and the
+    times."""
+    names = lines.names
+    others = [at for at in range(len(names)) if at not in ends]
+    if column:
+        some = [at for at in others if without_unit(names[at]) == without_unit(column)]
+    else:
+        timed = [at for at in others if unit_in(names[at]) or _ROUND_TRIP.search(names[at])]
+        some = timed or others
+    if len(some) != 1:
+        known = ", ".join(names[at] for at in others) or "none"
+        raise wrong(f"{field}.column", column, f"one column of times of {path}; it has {known}")
+    rows, times = measurements(lines, some, path), Times()
+    for (number, cells), took in zip(rows, times_in(rows, some[0], f"{field}: {path}")):
+        if len(cells) <= max(ends):
+            raise InputError(f"{field}: {path} line {number}: a place is missing")
+        times.setdefault((cells[ends[0]], cells[ends[1]]), []).append(took)
+    met = dict.fromkeys(cells[at] for _, cells in lines.cells for at in ends if at < len(cells))
+    measured = {name for pair in times for name in pair}
+    return names[some[0]], [name for name in met if name in measured], times
+
+
+def _square(lines: Lines, path: str, field: str) -> tuple[str, list[str], Times]:
+    """The corner of a table, which may say what its numbers are, its places, and the numbers."""
+    rows, own = [cells for _, cells in lines.cells], bool(lines.names)
+    columns, unit = without_units(lines.names[1:])
+    columns = columns or [str(at) for at in range(len(rows))]
+    named = [cells[0] if own else str(at) for at, cells in enumerate(rows)]
+    spelled = {name.casefold(): name for name in named}
+    columns = [name if name in named else spelled.get(name.casefold(), name) for name in columns]
+    if sorted(named) == sorted(columns) or named[1:] == columns[:-1]:
+        names = list(dict.fromkeys([named[0], *columns]))
+    elif named[:-1] == columns[1:]:  # a lower triangle without its empty line and column
+        names = [columns[0], *named]
+    else:
+        sides = f"its lines are {', '.join(named)}, its columns {', '.join(columns)}"
+        raise wrong(field, path, f"a square table: {sides}")
+    times: Times = {}
+    for (number, cells), line in zip(lines.cells, named):
+        for at, column in enumerate(columns, own):
+            if at < len(cells) and cells[at].lower() not in _NO_DISTANCE:
+                times[line, column] = [time_in(cells, at, f"{field}: {path} line {number}")]
+    return f"{lines.names[0] if own else ''} {unit}".strip(), names, times
+
+
+def _as_link(names: list[str], times: Times, scale: float, place: str) -> dict[str, Any]:
+    regions, between = [], {}
+    for one in names:
+        row = []
+        for other in names:
+            itself = [0.0] if one == other else []
+            found = times.get((one, other)) or times.get((other, one)) or itself
+            if not found:
+                raise InputError(f"{place}: nothing was measured between {one} and {other}")
+            least = min(found)
+            row.append(round(least * scale))
+            if len(found) > 1:
+                more = tuple((value - least) * scale for value in found)
+                jitter = read_samples(Samples(values=more, unit="us"), place)
+                plain = msgspec.to_builtins(jitter)
+                between[f"{one}>{other}"] = {key: item for key, item in plain.items() if item}
+        regions.append(row)
+    return {"regions": regions, "names": names, **({"between": between} if between else {})}

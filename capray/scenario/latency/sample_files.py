@@ -1,0 +1,426 @@
+"""Files of measured times, as people save them: their lines, their columns, their unit.
+
+Decides: what in a text file is a number, and how many microseconds it means.
+May not know: distributions.
+
+A file is one number a line, or columns with a comma, semicolon, tab or blanks between them. Empty
+lines, empty columns and lines that begin with # are passed over, as is a spreadsheet's `sep=;`. A
+first line of names may tell the unit: `rtt_ms`, `rtt (ms)`, `rttMillis`, `ms`; also one that begins
+with #, as numpy's savetxt writes it, or that has the units in a line of their own.
+
+What tools print is read as it is (printed.py). A line of totals is no measurement, and neither is
+one of a message that was lost: both are passed over, and that is said.
+"""
+
+from __future__ import annotations
+
+import csv
+import math
+import re
+from collections.abc import Callable, Sequence
+from contextlib import suppress
+from itertools import pairwise, zip_longest
+from unicodedata import normalize
+
+from capray.errors import UNITS_US, InputError, note, wrong
+from capray.scenario.latency.benchmark_output import Cells, Lines, printed, summary
+from capray.text_files import (
+    Unreadable,
+    as_typed,
+    free_bytes,
+    gigabytes,
+    has_decimal_commas,
+    is_title,
+    read_text,
+    split_unit,
+    unframed,
+    unit_in,
+    with_point,
+    without_unit,
+)
+
+UNITS = {"ns": 0.001, **UNITS_US}
+# A spreadsheet's errors begin like a remark, and are none.
+_REMARK = re.compile(r"\s*```|\s*#(?!N/A|REF!|VALUE!|DIV/0!|NUM!|NAME\?|NULL!)")
+_BLANKS_BETWEEN = re.compile(r"(?m)^ *[-+.0-9eE]+(?: +[-+.0-9eE]+)+ *$")
+_SHARE = re.compile(r"(?i)prob(?!e)|quantile|percent|pctl|cdf|share|cumul|fraction|^(?:[pq%]|pct)$")
+_NAMED_SHARE = re.compile(r"(?i)p([0-9]+(?:\.[0-9]+)?)|([0-9]+(?:\.[0-9]+)?) ?(?:%|th)")
+_TIME = re.compile(r"(?i)time|latency|delay|duration|trip|rtt")
+_ROUND_TRIP = re.compile(r"(?i)rtt|round.?trip")
+_WORD_SHARES = {"min": "0", "median": "50", "max": "100"}
+_SINCE_1970 = 1_200_000_000  # seconds: 2008
+BYTES_A_CELL = 350  # measured
+_TOTAL = re.compile(
+    r"(?i)(?:grand |sub)?total|sum(?:me|ma)?|average|avg|mean|median|min(?:imum)?|max(?:imum)?"
+    r"|count|std ?dev|stdev|gesamt|mittelwert"
+)
+_CLOCKS = frozenset(
+    (
+        "t",
+        "at",
+        "ts",
+        "time",
+        "timestamp",
+        "date",
+        "datetime",
+        "clock",
+        "elapsed",
+        "elapsedtime",
+        "since",
+        "start",
+        "started",
+        "starttime",
+        "uptime",
+        "offset",
+        "second",
+        "seconds",
+        "seq",
+        "sequence",
+    )
+)
+_COUNTS = frozenset(("count", "counts", "frequency", "weight"))
+_LOST = frozenset(("", "nan", "null", "none", "n/a", "-", "*", "lost", "timeout", "timed out"))
+
+
+def read_lines(path: str, field: str, is_data: Callable[[Sequence[str]], bool]) -> Lines:
+    """The lines of a file. The first is its names unless `is_data`. Raises InputError."""
+    text = _text(path, field)
+    if lines := printed(text):
+        return _in_one_unit(lines)
+    if what := summary(text):
+        raise wrong(field, path, f"measured times, or percentiles; this is {what}")
+    found, remark = _cells(unframed(text))
+    while len(found) > 1 and is_title(found[0][1], found[1][1]):
+        del found[0]
+    is_open = len(found) > 2 and not text.endswith("\n")
+    if is_open and len(found[-1][1]) < min(len(cells) for _, cells in found[:-1]):
+        note(f"{path}: the last line is cut off, as while it is written: passed over")
+        del found[-1]
+    first = found[0][1] if found else []
+    if not found or is_data([_bare(cell) if len(first) == 1 else cell for cell in first]):
+        return _in_one_unit(Lines(remark if len(remark) == len(first) else [], found))
+    names, rows = first, found[1:]
+    units = rows[0][1] if rows else []
+    if any(map(unit_in, units)) and not any(is_number(_bare(unit)) for unit in units):
+        names = [f"{name} {unit}" for name, unit in zip_longest(names, units, fillvalue="")]
+        del rows[0]
+    return _in_one_unit(Lines(names, rows))
+
+
+def _text(path: str, field: str) -> str:
+    """A file's text. Raises InputError, also where there is no room for its cells."""
+    try:
+        text = read_text(path)
+    except Unreadable as error:
+        raise wrong(field, path, f"a readable text file ({error.problem})") from None
+    lines = text.count("\n")
+    needed = BYTES_A_CELL * lines + BYTES_A_CELL // 3 * sum(map(text.count, ";\t,"))
+    if needed > (free := free_bytes()):
+        room = f"{lines:,} take some {gigabytes(needed)} of memory, and {gigabytes(free)} are free"
+        raise wrong(field, path, f"fewer lines, such as every tenth: {room}")
+    return text if text.isascii() else normalize("NFC", as_typed(text))
+
+
+def _cells(text: str) -> tuple[Cells, list[str]]:
+    """The cells of each line by its number, and the names that the last remark before them has."""
+    lines = [(number, line) for number, line in enumerate(text.splitlines(), 1) if line.strip()]
+    if lines and lines[0][1].startswith("sep="):
+        del lines[0]
+    has_remarks = "#" in text or "```" in text
+    data = [one for one in lines if not _REMARK.match(one[1])] if has_remarks else lines
+    if not data:
+        return [], []
+    separator = next((one for one in ";\t," for _, line in data[-2:] if one in line), ",")
+    if separator == "," and _BLANKS_BETWEEN.search(text):
+        separator = " "
+    split = _split if '"' in text or separator == " " else _split_plain
+    found = [(number, split(line, separator)) for number, line in data]
+    found = [one for one in found if any(one[1])]
+    width = max((len(cells) for _, cells in found), default=0)
+    empty = {at for at in range(width) if not any(any(cells[at : at + 1]) for _, cells in found)}
+    if empty:
+        found = [(n, [one for at, one in enumerate(row) if at not in empty]) for n, row in found]
+    above = [line for _, line in lines[: lines.index(data[0])]]
+    names = _split(above[-1].lstrip(" #"), separator) if above else []
+    is_sentence = any(len(name.split()) > 2 for name in names)
+    has_commas = "," in text and (separator != "," or '"' in text)
+    return _with_points(found) if has_commas else found, [] if is_sentence else names
+
+
+def _split(line: str, separator: str) -> list[str]:
+    cells = next(csv.reader([line.strip(" ")], delimiter=separator, skipinitialspace=True), [])
+    return [cell.strip() for cell in cells if cell or separator != " "]
+
+
+def _split_plain(line: str, separator: str) -> list[str]:
+    """The same, quicker, where nothing is quoted."""
+    return [cell.strip() for cell in line.split(separator)]
+
+
+def _bare(cell: str) -> str:
+    """The number of a cell that has its unit beside it; another cell as it is."""
+    number, unit = split_unit(cell)
+    return repr(number) if unit else cell
+
+
+def _in_one_unit(lines: Lines) -> Lines:
+    """The same lines, where cells have their units (`850us`, `1.2ms`) in that of the first of them,
+    which the column's name then has. A cell without one has that of its column."""
+    names, rows = list(lines.names), lines.cells
+    width = max((len(cells) for _, cells in rows), default=0)
+    if not names and width > 1:  # 0,4 ms may be one number or two
+        return lines
+    common = ""  # all columns come to one unit, as a square table needs them
+    for at in range(width):
+        timed = [cells for _, cells in rows if at < len(cells) and cells[at].endswith(("s", "sec"))]
+        times = [(cells, *split_unit(cells[at])) for cells in timed]
+        units = {unit for _, _, unit in times if unit}
+        if not units:
+            continue
+        names += [""] * (at + 1 - len(names))
+        if not unit_in(names[at]):
+            has_bare = any(is_number(cells[at]) for _, cells in rows if at < len(cells))
+            if has_bare and len(units) > 1:
+                continue  # those with a unit are refused
+            own = next(unit for _, _, unit in times if unit)
+            common = common or own
+            names[at] += f" ({own if has_bare else common})"
+        for cells, number, unit in times:
+            if number is not None and unit:
+                cells[at] = repr(number * (UNITS[unit] / UNITS[unit_in(names[at])]))
+    return Lines(names, rows)
+
+
+def _with_points(lines: Cells) -> Cells:
+    """The same lines, with a decimal point where the file writes a decimal comma: 0,5 is a half.
+    Where 1,234 is the only kind of comma it may be a thousand and more: such a file is refused."""
+    cells = [cell for _, row in lines for cell in row]
+    if not has_decimal_commas(cells) or any("." in one and is_number(one) for one in cells):
+        return lines
+    return [(number, list(map(with_point, row))) for number, row in lines]
+
+
+def without_units(names: Sequence[str]) -> tuple[list[str], str]:
+    """The names of columns of which none has another unit (`oslo (ms)`), without it, and the
+    unit."""
+    own = [unit_in(name) if name.endswith(")") else "" for name in names]
+    units = set(own) - {""}
+    if len(units) != 1:
+        return list(names), ""
+    bare = [name.rpartition("(")[0].strip() if unit else name for name, unit in zip(names, own)]
+    return bare, units.pop()
+
+
+def is_number(cell: str) -> bool:
+    """Whether a cell is a finite number as files have them: `0.31`, `1.2e3`."""
+    try:
+        return "_" not in cell and math.isfinite(float(cell))
+    except ValueError:
+        return False
+
+
+def measurements(lines: Lines, columns: Sequence[int], path: str) -> Cells:
+    """The lines but those of totals and of lost messages, which are said. `columns`: which hold
+    numbers."""
+    kept, totals, lost = [], list[str](), 0
+    words = {cell for _, cells in lines.cells for cell in cells if not cell[:1].isdecimal()}
+    sums = {word for word in words if _TOTAL.fullmatch(word.rstrip(":"))}
+    gaps = {word for word in words if word.lower() in _LOST}
+    for line in lines.cells:
+        number, cells = line
+        if sums and not sums.isdisjoint(cells):
+            totals.append(f"line {number} ({next(cell for cell in cells if cell in sums)})")
+        elif gaps and any(at < len(cells) and cells[at] in gaps for at in columns):
+            lost += 1
+        else:
+            kept.append(line)
+    if totals:
+        note(f"{path}: {', '.join(totals)} is no measurement, and is passed over")
+    if lost:
+        note(f"{path}: {lost} of {len(lines.cells)} lines have no time, and are passed over")
+    return kept
+
+
+def unit_us(unit: str, name: str, field: str, default: str = "") -> float:
+    """Microseconds in the unit that is asked for, or that a column's name tells. Raises InputError
+    where there is none, or the two differ."""
+    named = unit_in(name)
+    if unit and unit not in UNITS:
+        raise wrong(f"{field}.unit", unit, "one of " + ", ".join(UNITS))
+    if unit and named and named != unit:
+        raise wrong(f"{field}.unit", unit, f"{named}, as the column {name!r} says")
+    chosen = unit or named or default
+    if not chosen:
+        raise wrong(f"{field}.unit", unit, "the unit of the measured numbers: " + ", ".join(UNITS))
+    return UNITS[chosen]
+
+
+def time_in(cells: Sequence[str], at: int, place: str) -> float:
+    """The number in a line's cell. Raises InputError, which begins with `place`."""
+    cell = cells[at] if at < len(cells) else ""
+    if is_number(cell) and float(cell) >= 0:
+        return float(cell)
+    takes = "a number, 0 or more, with a decimal point"
+    raise InputError(f"{place}: {cell!r} is not accepted; it takes {takes}")
+
+
+def read_column(path: str, column: str, field: str) -> tuple[str, list[float]]:
+    """One column of numbers, 0 or more, with its name. Raises InputError naming file and line."""
+    return column_of(read_samples_lines(path, field), path, column, field)
+
+
+def read_samples_lines(path: str, field: str) -> Lines:
+    """The lines of a file whose first is its names unless it has a number. Raises InputError."""
+    return read_lines(path, field, lambda cells: any(map(is_number, cells)))
+
+
+def column_of(lines: Lines, path: str, column: str, field: str) -> tuple[str, list[float]]:
+    """One column of numbers, 0 or more, with its name. Raises InputError naming file and line."""
+    at = _place(lines, column, field)
+    values = times_in(measurements(lines, [at], path), at, f"{field}: {path}")
+    if not values:
+        raise wrong(field, path, "a file with at least one number")
+    counts = next((i for i, name in enumerate(lines.names) if name.lower() in _COUNTS), at)
+    if counts != at:  # so many took each time
+        raise wrong(
+            f"{field}.file",
+            path,
+            f"a line for each measured time, without {lines.names[counts]!r};"
+            " a table of shares and times has the shape empirical",
+        )
+    return lines.names[at] if lines.names else "", values
+
+
+def times_in(rows: Cells, at: int, place: str) -> list[float]:
+    """The numbers of a column. Raises InputError, which begins with `place`."""
+    with suppress(ValueError, IndexError):
+        times = [float(cells[at].replace("_", "?")) for _, cells in rows]
+        if math.isfinite(sum(times)) and min(times, default=0) >= 0:
+            return times
+    return [time_in(cells, at, f"{place} line {number}") for number, cells in rows]
+
+
+def share_column(names: Sequence[str]) -> int | None:
+    """Which column is called after probabilities."""
+    called = (at for at, name in enumerate(names) if _SHARE.search(name) and not unit_in(name))
+    return next(called, None)
+
+
+def percentiles(lines: Lines) -> Lines | None:
+    """The lines of a table of percentiles, `p99` and `99%` as numbers; None for another table."""
+    names, rows = lines
+    at = share_column(names) or 0
+    if len(rows) < 2 or any(len(cells) < max(2, at + 1) for _, cells in rows):
+        return None
+    if not is_number(rows[0][1][at]):
+        named = [(number, cells, _percent(cells[at])) for number, cells in rows]
+        rows = [(n, [*cells[:at], share, *cells[at + 1 :]]) for n, cells, share in named if share]
+        if len(rows) < 2 or 2 * len(rows) < len(named) or float(rows[-1][1][at]) < 50:
+            return None
+        # as shares, since percentiles up to 1 % would be taken for those
+        rows = [(n, [*row[:at], repr(float(row[at]) / 100), *row[at + 1 :]]) for n, row in rows]
+        names = [*names[:at], "percentile", *(names[at + 1 :] or [""])]
+    elif share_column(names) is None:
+        return None
+    if not all(is_number(cells[at]) for _, cells in rows):
+        return None
+    shares = [float(cells[at]) for _, cells in rows]
+    is_rising = shares == sorted(shares) and 2 * len(set(shares)) > len(shares)
+    return Lines(names, rows) if is_rising and 0 <= shares[0] < shares[-1] <= 100 else None
+
+
+def percentiles_side_by_side(lines: Lines) -> Lines | None:
+    """A table with a column for each percentile, as Locust and redis-benchmark write it: its only
+    line, or that of all requests, with a line for each. None for another table."""
+    shares = [_percent(re.split(r"[\s_(]", name)[0]) for name in lines.names]
+    rows = [row for row in lines.cells if len(lines.cells) == 1 or "Aggregated" in row[1]]
+    if len({*shares} - {"", "0", "50", "100"}) < 2 or len(rows) != 1:
+        return None
+    (number, cells), unit = rows[0], unit_in(lines.names[shares.index(max(shares))])
+    times = {float(share) / 100: cell for share, cell in zip(shares, cells) if share}
+    told = [(number, [repr(share), times[share]]) for share in sorted(times)]
+    return Lines(["percentile", f"time ({unit})" if unit else "time"], told)
+
+
+def _percent(cell: str) -> str:
+    """`p99`, `99%` and `max` as a number; "" for another cell."""
+    found = _NAMED_SHARE.fullmatch(cell)
+    return found[1] or found[2] if found else _WORD_SHARES.get(cell.lower(), "")
+
+
+def _place(lines: Lines, column: str, field: str) -> int:
+    """Which column holds the times that were measured: `column`, or the only one that can."""
+    names, width = lines.names, len(lines.cells[0][1]) if lines.cells else 1
+    same = [name.lower() for name in names]
+    if column and column.lower() in same:
+        return same.index(column.lower())
+    named = [name for name in names if name]
+    clocks = [name for at, name in enumerate(names) if len(named) > 1 and _is_clock(lines, at)]
+    left = [name for name in named if name not in clocks]
+    timed = [name for name in left if unit_in(name)]
+    for only in (timed, left):  # beside an index without a name
+        if not column and len(only) == 1:
+            if clocks:
+                note(f"{field}: {', '.join(clocks)} is a clock, and {only[0]} is what was measured")
+            return names.index(only[0])
+    if column or width > 1:
+        nameless = "a file of one column, or a first line that names the columns"
+        known = "one of " + ", ".join(named) if names else nameless
+        raise wrong(f"{field}.column", column, known)
+    return 0
+
+
+def _is_clock(lines: Lines, at: int) -> bool:
+    """Whether a column says when something was measured, and not how long it took: it is called
+    after a clock, and never goes back or has the seconds since 1970."""
+    if without_unit(lines.names[at]) not in _CLOCKS:
+        return False
+    cells = [cells[at] for _, cells in lines.cells if at < len(cells) and cells[at]]
+    if not all(map(is_number, cells)):
+        return True  # dates
+    times = [float(cell) for cell in cells]
+    is_rising = len(times) > 1 and all(one < after for one, after in pairwise(times))
+    return is_rising or min(times, default=0) > _SINCE_1970
+
+
+def share_and_time(names: Sequence[str]) -> tuple[int, int]:
+    """Which columns hold the probabilities and the times, by their names: a spreadsheet may have
+    them the other way round, or others before them. Without names the first two."""
+    columns = range(len(names))
+    timed = [at for at in columns if unit_in(names[at])]
+    share = share_column(names)
+    if share is None:
+        share = next((at for at in columns if at not in timed), 0)
+    called = [at for at in columns if _TIME.search(names[at])]
+    time = next((at for at in (*timed, *called, *columns[share:], *columns) if at != share), 1)
+    return share, time
+
+
+def times_rise(lines: Lines) -> bool:
+    """Whether the times of a table never fall, as those of percentiles do."""
+    at = share_and_time(lines.names)[1]
+    times = [float(row[at]) for _, row in lines.cells if at < len(row) and is_number(row[at])]
+    return times == sorted(times)
+
+
+def to_both_ends(points: list[tuple[float, float]], place: str) -> list[tuple[float, float]]:
+    """Percentiles that begin late or end early: no time is shorter than the first, none longer than
+    the last, which is said."""
+    if len(points) < 2 or not 0 <= points[0][0] < points[-1][0] <= 1:
+        return points
+    (first, least), (last, most) = points[0], points[-1]
+    if (first, last) != (0, 1):
+        note(
+            f"{place} has the percentiles from {100 * first:g} to {100 * last:g}: no time is drawn"
+            " below or above theirs"
+        )
+    return [(0.0, least)] * (first > 0) + points + [(1.0, most)] * (last < 1)
+
+
+def note_round_trips(name: str, round_trip: bool, field: str) -> None:
+    """Say how a column is read that is called after round trips, where nobody said what it has."""
+    if _ROUND_TRIP.search(name) and not round_trip:
+        note(
+            f"{field}: the times of {name!r} are taken for one way; round_trip = true takes half of"
+            " each"
+        )

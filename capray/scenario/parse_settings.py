@@ -1,0 +1,68 @@
+"""Settings from what a user wrote: `read_timeout = "5s"`, `--set replicas=1,2`.
+
+Decides: how a value is read for a field's type, and what is refused.
+May not know: whose settings they are.
+"""
+
+from __future__ import annotations
+
+from functools import lru_cache
+from typing import Annotated, Any, cast, get_args, get_origin
+
+import msgspec
+
+from capray.errors import bounds_of, duration_us, note_bare, show_us, wrong
+from capray.replica.messages import Settings
+from capray.replica.replica import Replica
+from capray.replica.validation import accepted
+
+
+@lru_cache(maxsize=256)
+def fields_of(struct: type[msgspec.Struct]) -> dict[str, Any]:
+    """A struct's fields by name; msgspec evaluates every annotation anew at each call, which costs
+    milliseconds."""
+    return {field.name: field for field in msgspec.structs.fields(struct)}
+
+
+def settings_of(policy: type[Replica], given: dict[str, Any]) -> Settings:
+    """A policy's settings from what a user wrote. Raises InputError naming an unknown setting or a
+    value that does not fit."""
+    return cast(Settings, filled(policy.Settings, policy.name, given))
+
+
+def filled(struct: type[msgspec.Struct], owner: str, given: dict[str, Any]) -> msgspec.Struct:
+    """`settings_of` for any struct of settings; `owner`: whose they are, for the complaint."""
+    fields = fields_of(struct)
+    out: dict[str, Any] = {}
+    for name, value in given.items():
+        field = fields.get(name) or fields.get(name + "_us")
+        if field is None:
+            known = ", ".join(n.removesuffix("_us") for n in fields)
+            takes = f"one of {owner}'s: {known}" if known else f"nothing: {owner} has no settings"
+            raise wrong("setting", name, takes)
+        kind = get_args(field.type)[0] if get_origin(field.type) is Annotated else field.type
+        typed = _typed(value, kind)
+        if field.name.endswith("_us") and typed is not None:
+            bare = int(value) if isinstance(value, str) and value.isdecimal() else value
+            out[field.name] = us = duration_us(bare, f"setting {name}")
+            try:
+                msgspec.convert(us, field.type)
+            except msgspec.ValidationError as error:
+                least = show_us(int(bounds_of(error).split()[-1]))
+                raise wrong(f"setting {name}", value, f"at least {least}") from None
+            if isinstance(bare, int) and field.name != name:
+                note_bare(f"setting {name}", bare)
+            continue
+        try:
+            out[field.name] = msgspec.convert(typed, field.type, strict=False)
+        except msgspec.ValidationError as error:
+            raise wrong(f"setting {name}", value, accepted(kind) + bounds_of(error)) from None
+    return struct(**out)
+
+
+def _typed(value: Any, kind: Any) -> Any:
+    """What `--set NAME=VALUE` cannot write as it is: none, and several numbers as `1,2,3`."""
+    many = get_origin(kind) is tuple
+    if value == "none" and (many or type(None) in get_args(kind)):
+        return () if many else None
+    return value.split(",") if many and isinstance(value, str) else value

@@ -1,0 +1,111 @@
+"""Clients on machines of their own, which know several servers.
+
+Decides: who they are, where they stand, which servers they know, which library they use; and what a
+cut between servers does to them.
+May not know: how a library chooses (capray.clients), messages, when a fault begins.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from typing import Any, NamedTuple
+
+import msgspec
+
+from capray.clients import load_library, own_library
+from capray.clients.base import Library
+from capray.errors import complaints
+from capray.replica.messages import Settings
+from capray.scenario.parse_settings import settings_of
+from capray.scenario.partition_shapes import Cut, Pairs
+
+MOST = 1000
+RATES = "operations a second, up to 100000, or 0 for none"
+SHARES = "a share from 0 to 1"
+OUTSIDE = -1
+SIDES = {"minority": -2, "majority": -3}
+
+
+class Clients(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
+    """`count` clients alike, each on a machine of its own with the workload's requests.
+
+    `beside`: on which side of a cut they stand: that of a node, by its number, or the `minority`'s
+    or the `majority`'s; left out, they stand outside of every cut and reach all servers.
+    `knows`: the servers that they are told of (none named: all that are members at first).
+    `library`: how they choose among them; left out, the one that the store's users have.
+    `settings`: the library's.
+    `rate`: operations a second of each, `read_share`: how many of them are reads (left out: the
+    workload's).
+    """
+
+    name: str = "client"
+    beside: int | str | None = None
+    knows: tuple[int, ...] = ()
+    library: str = ""
+    settings: dict[str, Any] = {}
+    count: int = 1
+    rate: float | None = None
+    read_share: float | None = None
+
+    def problems(self, nodes: int) -> list[str]:
+        """Complaints, each naming field, value and what it takes."""
+        stands = self.beside in (None, *SIDES) or self.beside in range(nodes)
+        places = f"a node from 0 to {nodes - 1}, {', '.join(SIDES)}, or nothing: outside"
+        known = all(0 <= node < nodes for node in self.knows)
+        checks = [
+            ("beside", self.beside, stands, places),
+            ("knows", list(self.knows), known, f"nodes from 0 to {nodes - 1}"),
+            ("rate", self.rate, self.rate is None or 0 <= self.rate <= 100_000, RATES),
+            ("read_share", self.read_share, 0 <= (self.read_share or 0) <= 1, SHARES),
+            ("count", self.count, 1 <= self.count <= MOST, f"a whole number from 1 to {MOST}"),
+        ]
+        return complaints(checks, "clients.")
+
+
+class Visitor(NamedTuple):
+    """One client's machine."""
+
+    group: str
+    beside: int  # the node on whose side of a cut it stands; OUTSIDE, or one of SIDES
+    servers: tuple[int, ...]
+    library: type[Library]
+    settings: Settings
+    rate: float | None = None  # operations a second; None: the workload's
+    read_share: float | None = None  # the same
+
+
+def visitors(
+    groups: Iterable[Clients], members: tuple[int, ...], policy: str
+) -> tuple[Visitor, ...]:
+    """Each client's machine, in the order of the groups. `members`: the servers at first.
+
+    Raises InputError.
+    """
+    found = []
+    for group in groups:
+        library = load_library(group.library or own_library(policy))
+        settings = settings_of(library, group.settings)
+        stands = OUTSIDE if group.beside is None else group.beside
+        beside = SIDES[stands] if isinstance(stands, str) else stands
+        servers = group.knows or members
+        load = group.rate, group.read_share
+        found += [Visitor(group.name, beside, servers, library, settings, *load)] * group.count
+    return tuple(found)
+
+
+def with_visitors(cut: Cut, beside: tuple[int, ...], nodes: int) -> Pairs:
+    """The links that a cut between servers blocks, and those of clients that stand on its sides.
+
+    A client on node a's side reaches a, and those that a reaches. Who is unplugged reaches nobody.
+    """
+    by_size = sorted(cut.groups, key=len) or [(0,)]
+    side = {SIDES["minority"]: by_size[0][0], SIDES["majority"]: by_size[-1][0]}
+    pairs = list(cut.blocked)
+    for client, stands in enumerate(beside, nodes):
+        node = side.get(stands, stands)
+        pairs += [(client, b) for a, b in cut.blocked if a == node]
+        pairs += [(a, client) for a, b in cut.blocked if b == node]
+        unplugged = [node for node in cut.unplugged if node < nodes]
+        gone = range(nodes) if client in cut.unplugged else unplugged
+        pairs += [pair for server in gone for pair in ((client, server), (server, client))]
+    return tuple(pairs)

@@ -1,0 +1,4 @@
+"""Stories, which are scenarios with scripted steps and expected outcomes.
+
+Start with `story.py`.
+"""

@@ -1,0 +1,355 @@
+"""A story: a scenario with steps, and what must come of them; from TOML and into TOML.
+
+Decides: the form of a story, and which trial it is.
+May not know: whether what it expects comes true.
+A story is a trial like any other: the same story and seed leave the same bytes on every engine.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping, Sequence
+from difflib import get_close_matches
+from pathlib import Path
+from typing import Any
+
+import msgspec
+
+from capray.atomic_write import write_file
+from capray.errors import InputError, wrong
+from capray.scenario.partition_shapes import REST, SHAPES, WHO_LEADS, shape_problems
+from capray.scenario.remote_clients import MOST
+from capray.scenario.scenario import MAX_NODES, Scenario, from_dict
+from capray.scenario.stories.steps import (
+    ANY,
+    ASKS,
+    FAULTS,
+    Step,
+    check_ends,
+    ended_by,
+    read_steps,
+    step_line,
+)
+from capray.scenario.toml_format import read_toml
+from capray.scenario.workload import LEADER
+
+OWN = ("story", "source", "names", "seed", "steps", "expect", "claim", "variants", "helps")
+AFTER_US = 1_000_000  # a story without load ends so long after its last step
+AFTER_LOAD_US = 20_000_000  # and one with load so long, as any scenario after its last fault
+LETTERS = "ABCDEFGHIJKLMNOPQRSTUVWXYZ"
+NOTHING = "nothing"
+ASKED = {"lock": "acquire", "unlock": "release", "send": "append"}  # where a history says otherwise
+ANSWERS = ("ok", "refused", "no answer", "not ok", NOTHING)
+_NUMBER = re.compile(r"-?\d+")
+_NAME = re.compile(r"[^\W\d]\w*")
+_IN_CUT = re.compile(r"(?:dc|region):[^|,>]+|" + _NAME.pattern)  # a region's name is no node's
+_TAKEN = {"leader", "rest", "dc", "region", *SHAPES}
+
+
+class Story(msgspec.Struct, frozen=True, kw_only=True):
+    """A story as its file has it.
+
+    `setup` is the scenario without the steps, as plain TOML data (policy, nodes, settings, ...).
+    `expect` are sentences about the whole of it; `variants` change some of its fields, by name.
+    `claim` must hold too: it is one of `capray search`, whose finds have it.
+    """
+
+    setup: Mapping[str, Any] = {}
+    steps: tuple[Step, ...] = ()
+    expect: tuple[str, ...] = ()
+    names: tuple[str, ...] = ()  # of the nodes; none: A, B, C, ...
+    story: str = ""  # what happens, in a sentence
+    source: str = ""  # where it happened
+    seed: int = 0
+    variants: Mapping[str, Mapping[str, Any]] = {}
+    claim: str = ""
+
+    @property
+    def nodes(self) -> int:
+        """How many nodes there are: as many as are named, where nothing else is said."""
+        nodes = self.setup.get("nodes", len(self.names) or Scenario().nodes)
+        if not isinstance(nodes, int) or not 1 <= nodes <= MAX_NODES:
+            raise wrong("nodes", nodes, f"a whole number from 1 to {MAX_NODES}")
+        return nodes
+
+    def node_names(self) -> tuple[str, ...]:
+        if self.names:
+            return self.names
+        few = self.nodes <= len(LETTERS)
+        return tuple(LETTERS[node] if few else f"n{node}" for node in range(self.nodes))
+
+    def asks_load(self) -> bool:
+        """Whether others ask too, beside those of the steps."""
+        load = self.setup.get("workload", {})
+        asks = any(step.do in ASKS for step in self.steps)
+        return not isinstance(load, dict) or bool(load.get("rate", 0 if asks else 1))
+
+    def _groups(self) -> list[Any]:
+        """The clients with machines of their own, as a scenario has them: those that it names, then
+        who is named by the steps alone, and asks nothing else."""
+        groups = self.setup.get("clients")
+        crashes = any(step.do in ("crash", "crash-host") for step in self.steps)
+        if groups is None and crashes and self.asks_load():
+            # whose server is gone goes to the next; `clients = []` ties each to one
+            groups = [{"count": self.nodes}]
+        if not isinstance(groups, (list, tuple)):
+            groups = [] if groups is None else [groups]  # which from_dict refuses
+        known = _names_in(groups)
+        named = dict.fromkeys(step.who for step in self.steps if step.who)
+        silent = {"rate": 0} if self.asks_load() else {}
+        return [*groups, *({"name": who, **silent} for who in named if who not in known)]
+
+    def people(self) -> list[str]:
+        """The name of each client that has a machine of its own; of several alike `client1`,
+        `client2`, ..."""
+        return _names_in(self._groups())
+
+    def scenario(self) -> Scenario:
+        """The trial that this story is, resolved.  Raises InputError."""
+        plain = {**self.setup, "nodes": self.nodes}
+        if "clients" in plain or self._groups():
+            plain["clients"] = self._groups()
+        requests, faults = self._requests(), self._faults()
+        alone = not self.asks_load()
+        if alone:
+            plain["workload"] = {"keys": 1, **plain.get("workload", {}), "rate": 0}
+            if "quiet_us" not in plain:
+                plain.setdefault("quiet", 0)
+        for name, more in (("requests", requests), ("faults", faults)):
+            if isinstance(plain.get(name, []), (list, tuple)):  # else from_dict says so
+                plain[name] = [*plain.get(name, ()), *more]
+        if self.steps and not {"duration", "duration_us"} & plain.keys():
+            last = max(step.at_us + step.for_us for step in self.steps)
+            plain["duration_us"] = last + (AFTER_US if alone else AFTER_LOAD_US)
+        return from_dict(plain)
+
+    def _requests(self) -> list[dict[str, Any]]:
+        return [self._request(step) for step in self.steps if step.do in ASKS]
+
+    def _request(self, step: Step) -> dict[str, Any]:
+        f, value = asked_by(step)
+        request = {"at_us": step.at_us, "f": f, "key": step.key, "value": value}
+        server = LEADER if step.on == "leader" else None if step.on == ANY else self.node(step.on)
+        if step.who:
+            place = {"node": self.nodes + self.people().index(step.who), "to": server}
+        else:
+            place = {"node": server}
+        return {**request, **place, "level": step.level}
+
+    def _faults(self) -> list[dict[str, Any]]:
+        check_ends(self.steps)
+        return [
+            self._fault(step, ended_by(self.steps, index))
+            for index, step in enumerate(self.steps)
+            if step.do in FAULTS
+        ]
+
+    def _fault(self, step: Step, end: int | None) -> dict[str, Any]:
+        fault: dict[str, Any] = {"kind": FAULTS[step.do], "at_us": step.at_us}
+        lasts = [step.for_us, 0 if end is None else end - step.at_us]
+        fault["for_us"] = min((us for us in lasts if us), default=0)  # 0: for ever
+        if step.do == "cut":
+            fault["shape"] = self.cut(step.on)
+        elif step.on != "leader":  # who leads when it begins is a fault without nodes
+            people = self.people() if step.do in ("unplug", "pause") else ()
+            machine = self.nodes + people.index(step.on) if step.on in people else None
+            fault["nodes"] = [self.node(step.on) if machine is None else machine]
+        if step.do == "unplug":
+            fault["shape"] = "unplug"
+        if step.newcomer:
+            fault["by"] = self.node(step.newcomer)
+        if step.do in ("slow", "skew"):
+            fault["factor" if step.do == "slow" else "offset_us"] = step.by
+        return fault
+
+    def node(self, name: str) -> int:
+        """A node's number, from its name or its number.  Raises InputError."""
+        names = self.node_names()
+        if name in names:
+            return names.index(name)
+        if name.isdecimal() and int(name) < self.nodes:
+            return int(name)
+        raise wrong("node", name, f"{', '.join(names)}, or leader")
+
+    def cut(self, words: str) -> str:
+        """A cut in the words of `--partition`: each node's name becomes its number.
+
+        Raises InputError.
+        """
+        names = self.node_names()
+        numbers = {name: str(node) for node, name in enumerate(names)}
+        plain = _IN_CUT.sub(lambda word: numbers.get(word[0], word[0]), words)
+        shape = re.sub(r" *([|,>]) *", r"\1", plain)
+        if ":" not in shape and shape_problems(shape, self.nodes):  # regions: the scenario knows
+            raise wrong("cut", words, self._cuts(words))
+        return shape
+
+    def _cuts(self, words: str) -> str:
+        """What a cut takes, for whom one is misread."""
+        names = self.node_names()
+        if words in names:
+            return f"two sides: {words}|rest cuts {words} off from all others"
+        members = [word.strip() for word in re.split(r"[|,>-]", words)]
+        strange = [word for word in members if word not in (*names, WHO_LEADS, REST)]
+        names_nodes = 0 < len(strange) < len(members) and all(map(_NAME.fullmatch, strange))
+        if names_nodes and not get_close_matches(words, SHAPES):
+            return f"the nodes {', '.join(names)}, {WHO_LEADS} and {REST}; dc:NAME is a region"
+        groups = f"{names[0]}|{','.join(names[1:3])}"
+        link = f"{names[0]}-{names[-1]}"
+        return f"groups such as {groups}, links such as {link}, or one of {', '.join(SHAPES)}"
+
+
+def _names_in(groups: Sequence[Any]) -> list[str]:
+    """A name for each client of these groups, in the order of their machines."""
+    names: list[str] = []
+    for group in groups:
+        plain = group if isinstance(group, dict) else {}
+        name, count = plain.get("name", "client"), plain.get("count", 1)
+        if count == 1 or not isinstance(count, int):
+            names.append(name)
+        else:
+            names += [f"{name}{number + 1}" for number in range(min(count, MOST))]
+    return names
+
+
+def asked_by(step: Step) -> tuple[str, Any]:
+    """What a step's client asks: the operation and its value, as a history has them."""
+    if step.old is not None:
+        return "cas", (None if step.old == NOTHING else step.old, step.value)
+    if step.for_us:
+        return "write-for", (step.value, step.for_us)
+    return ASKED.get(step.do, step.do), step.value
+
+
+def is_story(raw: Mapping[str, Any]) -> bool:
+    """Whether plain TOML data is a story, and not a scenario alone."""
+    return any(name in raw for name in OWN)
+
+
+def read_story(path: str | Path, variant: str = "") -> Story:
+    """A story, or one of its variants, from its file.  Raises InputError."""
+    raw = read_toml(path)
+    return story_from_dict(varied(raw, variant) if variant else raw)
+
+
+def story_from_dict(raw: Mapping[str, Any]) -> Story:
+    """A story from plain TOML data, validated.  Raises InputError."""
+    variants_of(raw)
+    steps = raw.get("steps", "")
+    if not isinstance(steps, str) and not _are_texts(steps):
+        raise wrong("steps", steps, "text with a step a line, or a list of such lines")
+    expect = raw.get("expect", ())
+    if not isinstance(expect, str) and not _are_texts(expect):
+        raise wrong("expect", expect, "a sentence, or a list of sentences")
+    own = {
+        name: raw[name]
+        for name in ("names", "story", "source", "seed", "claim", "variants", "helps")
+        if name in raw
+    }
+    try:
+        typed = msgspec.convert(
+            {**own, "expect": [expect] if isinstance(expect, str) else expect}, Story
+        )
+    except msgspec.ValidationError as error:
+        raise InputError(f"story: {error}") from None
+    setup = {name: value for name, value in raw.items() if name not in OWN}
+    story = msgspec.structs.replace(typed, setup=setup, steps=read_steps(steps))
+    _check_fields(setup)
+    _check_names(story)
+    _check_answers(story)
+    story.scenario()
+    return story
+
+
+def _are_texts(value: object) -> bool:
+    return isinstance(value, (list, tuple)) and all(isinstance(one, str) for one in value)
+
+
+def _check_fields(setup: Mapping[str, Any]) -> None:
+    """Refuse a field that neither a story nor a scenario has."""
+    known = [name.removesuffix("_us") for name in Scenario.__struct_fields__]
+    for name in setup:
+        if name.removesuffix("_us") not in known:
+            fields = ", ".join((*OWN, *known))
+            raise InputError(f"story: unknown field {name!r} is not accepted; it takes {fields}")
+
+
+def _check_answers(story: Story) -> None:
+    """Refuse a read that expects a word which nobody writes, and which is no answer either."""
+    written = {str(step.value) for step in story.steps if step.value is not None}
+    if "requests" in story.setup:  # what these write is not looked at
+        return
+    for step in story.steps:
+        if step.do != "read" or step.expect in ("", *ANSWERS):
+            continue
+        whole = step.expect.strip('"')
+        parts = [part.strip() for part in whole.split(",")]
+        if whole not in written and not all(_NUMBER.fullmatch(p) or p in written for p in parts):
+            accepted = f"{', '.join(ANSWERS)}, or what a step writes: {', '.join(sorted(written))}"
+            raise wrong("expect", step.expect, accepted)
+
+
+def _check_names(story: Story) -> None:
+    names = story.names
+    if names and len(names) != story.nodes:
+        raise wrong("names", list(names), f"a name for each of the {story.nodes} nodes")
+    for name in names:
+        if not _NAME.fullmatch(name) or name in _TAKEN or names.count(name) > 1:
+            raise wrong("names", name, "letters and digits, a letter first, and no name twice")
+
+
+def variants_of(raw: Mapping[str, Any]) -> dict[str, dict[str, Any]]:
+    """The variants of a story's plain data, by name.  Raises InputError, for a sweep's list too."""
+    found = raw.get("variants", {})
+    if isinstance(found, list):
+        raise InputError("file: a sweep's is not accepted; `capray sweep` takes it")
+    if not isinstance(found, dict) or not all(isinstance(one, dict) for one in found.values()):
+        raise wrong("variants", found, "tables, each [variants.NAME]")
+    return found
+
+
+def varied(raw: Mapping[str, Any], variant: str) -> dict[str, Any]:
+    """A story's plain data with one of its variants' fields in place of its own.
+
+    Tables are merged, but for the settings where the policy is another.  A variant that says what
+    to expect takes the place of all that the story expects, also in its steps.
+    Raises InputError for a variant that is none.
+    """
+    known = raw.get("variants", {})
+    if not isinstance(known, dict) or not isinstance(known.get(variant), dict):
+        there = ", ".join(known) if isinstance(known, dict) else ""
+        there = there or "nothing: this story has no [variants.NAME]"
+        raise wrong("variant", variant, there)
+    changes: dict[str, Any] = known[variant]
+    out = {name: value for name, value in raw.items() if name != "variants"}
+    if "policy" in changes:
+        out.pop("settings", None)
+    if "expect" in changes and "steps" not in changes:
+        steps = read_steps(raw.get("steps", ""))
+        kept = [msgspec.structs.replace(step, expect="") for step in steps if step.do != "expect"]
+        out["steps"] = [step_line(step) for step in kept]
+    for name, value in changes.items():
+        table = isinstance(value, dict) and isinstance(out.get(name), dict)
+        out[name] = {**out[name], **value} if table else value
+    return out
+
+
+def story_toml(story: Story, lines: Sequence[str] = ()) -> str:
+    """A story as TOML that `read_story` gives back. `lines`: its steps as they are to stand there,
+    with remarks."""
+    import tomli_w
+
+    steps = "".join(f"{line}\n" for line in lines or map(step_line, story.steps))
+    plain = {name: value for name, value in story.setup.items() if not isinstance(value, dict)}
+    tables = {name: value for name, value in story.setup.items() if isinstance(value, dict)}
+    own = {"steps": steps, "expect": list(story.expect), "claim": story.claim}
+    first = {"source": story.source, "story": story.story}
+    order = {**first, **plain, "names": list(story.names), "seed": story.seed, **own, **tables}
+    order["variants"] = story.variants
+    said = {name: value for name, value in order.items() if value or name in story.setup}
+    return tomli_w.dumps(said, multiline_strings=True)
+
+
+def write_story(path: str | Path, story: Story) -> None:
+    """Write a story's file.  Raises InputError where it cannot be written."""
+    write_file("story", path, story_toml(story))

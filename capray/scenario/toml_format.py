@@ -1,0 +1,175 @@
+"""A scenario as people write it: TOML with durations such as `10s`, and files beside it.
+
+Decides: which words are durations, and where files and policies of the user's own are looked for.
+May not know: what a scenario's fields mean.
+"""
+
+from __future__ import annotations
+
+import re
+import sys
+import tomllib
+from contextlib import suppress
+from pathlib import Path
+from typing import Any
+
+from capray.errors import duration_us, note_bare, wrong
+from capray.scenario.latency.regions import OPTIONS, read_regions
+from capray.scenario.partition_shapes import joined
+from capray.text_files import Unreadable, as_typed, ending, read_text
+
+_DURATION = re.compile(
+    "rto|duration|quiet|service|at|for|period|delay|deadline|ttl|floor|value|low|high|mean|median"
+    "|scale|plus|offset|clock_offset|trace"
+)
+# `duration = 10s`, `policy = etcd`: text without its quotes
+_BARE_WORD = re.compile(
+    r"([\w.-]+)\s*=\s*(?!(?:true|false|inf|nan)\b)([0-9.]*[A-Za-z][\w:-]*)\s*(?:$|[,}\]])"
+)
+_YAML = re.compile(r"(?:\s*(?:#[^\n]*|---[^\n]*)?\n)*\s*[\w.-]+:(?:\s|$)")
+_HISTORY = re.compile(r'\s*\[?\s*\{\s*(?::|.*"(?:process|invoke|client|op)"\s*:)')
+_RATE = re.compile(r"([0-9]+(?:\.[0-9]+)?) *([kMG]?)(bit|B)(?:/s)?")
+
+
+def with_units(raw: Any, field: str = "") -> Any:
+    """Raw TOML with every duration (`at = "10s"`) turned into its field in microseconds (`at_us =
+    10000000`), and a fault's `links` into its shape."""
+    if isinstance(raw, list):
+        return [with_units(item, field) for item in raw]
+    if not isinstance(raw, dict):
+        return raw
+    if isinstance(raw.get("regions"), (str, dict)):
+        measured = read_regions(raw["regions"], f"{field}regions")
+        raw = {**measured, **raw, "regions": measured["regions"]}
+    out = {}
+    for name, value in raw.items():
+        if name == "settings" or field + name == "requests.value":
+            out[name] = value
+        elif _DURATION.fullmatch(name) and not isinstance(value, dict):
+            if name + "_us" in raw:
+                raise wrong(field + name, value, f"one of {name} and {name}_us, not both")
+            out[name + "_us"] = _microseconds(value, f"{field}{name}", say_bare=True)
+        elif name == "nodes" and "faults" in field and isinstance(value, str):  # `dc:0`, `leader`
+            out[name] = [value]
+        elif name == "bandwidth":
+            out[name] = bytes_a_second(value, field + name)
+        elif name == "levels" and isinstance(value, dict):  # { QUORUM = 0.5 }
+            out[name] = [list(pair) for pair in value.items()]
+        elif name == "links":
+            out["shape"] = joined(value, raw.get("shape"))
+        elif (name.endswith("_us") and isinstance(value, (str, list))) or name == "regions":
+            out[name] = _microseconds(value, f"{field}{name}")
+        elif name == "points" and isinstance(value, list):
+            out[name] = [_timed(point, f"{field}{name}") for point in value]
+        else:
+            out[name] = with_units(value, f"{field}{name}.")
+    return out
+
+
+def bytes_a_second(value: object, field: str) -> int:
+    """`10Mbit`, `1MB`, or a whole number of bytes.  Raises InputError."""
+    found = _RATE.fullmatch(value) if isinstance(value, str) else None
+    if found:
+        scale = {"": 1, "k": 1_000, "M": 1_000_000, "G": 1_000_000_000}[found[2]]
+        return round(float(found[1]) * scale / (8 if found[3] == "bit" else 1))
+    if not isinstance(value, int) or isinstance(value, bool):
+        raise wrong(field, value, "bits or bytes a second: 10Mbit, 500kbit, 1MB")
+    return value
+
+
+def _timed(point: Any, field: str) -> Any:
+    """A quantile whose time may have a unit: `[0.5, "4ms"]`."""
+    if isinstance(point, (list, tuple)) and len(point) == 2 and isinstance(point[1], str):
+        return [point[0], duration_us(point[1], field)]
+    return point
+
+
+def _microseconds(value: object, field: str, say_bare: bool = False) -> Any:
+    """A duration that may be below 0, or each of a list; `say_bare`: say how one without a unit is
+    read."""
+    if isinstance(value, (list, tuple)):
+        return [_microseconds(item, field, say_bare) for item in value]
+    if isinstance(value, int) and not isinstance(value, bool):
+        if say_bare:
+            note_bare(field, value)
+        return value  # whether it may be negative, its field says
+    if isinstance(value, str) and value.startswith("-"):
+        return -duration_us(value[1:], field)
+    return duration_us(value, field)
+
+
+def read_toml(path: str | Path) -> dict[str, Any]:
+    """A TOML file as plain data; files that it names (`file = "rtt.txt"`) stand beside it, or where
+    the command is given. Raises InputError naming the file and, where TOML gives it, the line."""
+    try:
+        text = read_text(path)
+    except Unreadable as error:
+        raise wrong("file", str(path), f"a readable TOML file ({error.problem})") from None
+    raw = _parsed(text, path)
+    _note_matrices(raw)
+    if (folder := str(Path(path).resolve().parent)) not in sys.path:
+        sys.path.append(folder)  # a policy of the user's own may stand beside it
+    found: dict[str, Any] = _beside(raw, Path(path).parent)
+    return found
+
+
+def _parsed(text: str, path: str | Path) -> dict[str, Any]:
+    """TOML as data; what was copied from a page may have other quotes and blanks. Raises
+    InputError."""
+    with suppress(tomllib.TOMLDecodeError):
+        return tomllib.loads(text)
+    try:
+        return tomllib.loads(as_typed(text))
+    except tomllib.TOMLDecodeError as error:
+        hint = _no_toml(as_typed(text), ending(path)) or str(error)
+        raise wrong("file", str(path), f"TOML ({hint})") from None
+
+
+def _no_toml(text: str, kind: str) -> str:
+    """The mistake that people make most where a file is no TOML; "" where it is none of those."""
+    if kind in (".edn", ".jsonl", ".csv") or _HISTORY.match(text):
+        return "this looks like a history, which `capray check` judges"
+    if kind in (".yml", ".yaml") or _YAML.match(text):
+        policies = "`capray policies` has each store's settings, which stand under [settings]"
+        return f"this is YAML, perhaps a store's own settings: {policies}"
+    if text.lstrip().startswith("{"):
+        return "this is JSON"
+    for number, line in enumerate(text.split("\n"), 1):
+        if bare := _BARE_WORD.search(line.partition("#")[0]):
+            return f'line {number}: {bare[2]} stands in quotes: {bare[1]} = "{bare[2]}"'
+    return ""
+
+
+def _beside(raw: Any, folder: Path) -> Any:
+    """Plain data with the path of each measured file that stands in `folder`."""
+    if isinstance(raw, list):
+        return [_beside(item, folder) for item in raw]
+    if not isinstance(raw, dict):
+        return raw
+    found = {name: _beside(value, folder) for name, value in raw.items()}
+    if isinstance(found.get("regions"), str):
+        found["regions"] = _beside({"file": found["regions"]}, folder)
+    file = found.get("file")
+    if (
+        ("shape" in found or found.keys() <= OPTIONS)
+        and isinstance(file, str)
+        and (folder / file).is_file()
+    ):
+        found["file"] = str(folder / file)
+    return found
+
+
+def _note_matrices(raw: Any, field: str = "") -> None:
+    """Say how times are read that stand in a table of numbers without a unit."""
+    if isinstance(raw, list):
+        for item in raw:
+            _note_matrices(item, field)
+    if isinstance(raw, dict):
+        for name, value in raw.items():
+            if name in ("points", "regions") and isinstance(value, list):
+                times = [row[1:] if name == "points" else row for row in value if row]
+                bare = [time for row in times for time in row if time and not isinstance(time, str)]
+                if bare:
+                    note_bare(f"{field}{name}", bare[0])
+            else:
+                _note_matrices(value, f"{field}{name}.")

@@ -1,0 +1,326 @@
+"""A find: what was broken, made small, and written as a story with its decisive moment drawn.
+
+Decides: what a find's files hold.
+May not know: how it was found.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable, Iterator
+from itertools import product
+from pathlib import Path
+
+import msgspec
+
+from capray.atomic_write import replace_file
+from capray.errors import InputError, show_us
+from capray.measures.story_expectations import Judged
+from capray.scenario.stories.story import LETTERS, Story, read_story, story_toml
+from capray.searching.claims import (
+    CLAIMS,
+    INVARIANTS,
+    OWN,
+    claim_named,
+    is_of_the_end,
+    judge,
+    judged,
+)
+from capray.searching.evaluate import REST_US, RUNS, Judge, complaint_of, run
+from capray.searching.finished_trial import SETTLED_US, Ended
+from capray.searching.generate import EVENT, MS, SECOND, Raw, Schedule
+from capray.searching.generate import read as read  # noqa: PLC0414 (others take it from here)
+from capray.searching.shrink import shrink
+from capray.searching.story_conversion import as_requests, fewer, story_of, with_letters, written
+from capray.studies.ladder.trial import LEVELS
+from capray.sweep.replay import toml
+
+ENOUGH = 8  # messages in the figure
+WINDOWS_US = (20 * MS, 100 * MS, 500 * MS, 5_000 * MS)  # of time that it may show
+FEW, SEEDS_TRIED = (6, 12), 60  # requests of a race, and seeds for each
+KEYS_TRIED = 3  # alone, beside those that a complaint names
+
+
+class Find(msgspec.Struct, frozen=True, kw_only=True):
+    """A claim that a schedule breaks.
+
+    `scenario` is the smallest that shows it, as plain data, with its `seed`; `number` is the schedule
+    of the search in which it was found. `story` is its file, `figure` the messages at the moment that
+    decided. It is not `small` where the search's time was over before that was done."""
+
+    policy: str
+    claim: str
+    complaint: str
+    number: int
+    scenario: Raw
+    seed: int
+    story: str = ""
+    figure: str = ""
+    small: bool = True
+
+    def __str__(self) -> str:
+        raw = self.scenario
+        asked = len(raw["requests"]) if "requests" in raw else 0
+        parts = [
+            f"{len(raw['faults'])} fault{'s' * (len(raw['faults']) != 1)}",
+            f"{raw['nodes']} node{'s' * (raw['nodes'] != 1)}",
+            f"{asked} request{'s' * (asked != 1)}"
+            if asked
+            else f"{show_us(raw['duration_us'])} of load",
+        ]
+        return (
+            f"{self.policy}: {with_letters(self.complaint)}\n  {', '.join(parts)}, seed {self.seed}"
+        )
+
+
+def as_found(schedule: Schedule, claim: str, said: str, number: int) -> Find:
+    """The find of a schedule as it is."""
+    raw, seed = schedule
+    policy = raw["policy"]
+    return Find(
+        policy=policy,
+        claim=claim,
+        complaint=said,
+        number=number,
+        scenario=raw,
+        seed=seed,
+        small=False,
+    )
+
+
+def make_small(
+    judge: Judge,
+    schedule: Schedule,
+    claim: str,
+    said: str,
+    number: int,
+    in_time: Callable[[], bool] = lambda: True,
+) -> Find:
+    """The smallest find of a schedule that breaks a claim, as far as it gets `in_time`. `said`: how,
+    as it was found."""
+    tried = Smaller(judge, claim, is_of_the_end(claim, read(schedule.raw).keeps_logs), in_time)
+    small = shrink(tried.settled(schedule), tried.breaks, (fewer, _as_it_struck))
+    if claim != RUNS and tried.in_time():
+        small = _few_requests(small, tried, tried.complaint(small))
+    complaint = tried.complaint(small) or said
+    return msgspec.structs.replace(as_found(small, claim, complaint, number), small=not tried.late)
+
+
+class Smaller:
+    """Whether smaller schedules break a claim too. One that is to hold `at_the_end` is told after a
+    short rest, and must still be broken after a long one."""
+
+    def __init__(
+        self, judge: Judge, claim: str, at_the_end: bool, in_time: Callable[[], bool]
+    ) -> None:
+        self.judge, self.claim, self.at_the_end, self.in_time = judge, claim, at_the_end, in_time
+        self.late = False  # whether one was not tried, for want of time
+
+    def complaint(self, schedule: Schedule) -> str:
+        """What it has against the claim; nothing where that is not promised of it."""
+        try:
+            scenario = read(schedule.raw)
+        except InputError:  # two parts that do not go together
+            return ""
+        owed = self.claim == RUNS or self.claim in self.judge.owed(scenario)
+        return self.judge.complaint(scenario, schedule.seed, self.claim) if owed else ""
+
+    def breaks(self, schedule: Schedule) -> bool:
+        self.late = self.late or not self.in_time()
+        if self.late or not self.complaint(schedule):
+            return False
+        if not self.at_the_end:
+            return True
+        return _rest_us(schedule.raw) >= SETTLED_US and bool(self.complaint(_rested(schedule)))
+
+    def settled(self, schedule: Schedule) -> Schedule:
+        """The same with a short rest, where that shows it."""
+        sooner = schedule._replace(raw={**schedule.raw, "quiet_us": SETTLED_US})
+        return sooner if self.at_the_end and self.breaks(sooner) else schedule
+
+
+def _still_from(raw: Raw) -> int:
+    """When the last fault has ended, and the last change was asked."""
+    asked = [one for one in raw.get("requests", ()) if one["f"] not in ("read", "poll")]
+    return max((one["at_us"] + one.get("for_us", 0) for one in (*raw["faults"], *asked)), default=0)
+
+
+def _rest_us(raw: Raw) -> int:
+    """How long all is still in the end."""
+    has_load = raw["workload"].get("rate", 1)
+    return int(raw["quiet_us"] + (0 if has_load else raw["duration_us"] - _still_from(raw)))
+
+
+def _rested(schedule: Schedule) -> Schedule:
+    """The same with as long a rest as any store needs, before the last reads."""
+    raw = schedule.raw
+    more_us = max(0, REST_US - _rest_us(raw))
+    if raw["workload"].get("rate", 1):
+        return schedule._replace(raw={**raw, "quiet_us": raw["quiet_us"] + more_us})
+    last = _still_from(raw) + SETTLED_US
+    asked = [
+        {**it, "at_us": it["at_us"] + more_us * (it["at_us"] >= last)} for it in raw["requests"]
+    ]
+    longer = {"requests": asked, "duration_us": raw["duration_us"] + more_us}
+    return schedule._replace(raw={**raw, **longer})
+
+
+def _as_it_struck(schedule: Schedule) -> Iterator[Schedule]:
+    """A fault that waits for an event, at the time at which that came: a step can say so."""
+    faults = schedule.raw["faults"]
+    waiting = [at for at, fault in enumerate(faults) if "on" in fault]
+    try:
+        struck = run(read(schedule.raw), schedule.seed).record.faults if waiting else []
+    except (Exception, SystemExit):  # noqa: BLE001 (a policy's own, which is the find)
+        return
+    timed = {fault["at_us"] for fault in faults if "on" not in fault}
+    for at in waiting:
+        plain = {name: value for name, value in faults[at].items() if name not in EVENT}
+        for window in struck:
+            if window.at not in timed and window.kind == plain.get("kind", "partition"):
+                fixed = [*faults[:at], {**plain, "at_us": window.at}, *faults[at + 1 :]]
+                yield schedule._replace(raw={**schedule.raw, "faults": fixed})
+
+
+def _few_requests(schedule: Schedule, tried: Smaller, said: str) -> Schedule:
+    """The same with a few requests in place of a load, where that breaks the claim too."""
+    if not schedule.raw["workload"].get("rate", 1):
+        return schedule
+    history = run(read(schedule.raw), schedule.seed).record.history
+    keys = list(dict.fromkeys(op.key for op in history))
+    named = [key for key in keys if key in re.findall(r"\w+", said)]
+    for key in (*(named or keys[:KEYS_TRIED]), None):
+        asked = as_requests(schedule, history, key)
+        if asked is not None and tried.breaks(asked):
+            small = shrink(asked, tried.breaks, (fewer,))
+            others = _other_luck(small, tried.claim)
+            if again := next(filter(tried.breaks, others), None):
+                small = shrink(again, tried.breaks, (fewer,))
+            return _with_last_read(small, tried)
+    return schedule
+
+
+def _other_luck(schedule: Schedule, claim: str) -> Iterator[Schedule]:
+    """The last requests before it was decided, under other seeds. In a race no request can be left
+    out by itself, for each changes what all later messages take."""
+    requests = schedule.raw["requests"]
+    if len(requests) <= FEW[-1]:
+        return
+    at_us = _still_from({**schedule.raw, "faults": []})
+    if claim in LEVELS:
+        at_us = _decisive(claim, run(read(schedule.raw), schedule.seed))
+    before = [one for one in requests if one["at_us"] <= at_us]
+    last = [one for one in requests if one["at_us"] >= at_us + SETTLED_US]
+    for count, seed in product(FEW, range(SEEDS_TRIED)):
+        yield Schedule({**schedule.raw, "requests": [*before[-count:], *last]}, seed)
+
+
+def _with_last_read(schedule: Schedule, tried: Smaller) -> Schedule:
+    """The same with a read in the end, beside which a story shows what each replica holds."""
+    raw = schedule.raw
+    last_us = _still_from(raw) + SETTLED_US
+    if not tried.at_the_end or any(one["at_us"] >= last_us for one in raw["requests"]):
+        return schedule
+    words = re.findall(r"\w+", tried.complaint(schedule))
+    key = next((one["key"] for one in raw["requests"] if one["key"] in words), None)
+    logs = any(one["f"] == "append" for one in raw["requests"])
+    at_us = -(-max(last_us, raw["duration_us"] + raw["quiet_us"] - SECOND) // SECOND) * SECOND
+    ask = {"at_us": at_us, "node": 0, "key": key, "f": "poll" if logs else "read"}
+    more = {"requests": [*raw["requests"], {**ask, "value": 0 if logs else None}], "quiet_us": 0}
+    shown = schedule._replace(raw={**raw, **more, "duration_us": at_us + SECOND})
+    return shown if key is not None and tried.complaint(shown) else schedule
+
+
+# ---- files ---------------------------------------------------------------------------------------
+def write(find: Find, folder: Path, drawn: bool = True) -> Find:
+    """Write a find's story, and its figure where that is to be `drawn`; in place of what was written
+    of it before.  Raises InputError where they cannot be written."""
+    said = with_letters(find.complaint.splitlines()[0])
+    # an error fails a run by itself, and a function that was handed over has no name to be found by
+    claim = "" if find.claim == RUNS or ("<" in find.claim and find.claim in OWN) else find.claim
+    text = ""
+    try:
+        story = story_of(Schedule(find.scenario, find.seed), said, (), claim)
+        text = story_toml(story) if complaint_of(story.scenario(), find.seed, find.claim) else ""
+    except InputError:
+        pass  # what steps cannot say
+    name = f"{find.number}-{_in_a_name(find.claim)}"
+    file, figure = folder / f"{name}.toml", folder / f"{name}.html"
+    try:
+        folder.mkdir(parents=True, exist_ok=True)
+        replace_file(file, text or _plain(find, said, claim))
+    except OSError as error:
+        raise InputError(f"out: {str(file)!r} cannot be written ({error.strerror})") from None
+    drawn = drawn and find.claim != RUNS and _draw(find, said, figure)
+    return msgspec.structs.replace(find, story=str(file), figure=str(figure) if drawn else "")
+
+
+def claimed(story: Story, seed: int) -> Judged:
+    """Whether the trial of a find's story keeps its claim.  Raises InputError for one that is none."""
+    claim, invariant = claim_named(story.claim)
+    said = claim(run(story.scenario(), seed, {} if invariant is None else {story.claim: invariant}))
+    names = story.node_names()
+    found = re.sub(r"(?<=node )\d+", lambda number: names[int(number[0])], said)
+    return Judged(expect=story.claim, holds=not said, found=found or "kept")
+
+
+def earlier(folder: Path) -> Iterator[tuple[Path, str]]:
+    """The stories of a folder's earlier finds, and what each shows today: it still breaks, is mended,
+    or does not run. Those whose claims nothing names are left out."""
+    claims = {_in_a_name(claim): claim for claim in (*CLAIMS, *INVARIANTS, RUNS)}
+    for file in sorted(folder.glob("*-*.toml")):
+        try:
+            story = read_story(file)
+            asked = story.scenario(), story.seed or 0
+            claim = story.claim or claims.get(file.stem.partition("-")[2], "")
+            if claim != RUNS:
+                claim_named(claim)
+        except InputError:  # it does not fit the policy's settings, or is no find
+            continue
+        if claim != RUNS and (raised := complaint_of(*asked, RUNS)):
+            yield file, f"does not run: {raised}"
+        else:
+            yield file, "still breaks" if complaint_of(*asked, claim) else "is mended"
+
+
+def _in_a_name(claim: str) -> str:
+    """A claim in letters that any shell and file system take as they are."""
+    for sign, word in (("<", "below"), (">", "above"), (":", ".")):
+        claim = claim.replace(sign, word)
+    return re.sub(r"[^\w.=]+", "-", claim)
+
+
+def _plain(find: Find, said: str, claim: str) -> str:
+    """A scenario's file."""
+    own = {"story": said, "seed": find.seed, **({"claim": claim} if claim else {})}
+    return toml({**own, **written(find.scenario)})
+
+
+def _decisive(claim: str, ended: Ended) -> int:
+    """When it was decided: the first operation that contradicts others began, or the last fault."""
+    last = max((fault.at for fault in ended.record.faults), default=0)
+    if claim in LEVELS and claim in CLAIMS:
+        evidence = judge(ended, claim).evidence
+        if evidence is not None and evidence.offending:
+            return max(judged(ended)[at].invoke for at in evidence.offending)
+    return last
+
+
+def _draw(find: Find, said: str, file: Path) -> bool:
+    """Draw who sent what to whom when it was decided.  Returns whether there was anything to draw."""
+    from capray.report.figures.files import write_figure
+    from capray.report.figures.interactive.spacetime import spacetime
+
+    scenario = read(find.scenario)
+    ended = run(msgspec.structs.replace(scenario, trace_us=(0, scenario.end_us)), find.seed)
+    record, at_us = ended.record, _decisive(find.claim, ended)
+    names = [*LETTERS[: scenario.nodes], *Story(setup=find.scenario).people()]
+    sent = [one.sent for one in record.trace]
+    if not sent:
+        return False
+    near_us = min(sent, key=lambda us: abs(us - at_us))
+    windows = [(max(0, near_us - us // 2), near_us + us // 2) for us in WINDOWS_US]
+    # the narrowest that has enough of them, or as many as any
+    window = max(windows, key=lambda it: min(ENOUGH, sum(it[0] <= us < it[1] for us in sent)))
+    write_figure(spacetime(record, window, said[0].upper() + said[1:], names), file)
+    return True

@@ -1,0 +1,78 @@
+"""A trial that has ended, as claims look at it.
+
+Decides: which reads are its last ones, and which writes count as done.
+May not know: what is claimed.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from functools import cached_property
+
+from msgspec.structs import replace
+
+from capray.checkers.value_equality import canonical
+from capray.measures.inputs.phases import Calendar, kind_of
+from capray.measures.inputs.trial_data import Observed
+from capray.record.record import Operation, Record
+from capray.simulation.trial import Trial
+from capray.studies.ladder.trial import commutes
+
+SETTLED_US = 30_000_000  # of rest, after which what is to hold in the end shows
+
+
+class Ended:
+    """A trial that has ended, as claims look at it. `noticed`: what claims about its replicas'
+    states had to say while it ran."""
+
+    def __init__(self, trial: Trial, end_us: int, noticed: dict[str, str]) -> None:
+        self.trial = trial
+        self.record = with_last_reads(trial.record(end_us))
+        self.noticed = noticed
+
+    @cached_property
+    def seen(self) -> Observed:
+        """Its measures' input. A write that somebody has read counts as done, whatever its own
+        client was told."""
+        record = self.record
+        one_value = record.versions and not commutes(record)  # else a read proves no write
+        history = with_what_was_read(record.history) if one_value else record.history
+        calendar = Calendar(record.faults, record.nodes)
+        return Observed(history, calendar, record=replace(record, history=history))
+
+    @cached_property
+    def last(self) -> list[Operation]:
+        """What every node read in the end."""
+        return list({(op.node, op.key): op for op in self.record.history if op.final}.values())
+
+
+def with_last_reads(record: Record) -> Record:
+    """The record of a story with last reads: those that it asks once all has been still for
+    SETTLED_US. A load has its own."""
+    history = record.history
+    if any(op.final for op in history):
+        return record
+    changes = [op.invoke for op in history if kind_of(op) != "read"]
+    since = SETTLED_US + max([*changes, *(it.until or it.at for it in record.faults)], default=0)
+    marked = [
+        replace(op, final=True) if op.invoke >= since and (op.f != "poll" or op.value == 0) else op
+        for op in history
+    ]
+    return replace(record, history=marked)
+
+
+def with_what_was_read(history: Sequence[Operation]) -> list[Operation]:
+    """The history, with a write that was read as done."""
+    read_at = {
+        (op.key, canonical(op.result)): op.complete
+        for op in history
+        if op.f == "read" and op.type == "ok"
+    }
+    return [
+        replace(op, type="ok", complete=max(at, op.invoke))
+        if op.f == "write"
+        and op.type != "ok"
+        and (at := read_at.get((op.key, canonical(op.value)))) is not None
+        else op
+        for op in history
+    ]

@@ -1,0 +1,166 @@
+"""Latencies, disks' times and requests drawn ahead: many at once, by numpy, the same as one by one.
+
+Decides: nothing; the rules for one draw (`Lane.draw`, `Table.drawn`, `Client.next_request`) are applied
+to a run of outputs.
+Trials that share a seed meet the same noise on the same link, whatever their policy and faults: what
+was drawn for one of them is kept for the others of this process.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from functools import lru_cache
+from typing import TYPE_CHECKING, Any, Final
+
+import numpy as np
+import numpy.typing as npt
+
+from capray.replica.random_streams import MOST, Outputs, Stream, advanced, outputs
+from capray.scenario.latency.inverse_cdf import TAIL_BIN, Table
+
+if TYPE_CHECKING:
+    from capray.simulation.nodes.client import Client
+
+Integers = npt.NDArray[np.int64]
+Block = tuple[list[int], int]  # latencies in microseconds, the last first; the state behind them
+
+# Outputs of a block, three draws each. A call of numpy's costs as much as fifty draws one by one,
+# and little more for a long block than for a short one.
+SHORT: Final = 32
+LONG: Final = 128
+KEPT: Final = 12_000  # short blocks, some 4 KB each: one for each lane of 100 nodes
+
+_1, _DRAW = np.uint64(1), 0x1FFFFF
+
+
+class Drawer:
+    """Draws from one table."""
+
+    def __init__(self, table: Table) -> None:
+        self.table = table
+        levels = np.array(table.first, dtype=np.int64)
+        self.low, self.step = levels[:-1], np.diff(levels)
+        # by a lane's state, between two outputs, and its floor
+        self.drawn: dict[tuple[int, int], Block] = {}
+        self.kept = 0  # as many short blocks would be as large
+
+    def times(self, z: Outputs) -> list[int]:
+        """The time that each of these outputs names, as a whole."""
+        bins = (z >> np.uint64(52)).view(np.int64)
+        part = (z >> np.uint64(20)).view(np.int64) & 0xFFFFFFFF
+        step = self.step.take(bins)
+        times: list[int] = (self.low.take(bins) + (step * part >> 32)).tolist()
+        # one by one: the tail, and where the product has overflowed
+        for at in np.flatnonzero((bins >= TAIL_BIN) | (step >> 31 > 0)).tolist():
+            times[at] = self.table.drawn(int(z[at]))
+        return times
+
+    def draw(self, lanes: list[tuple[int, int]], length: int = SHORT) -> None:
+        """Draw the next block, of so many outputs, of lanes that stand at these (state, floor)."""
+        if self.kept > KEPT:
+            self.drawn.clear()
+            self.kept = 0
+        self.kept += len(lanes) * length // SHORT
+        z = outputs(np.array([[state] for state, _ in lanes], dtype=np.uint64), length)
+        times = self._thirds(z)
+        bins = times >> 9
+        times &= 0x1FF
+        times *= self.step.take(bins)
+        times >>= 9
+        times += self.low.take(bins)
+        times += np.array([[floor] for _, floor in lanes])
+        if min(floor for _, floor in lanes) + self.table.least < 1:
+            np.maximum(times, 1, out=times)
+        ends = self._tails(
+            np.nonzero(bins >= TAIL_BIN), z.view(np.int64), rows := times.tolist(), lanes
+        )
+        for lane, row, end in zip(lanes, rows, ends):
+            self.drawn[lane] = row[::-1], advanced(lane[0], end)
+
+    @staticmethod
+    def _thirds(z: Outputs) -> Integers:
+        """Each output's three draws of 21 bits, in their order."""
+        bits = (z >> _1).view(np.int64)
+        draws = np.empty((*z.shape, 3), dtype=np.int64)
+        np.bitwise_and(bits, _DRAW, out=draws[..., 0])
+        np.bitwise_and(bits >> 21, _DRAW, out=draws[..., 1])
+        np.right_shift(bits, 42, out=draws[..., 2])
+        return draws.reshape(len(z), -1)
+
+    def _tails(
+        self,
+        found: tuple[Integers, ...],
+        z: Integers,
+        rows: list[list[int]],
+        lanes: list[tuple[int, int]],
+    ) -> list[int]:
+        """Fill in the draws beyond the quantile 63/64 (their rows and columns are `found`). Returns
+        how many outputs each row has then used."""
+        tails: list[list[int]] = [[] for _ in rows]
+        for row, draw in zip(found[0].tolist(), found[1].tolist()):
+            tails[row].append(draw)
+        return [
+            self._tails_of(draws, z[i], rows[i], lanes[i][1]) if draws else z.shape[1]
+            for i, draws in enumerate(tails)
+        ]
+
+    def _tails_of(self, draws: list[int], z: Integers, row: list[int], floor: int) -> int:
+        """One lane's tails. Each uses up the next free output, whose own draws are dropped. The lane is
+        cut short where a tail needs an output past its end."""
+        taken: list[int] = []
+        source, following, end = -1, 0, len(z)
+        for draw in draws:
+            output = draw // 3
+            if output != source:
+                if output < following:
+                    continue  # itself taken for an earlier draw's tail
+                source, following = output, output + 1
+            if following >= end:
+                end = output
+                break
+            row[draw] = max(1, floor + self.table.tail(int(z[following])))
+            taken.append(following)
+            following += 1
+        del row[3 * end :]
+        for output in reversed(taken):
+            del row[3 * output : 3 * output + 3]
+        return end
+
+
+@lru_cache(maxsize=8)
+def drawer_of(table: Table) -> Drawer:
+    """The process's drawer for a table."""
+    return Drawer(table)
+
+
+def _blocks_of(stream: Stream) -> Iterator[Outputs]:
+    """The further outputs of a stream that has given its first ones one by one."""
+    state, length = stream.state, MOST // 4
+    while True:
+        yield outputs(state, length)
+        state, length = advanced(state, length), MOST
+
+
+def times_ahead(table: Table, stream: Stream) -> Iterator[list[int]]:
+    """The further times that a stream draws from a table, block after block."""
+    for z in _blocks_of(stream):
+        yield drawer_of(table).times(z)
+
+
+def requests_ahead(client: Client, gaps: Table) -> Iterator[Iterator[tuple[str, str, Any, int]]]:
+    """The further requests of a client that only reads and writes, block after block."""
+    names = client.names
+    for z in _blocks_of(client.stream):
+        asks = z[::2]
+        low, high = (asks & np.uint64(0xFFFFFFFF)).view(np.int64), asks >> np.uint64(32)
+        keys = (low * client.keys >> 32).tolist()
+        writes = high.view(np.int64) * 1_000_000 >> 32 >= client.read_ppm
+        before = client.writes + np.cumsum(writes) - 1
+        values = ((1 + client.node + client.nodes * before) * writes).tolist()  # 0: a read
+        client.writes = int(before[-1]) + 1
+        yield zip(
+            ["write" if value else "read" for value in values],
+            [names[key] for key in keys],
+            [value or None for value in values],
+            [gap or 1 for gap in drawer_of(gaps).times(z[1::2])],
+        )

@@ -1,0 +1,340 @@
+"""The network of one trial as it changes over time: its agenda, and the faults of the schedule.
+
+Decides: which faults begin and end when, and what they do to messages on their way.
+May not know: message bodies, policies, Ray, what a store makes of a new member.
+- lane.py has the latency and loss between two nodes.
+- transport.py has the verdict on a message when it is sent, sockets.py all of TCP.
+- active_fault.py has what a fault under way can do.
+A cut or a crash also meets the messages in flight; what makes a link worse, only those sent later.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from heapq import heapify
+from typing import Any, Final
+
+from capray.record.record import FaultWindow
+from capray.scenario.fault_triggers import MESSAGE, PERSISTED, ROLE
+from capray.scenario.faults import Fault
+from capray.scenario.partition_shapes import NOBODY_LED, Cut
+from capray.scenario.remote_clients import with_visitors
+from capray.scenario.scenario import Scenario
+from capray.scenario.workload import LEADER, Ask
+from capray.simulation.events import (
+    CLIENT_LANE,
+    DELIVERY,
+    DISCONNECTED,
+    FAULT,
+    ORPHANED,
+    REFUSED,
+    Delivery,
+    Entry,
+    push,
+)
+from capray.simulation.net.active_fault import CRASHES, ActiveFault, ArmedFault
+from capray.simulation.net.transport import Transport
+from capray.simulation.net.wire_interface import EXITED, LEFT
+
+
+class Network(Transport):
+    """The network's state in one trial, its fault schedule and its agenda."""
+
+    __slots__ = (
+        *("armed", "away", "leader", "led", "lookahead", "lulls"),
+        *("regions", "role_changes", "roles"),
+    )
+
+    def __init__(self, scenario: Scenario, seed: int, queue: list[Entry]) -> None:
+        super().__init__(scenario, seed, queue)
+        self.leader = 0
+        self.away = set(scenario.outsiders)
+        for node in scenario.outsiders:
+            self.down |= 1 << node
+            if self.tcp:
+                self.sockets.leave_out(node)
+        if self.away:
+            self.update_reachability()
+        self.lookahead = scenario.lookahead_us
+        self.armed: list[ArmedFault] = []
+        self.roles: dict[int, str] = {}
+        self.role_changes: list[tuple[int, int, str]] = []  # every announcement: when, node, role
+        # fault, from, until: when a cut that comes and goes let everything through
+        self.lulls: list[tuple[int, int, int]] = []
+        self.regions = scenario.regions
+        self.led = False
+        for fault in scenario.faults:
+            self.agenda.add(fault.at_us, "arm" if fault.event else "begin", fault)
+        for ask in scenario.requests:
+            self.agenda.add(ask.at_us, "ask", ask)
+        self.agenda.go_on()  # past the trial's beginning
+
+    def tell(self, t: int, node: int, what: str, *about: Any) -> None:
+        """Have a node meet an event of a fault: a word of its HAPPENINGS (node.py), and what that
+        takes."""
+        self.agenda.count += 1
+        push(self.queue, (t, node, FAULT, -1, self.agenda.count, what, *about))
+
+    def happen(self, event: Entry) -> None:
+        """Carry out an agenda entry."""
+        self.agenda.go_on()
+        AGENDA[event[5]](self, event[0], *event[6:])
+
+    def announce(self, t: int, node: int, name: str) -> None:
+        """A node's role: the newest to announce `leader` is the leader. Or what `Wire.announce` has
+        beside roles."""
+        if name == PERSISTED:
+            self.occur(t, node, name)
+            return
+        self.roles[node] = name
+        self.role_changes.append((t, node, name))
+        if name == "leader":
+            self.leader, self.led = node, True
+        self.occur(t, node, ROLE + name)
+        if name in (EXITED, LEFT):
+            self.agenda.add(t + self.lookahead, "exit", node, name == LEFT)
+
+    # ---- faults ----------------------------------------------------------------------------------
+    def arm(self, fault: ArmedFault) -> None:
+        """A fault waits for its event from now on."""
+        self.armed.append(fault)
+        self._listen()
+
+    def occur(self, t: int, node: int, event: str) -> None:
+        """An event happens that faults may wait for: those it sets off begin one lookahead later."""
+        for armed in [one for one in self.armed if one.is_set_off(node, event)]:
+            self.armed.remove(armed)
+            self.agenda.add(t + self.lookahead, "begin", armed.fault)
+            self._listen()
+
+    def _listen(self) -> None:
+        """Look at every message as long as a fault waits for one, and no longer."""
+        waits = any(armed.event.startswith(MESSAGE) for armed in self.armed)
+        self.heard = self._hear if waits else None
+        self.look_again()
+
+    def _hear(self, message: Delivery) -> None:
+        self.occur(message.sent, message.src, MESSAGE + self.label(message.body))
+
+    def call_off(self) -> None:
+        """Cancel all faults that have not begun; those under way end as planned."""
+        self.armed.clear()
+        self._listen()
+        self.agenda.call_off("begin", "arm")
+
+    def begin(self, t: int, fault: Fault) -> int:
+        """A fault begins.  Returns its index among the windows."""
+        index = len(self.windows)
+        self.windows.append(
+            FaultWindow(
+                kind=fault.kind,
+                at=t,
+                until=None,
+                shape=fault.shape if fault.kind == "partition" else "",
+                note=NOBODY_LED if fault.seeks_leader and not self.led else "",
+            )
+        )
+        active = self.active[index] = ActiveFault(self, index, fault)
+        active.begin(t)
+        if fault.cycle_us:
+            self.agenda.add(t + fault.cycle_us, "turn", index, fault.cycle_us)
+        if fault.for_us:
+            self.agenda.add(t + fault.for_us, "end", index)
+        return index
+
+    def end_fault(self, t: int, index: int) -> None:
+        """A fault ends: heal, restart, resume."""
+        window = self.windows[index]
+        if window.until is None:
+            window.until = t
+            self.active.pop(index).end(t)
+
+    def _turn(self, t: int, index: int, cycle: int) -> None:
+        """A fault that comes and goes does one of the two."""
+        if self.windows[index].until is not None:
+            return
+        active = self.active[index]
+        if active.resting:
+            active.begin(t)
+        else:
+            active.undo(t)
+            if active.cuts:
+                self.lulls.append((index, t, t + cycle))
+        self.agenda.add(t + cycle, "turn", index, cycle)
+
+    def _revive(self, t: int, node: int) -> None:
+        """There is room on a disk again: a process that has ended by itself is started."""
+        held = self.held_by(node, (*CRASHES, "disk-full"))
+        if self.down >> node & 1 and not held and node not in self.away:
+            self.restart(t, node)
+            self.tell(t, node, "end-crash-process")
+
+    def _ask(self, t: int, ask: Ask) -> None:
+        """Have the client beside a node ask, or the one beside who leads now."""
+        node = self.leader if ask.node == LEADER else ask.node
+        to = -1 if ask.to is None else self.leader if ask.to == LEADER else ask.to
+        self.tell(t, node, "ask", ask.f, ask.key, ask.value, ask.level, to)
+
+    # ---- cuts ------------------------------------------------------------------------------------
+    def _widen(self, t: int, index: int, cut: Cut) -> None:
+        """A cut that began with a few links takes the others too, unless it has ended."""
+        if self.windows[index].until is None and not self.active[index].resting:
+            self.cut(index, cut)
+
+    def cut(self, index: int, cut: Cut) -> None:
+        """Block directed links."""
+        blocked = cut.blocked
+        if self.scenario.clients:
+            blocked = with_visitors(cut, self.beside(), self.scenario.nodes)
+        self.cuts[index] = frozenset(blocked)
+        self.update_reachability()
+        if self.cut_mode != "deliver":
+            self._judge_in_flight(self._is_cut_off, self._meets_cut)
+
+    def _is_cut_off(self, message: Delivery) -> bool:
+        """Whether a message in flight is on a link that is cut, and no client's from outside."""
+        kind = message.kind
+        spared = kind >= 0 and kind & CLIENT_LANE and not kind & ORPHANED
+        return not spared and bool(self.unreachable[message.src] >> message.dst & 1)
+
+    def _meets_cut(self, message: Delivery) -> bool:
+        """A message in flight meets a cut.  Returns whether it goes on."""
+        if message.kind < 0 and self.cut_mode not in ("tcp", "hold"):
+            return True  # nothing is sent again there: so news that is on its way gets through
+        if message.kind == REFUSED:
+            return True  # no connection could send it again, and its dial would never end
+        if message.kind == DISCONNECTED:
+            self.sockets.half_open(message)
+        self.stop(message, self.lane_under(message))
+        return False
+
+    def _judge_in_flight(
+        self, concerned: Callable[[Delivery], bool], goes_on: Callable[[Delivery], bool]
+    ) -> None:
+        """Judge again, in order of arrival, every message in flight that a fault concerns."""
+        in_flight = [Delivery(*entry) for entry in self.queue if _is_on_its_way(entry)]
+        met = [message for message in in_flight if concerned(message)]
+        if not met:
+            return
+        met.sort(key=lambda message: message[:5])
+        stopped = {_identity(message) for message in met if not goes_on(message)}
+        self.queue[:] = [
+            entry
+            for entry in self.queue
+            if not (_is_on_its_way(entry) and _identity(entry) in stopped)
+        ]
+        heapify(self.queue)
+
+    def beside(self) -> tuple[int, ...]:
+        """The node that each client's machine stands beside."""
+        return tuple([visitor.beside for visitor in self.scenario.visitors])
+
+    def heal(self, t: int, index: int) -> None:
+        """Open the links that a fault blocked."""
+        self.cuts.pop(index, None)
+        self.update_reachability()
+        self.sockets.reopen(t)
+
+    # ---- crashes ---------------------------------------------------------------------------------
+    def crash(self, t: int, node: int, host: bool, index: int) -> None:
+        """A process dies: its peers see its connections reset. A host dies: they see nothing. What
+        was under way to it is lost."""
+
+        def is_lost(message: Delivery) -> bool:
+            self.touch(index, "dropped")
+            self.drop(message, "crashed")
+            return False
+
+        self._judge_in_flight(lambda message: message.dst == node, is_lost)
+        self.down |= 1 << node
+        if self.tcp:
+            self.sockets.crash(t, node, host)
+        if host:
+            self.dead |= 1 << node
+        self.update_reachability()
+
+    def restart(self, t: int, node: int) -> None:
+        """A process or a host is back."""
+        if node not in self.away:
+            self.down &= ~(1 << node)
+        self.boot_host(t, node)
+
+    def boot_host(self, t: int, node: int) -> None:
+        """A host is back, with its process or without."""
+        self.dead &= ~(1 << node)
+        self.update_reachability()
+        self.sockets.reopen(t)
+
+    # ---- members that come and go: which node an administrator asks, whose process starts or ends --
+    def change_members(self, t: int, change: ActiveFault) -> None:
+        """A change of members begins: an administrator asks for it, and the newcomer starts."""
+        fault, window, node = change.fault, change.window, change.struck[0]
+        window.nodes = (node,) if fault.by < 0 else (node, fault.by)
+        if fault.kind == "wipe":
+            self._wipe(t, change, node)
+            return
+        window.until = t
+        asked = node if fault.kind == "force-new-cluster" else self._who_is_asked(node)
+        if asked < 0 or self.down >> asked & 1:
+            window.note = "no member runs that could be asked"
+            return
+        self.tell(t, asked, "change", change.index, fault.kind, node, fault.by)
+        newcomer = node if fault.kind == "add" else fault.by
+        if newcomer in self.away or (newcomer >= 0 and self.down >> newcomer & 1):
+            self.away.discard(newcomer)
+            if not self.held_by(newcomer, CRASHES):
+                self.restart(t, newcomer)
+            self.tell(t, newcomer, "join")
+
+    def _wipe(self, t: int, wipe: ActiveFault, node: int) -> None:
+        """A disk is emptied, and its process starts anew; where a crash is under way, with its end."""
+        if self.held_by(node, CRASHES):
+            wipe.window.until = t
+        else:
+            self.crash(t, node, False, wipe.index)
+            end = t + max(wipe.fault.for_us, self.scenario.lookahead_us)
+            self.agenda.add(end, "end", wipe.index)
+        self.tell(t, node, "wipe", wipe.index)
+
+    def _who_is_asked(self, about: int) -> int:
+        """The leader if it runs, else the first member that does; -1: nobody. The one that the change
+        is about only where there is no other."""
+        running = [node for node in range(self.scenario.nodes) if not self.down >> node & 1]
+        others = [node for node in running if node != about] or running
+        return self.leader if self.leader in others else next(iter(others), -1)
+
+    def _exit(self, t: int, node: int, removed: bool) -> None:
+        """A process has ended by itself, one lookahead ago."""
+        if removed:
+            self.away.add(node)
+        self.crash(t, node, False, -1)
+
+
+def _is_on_its_way(entry: Entry) -> bool:
+    """Whether a queue's entry is a message between two nodes."""
+    _, dst, cls, src, *_ = entry
+    return bool(dst >= 0 and cls == DELIVERY and src != dst)
+
+
+def _identity(entry: Entry) -> tuple[int, int, int]:
+    """What tells a message from all others: its sender, the sender's counter, its receiver."""
+    _, dst, _, src, counter, *_ = entry
+    return src, counter, dst
+
+
+# What an agenda entry asks for: called with the network, the time and the entry's arguments.
+AGENDA: Final[dict[str, Callable[..., Any]]] = {
+    "begin": Network.begin,
+    "nothing": lambda network, t: None,  # a fault that was called off
+    "end": Network.end_fault,
+    "arm": lambda network, _, fault: network.arm(ArmedFault(fault)),
+    "ask": Network._ask,
+    "turn": Network._turn,
+    "widen": Network._widen,
+    "exit": Network._exit,
+    "revive": Network._revive,
+    "dial": lambda network, t, *about: network.sockets.dial_again(t, *about),
+    "retransmit": lambda network, t, *about: network.sockets.retransmit(t, *about),
+    "orphan": lambda network, t, number: network.sockets.deliver_orphan(t, number),
+    "abort": lambda network, t, *about: network.sockets.give_up(t, *about),
+}

@@ -1,0 +1,1 @@
+"""What all studies share: the `Study` type, answers, figures and the page. Start with `study.py`."""

@@ -1,0 +1,135 @@
+"""Parts of the studies' figures: panels, marks in them, and two whole figures:
+measured marks beside published ones, and a table of coloured cells.
+
+Decides: where a panel or a cell stands, and what a mark tells plotly.  May not know: any study.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from typing import Any, NamedTuple
+
+import plotly.graph_objects as go
+from plotly.subplots import make_subplots
+
+from capray.report.figures.interactive.style import INK, Look, looks, style
+from capray.studies.framework.answers import Answer, error_bars
+
+Panel = dict[str, int]  # its row and column, as plotly takes them
+EDGE = 0.46  # rows from the middle of a row to the edge of a table's cell
+
+
+def panels(titles: Sequence[str], across: int, **more: Any) -> tuple[go.Figure, list[Panel]]:
+    """A figure with a panel for each title, so many beside each other, and where each stands."""
+    down = -(-len(titles) // across) or 1
+    figure = make_subplots(rows=down, cols=across, subplot_titles=titles, **more)
+    return figure, [{"row": i // across + 1, "col": i % across + 1} for i in range(len(titles))]
+
+
+def dots(
+    name: str | None, x: Iterable[Any], y: Iterable[Any], look: Look, size: int = 8, **more: Any
+) -> go.Scatter:
+    """Marks of one look. A place that is (middle, low, high) gets the bar of that interval.
+
+    Of `more`, three are not plotly's own: `line` (a width) joins the marks, or replaces them if
+    `size` is 0; `hover` is their text; `legend`: whether this panel's marks stand in the legend.
+    """
+    for axis, places in (("x", list(x)), ("y", list(y))):
+        if places and isinstance(places[0], tuple):
+            more[f"error_{axis}"] = error_bars(places)
+            places = [middle for middle, *_ in places]
+        more[axis] = places
+    if width := more.pop("line", 0):
+        more["line"] = {"color": look.colour, "dash": look.dash, "width": width}
+    if hover := more.pop("hover", ""):
+        more["hovertemplate"] = f"{hover}<extra></extra>"
+    if (legend := more.pop("legend", None)) is not None:
+        more |= {"legendgroup": name, "showlegend": legend}
+    if size:
+        marker = {"symbol": look.marker, "size": size, "color": look.colour}
+        more["marker"] = marker | more.get("marker", {})
+    mode = "+".join(["lines"] * bool(width) + ["markers"] * bool(size))
+    return go.Scatter(name=name, mode=mode, **more)
+
+
+def trials_told(trials: Iterable[int], mark: str = "point") -> str:
+    """How many trials a mark of a figure has, and what it shows of them. A cell has no interval.
+
+    >>> trials_told([8, 8]), trials_told([1], "cell")
+    ('8 trials a point, mean and 95 % interval', '1 trial a cell')
+    """
+    most = max(trials, default=0)
+    said = f"{most} trial{'s' * (most != 1)} a {mark}"
+    return said if mark == "cell" else f"{said}, mean and 95 % interval"
+
+
+def against(
+    lines: Mapping[str, Sequence[Answer]],
+    place: Callable[[Answer], float],
+    beside: Mapping[str, tuple[str, Look]],
+    aside: float = 0,
+    **more: Any,
+) -> go.Figure:
+    """Answers against a setting, a line for each name, with what is known from elsewhere beside them.
+
+    `place`: an answer's setting on the x axis. `beside`: a field of the answers, such as `published`,
+    -> its name in the legend, and its look; one without a colour has the line's. `aside`: the
+    distance between lines. `more`: what `dots` takes for the measured marks.
+    """
+    figure, thick = go.Figure(), {"marker": {"line": {"width": 2}}}
+    for i, (name, look) in enumerate(looks(list(lines)).items()):
+        own = lines[name]
+        x = [place(one) + aside * (i - (len(lines) - 1) / 2) for one in own]
+        marks = [(one.simulated, one.low, one.high) for one in own]
+        figure.add_trace(dots(name, x, marks, look, **more))
+        for field, (known, other) in beside.items():
+            mark = other._replace(colour=other.colour or look.colour)
+            told = {"showlegend": False, "hover": f"{name}, {known}: %{{y:,.4g}}"}
+            figure.add_trace(dots(None, x, [one[field] for one in own], mark, 13, **thick, **told))
+    for known, other in beside.values():
+        mark = other._replace(colour=other.colour or INK)
+        figure.add_trace(dots(known, [None], [None], mark, 13, **thick))
+    return figure
+
+
+class Box(NamedTuple):
+    """A cell of a table: its place in columns and rows, its colour, and its text, which is black: the
+    colour must be light enough."""
+
+    x: float
+    y: int
+    colour: str
+    text: str
+
+
+def cells(
+    title: str,
+    said: str,
+    boxes: Sequence[Box],
+    meaning: Mapping[str, str],
+    heads: Mapping[float, str],
+    names: Sequence[str],
+    height: int,
+    size: int = 12,
+    top: float = EDGE,
+) -> go.Figure:
+    """A table of coloured cells. `meaning`: what each colour stands for; the legend has those that
+    are there. `heads`: the columns' places and headings. `names`: the rows'. `size`: of the letters.
+    `top`: how far a cell reaches above the middle of its row."""
+    shapes, texts = [], []  # given at once: to each that is added plotly copies all earlier ones
+    for x, y, colour, text in boxes:
+        corners = {"x0": x - 0.48, "x1": x + 0.48, "y0": y - top, "y1": y + EDGE}
+        shapes.append({"type": "rect", "fillcolor": colour, "line": {"width": 0}, **corners})
+        place = {"x": x, "y": y + (EDGE - top) / 2, "showarrow": False}
+        texts.append({**place, "text": text, "font": {"color": "black"}})
+    figure = go.Figure(layout={"shapes": shapes, "annotations": texts})
+    for colour, text in meaning.items():
+        if any(box.colour == colour for box in boxes):
+            figure.add_trace(dots(text, [None], [None], Look(colour, "square", ""), 12))
+    style(figure, title, said, height).update_annotations(font_size=size)
+    plain = {"tickmode": "array", "showgrid": False, "showline": False, "ticks": ""}
+    across = {"tickvals": list(heads), "ticktext": list(heads.values()), "tickangle": 0}
+    ends = [min(heads) - 0.55, max(heads) + 0.55]
+    figure.update_xaxes(**plain, **across, tickfont_size=size, side="top", range=ends)
+    down = {"tickvals": list(range(len(names))), "ticktext": list(names)}
+    return figure.update_yaxes(**plain, **down, range=[len(names) - 0.5, -0.5])

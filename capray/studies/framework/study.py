@@ -1,0 +1,232 @@
+"""A study: a question, the sweep that asks it, and what the trials answer.
+
+Decides: what a study is, and which there are.
+May not know: any single study, how a command is typed.
+
+A new study is one file with a value `STUDY`, and one line in STUDIES. A user's own needs no line:
+`capray experiment ./mine.py` runs it.
+"""
+
+from __future__ import annotations
+
+import html
+from argparse import ArgumentParser, Namespace
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import contextmanager
+from importlib import import_module
+from pathlib import Path
+from types import ModuleType
+from typing import Any, NamedTuple
+
+from capray._compat.manifests import RENAMED
+from capray._compat.variant_labels import with_coordinates
+from capray.errors import Failed, InputError, with_place, wrong
+from capray.record.record import Record
+from capray.scenario.scenario import Scenario
+from capray.studies.framework.answers import Answer, agreement, answers_table, number, table
+from capray.studies.framework.page import Page, Part, write_study
+from capray.sweep.grid import Sweep, sweep_of
+from capray.sweep.replay import replay, scenario_of_row
+from capray.sweep.results import Results, Row
+from capray.sweep.run import measured
+
+# name -> where its STUDY is
+STUDIES = {
+    "kafka": "capray.studies.kafka_unclean_election",
+    "kafka_cuts": "capray.studies.kafka_cuts.study",
+    "ladder": "capray.studies.ladder.study",
+    "members": "capray.studies.replace_member",
+    "mongodb": "capray.studies.mongodb.study",
+    "locks": "capray.studies.locks",
+    "pacelc": "capray.studies.pacelc.study",
+    "partial_partitions": "capray.studies.partial_partitions",
+    "partition_sweep": "capray.studies.partition_sweep",
+    "postgres_failover": "capray.studies.postgres_failover.study",
+    "production_latency": "capray.studies.production_latency",
+    "raft_elections": "capray.studies.raft_elections",
+    "real_servers": "capray.studies.real_servers",
+    "redis_failover": "capray.studies.redis_failover",
+    "repair_ablation": "capray.studies.repair_ablation",
+    "transactions": "capray.studies.transactions.study",
+    "two_nodes": "capray.studies.two_nodes",
+    "zookeeper_minority": "capray.studies.zookeeper_minority",
+}
+
+
+def page_of_answers(sweep: Sweep, rows: Sequence[Row], answers: Sequence[Answer]) -> Page:
+    """The page of a study that draws nothing: its answers as a table."""
+    if not answers:
+        return Page(answer="")
+    said = html.escape(agreement(answer.within for answer in answers))
+    return Page(answer=said, parts=[every_answer(answers)])
+
+
+def every_answer(answers: Sequence[Answer]) -> Part:
+    """All answers as a section of the page."""
+    return Part("Every answer", answers_table(answers))
+
+
+def no_options(parser: ArgumentParser) -> None:
+    """A study that asks one thing only."""
+
+
+class Study(NamedTuple):
+    """One study.
+
+    `options` adds its own to the parser of the command line; `before` does something first; `sweep`
+    makes a sweep of what was asked. `row_of` measures a trial.
+    `answers` and `page` read the rows of all trials. Without these three a study is measured and
+    drawn as any sweep.
+    `beside`: the columns that `row_of` adds to capray's own; results of an earlier version lack them.
+    `columns`: what `--json` prints of an answer, where that is not everything in its own order.
+
+    >>> study = Study(question="Who answers?", sweep=lambda asked: Sweep(name="mine"))
+    >>> study.seeds["ci"]
+    2
+    """
+
+    question: str
+    sweep: Callable[[Namespace], Sweep]
+    answers: Callable[[Sweep, Sequence[Row]], list[Answer]] | None = None
+    page: Callable[[Sweep, Sequence[Row], list[Answer]], Page] = page_of_answers
+    options: Callable[[ArgumentParser], None] = no_options
+    before: Callable[[Namespace], None] | None = None
+    row_of: Callable[[Scenario, Record], Row] = measured
+    seeds: Mapping[str, int] = {"ci": 2, "default": 8, "full": 40}  # for each point, by the scale
+    beside: tuple[str, ...] = ()
+    columns: tuple[str, ...] = ()
+    engine: str = "mixed"  # unless another one is asked for
+
+    @property
+    def is_any_sweep(self) -> bool:
+        """Whether it has nothing of its own but the sweep: then it is measured and drawn as any is."""
+        return self.answers is None and self.row_of is measured and self.page is page_of_answers
+
+    @property
+    def has_usual_rows(self) -> bool:
+        """Whether its rows have all of capray's measures, so that any sweep's page can show them."""
+        return self.row_of is measured or bool(self.beside)
+
+
+def study_named(name: str) -> Study:
+    """A study by its name, or one of the user's own as `module:STUDY`. Raises InputError where there
+    is none."""
+    study = getattr(module_of(name), "STUDY", None)
+    if not isinstance(study, Study):
+        raise wrong("study", name, "a module with a value STUDY, which is a Study")
+    return study
+
+
+def module_of(name: str) -> ModuleType:
+    """The module of a study.  Raises InputError."""
+    place = STUDIES.get(RENAMED.get(name, name))
+    if place is None and name.endswith(":STUDY"):
+        place = name.removesuffix(":STUDY")
+    if place is None:
+        raise wrong("study", name, "one of " + ", ".join(STUDIES) + ", or module:STUDY of your own")
+    try:
+        with mistakes_named(name):
+            return import_module(place)
+    except ModuleNotFoundError:
+        raise wrong(
+            "study", name, f"a module that is found; is {place}.py on PYTHONPATH?"
+        ) from None
+
+
+@contextmanager
+def mistakes_named(name: str) -> Iterator[None]:
+    """Report an error in a user's own study in one line, with its place. Raises InputError."""
+    try:
+        yield
+    except (InputError, Failed):
+        raise
+    except Exception as error:
+        own = isinstance(error, ModuleNotFoundError) and error.name == name.partition(":")[0]
+        if own or ":" not in name:
+            raise
+        raise InputError(f"study: {name!r} is not accepted; {with_place(error)}") from None
+
+
+def measured_again(study: Study, manifest: dict[str, Any], row: Row) -> Row:
+    """A row with its missing columns, from its trial run again; null where that trial has
+    changed."""
+    try:
+        return {**study.row_of(scenario_of_row(manifest, row), replay(manifest, row)), **row}
+    except InputError:
+        return {**dict.fromkeys(study.beside), **row}
+
+
+class Studied(NamedTuple):
+    """What a study's directory says."""
+
+    study: Study
+    manifest: dict[str, Any]
+    rows: Sequence[Row]
+    answers: list[Answer]
+    page: Page
+
+
+def read(directory: str | Path) -> Studied:
+    """Read a study's directory. Raises InputError where it holds no finished trial."""
+    results = Results(directory)
+    manifest, rows = results.manifest(), list(results.ordered())
+    if not rows:
+        raise wrong(
+            "directory", str(directory), "a results directory with at least one finished trial"
+        )
+    study, sweep = study_named(manifest["spec"]["study"]), with_coordinates(sweep_of(manifest))
+    rows = [
+        row if row.keys() >= set(study.beside) else measured_again(study, manifest, row)
+        for row in rows
+    ]
+    with mistakes_named(manifest["spec"]["study"]):
+        answers = study.answers(sweep, rows) if study.answers else []
+        if not (isinstance(answers, list) and all(isinstance(one, Answer) for one in answers)):
+            raise InputError(f"study: answers gave {answers!r:.80}; it takes a list of Answer")
+        page = study.page(sweep, rows, answers)
+        if not isinstance(page, Page):
+            raise InputError(f"study: page gave {page!r:.80}; it takes a Page")
+        return Studied(study, manifest, rows, answers, page)
+
+
+def draw(directory: str | Path) -> Path:
+    """Write report.html of a study's directory. Returns its path. Raises InputError."""
+    return draw_read(read(directory), Path(directory))
+
+
+def draw_read(studied: Studied, directory: Path, single: str = "") -> Path:
+    """Write the page of what was read; `single`: its section with single trials."""
+    path, question = directory / "report.html", studied.study.question
+    write_study(path, studied.manifest, studied.rows, question, studied.page, single)
+    return path
+
+
+def figures(results: Results) -> dict[str, Any]:
+    """The figures of a study's page by name, for files."""
+    return dict(read(results.path).page.figures)
+
+
+def one_of(field: str, asked: Sequence[str] | None, known: Sequence[str]) -> list[str]:
+    """The names that were asked for, else all known ones. Raises InputError for an unknown one."""
+    for name in asked or ():
+        if name not in known:
+            raise wrong(field, name, "one of " + "; ".join(known))
+    return list(dict.fromkeys(asked or known))
+
+
+def what_differs(
+    real: str,
+    found: Sequence[Answer],
+    measures: Mapping[str, str],
+    place: Callable[[Answer], str],
+    decimals: int = 1,
+) -> Part:
+    """The answers whose `real` value lies outside of the simulated trials, and why."""
+    rows = []
+    for one in (one for one in found if not one.within):
+        both = one["least"], one["most"]
+        ends = (round(x, decimals) if isinstance(x, float) else x for x in both)
+        values = number(one.published), " to ".join(dict.fromkeys(map(number, ends)))
+        rows.append((place(one), measures[one.measure], *values, one["why"] or ""))
+    heads = ("setting", "measure", real, "simulated", "why")
+    return Part(f"What differs from {real}", table(heads, rows))

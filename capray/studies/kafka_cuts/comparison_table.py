@@ -1,0 +1,82 @@
+"""A wide table: a real Kafka's medians beside the simulated trials of a results directory.
+
+Decides: its rows and its columns.  May not know: how trials are run.
+
+    capray experiment kafka_cuts
+    python -m capray.studies.kafka_cuts.comparison_table results/kafka-cuts
+"""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import Iterable, Sequence
+
+from capray.studies.framework.answers import Answer, grouped
+from capray.studies.kafka_cuts.real_data import EVENTS, SETTINGS
+from capray.studies.kafka_cuts.study import answers
+from capray.sweep.results import Results
+
+# with all faults and settings the table has 74 rows
+SHOWN = ("acks1", "all_mi2")
+ALL_SHOWN = ("last_50",)
+SHOWN_EVENTS = (
+    *("follower_60", "kill_10", "leader_10", "leader_30", "leader_30_controller", "leader_60"),
+    *("unplug_30", "links_60", "last_50", "five_alone_60"),
+)
+COLUMNS = {
+    "new_leader": "new leader",
+    "gap_out": "no lasting write: reaches all",
+    "gap_min": "beside the leader",
+    "gap_maj": "beside the others",
+    "lost": "acknowledged, then lost",
+    "news_out": "nothing to read",
+    "in_sync": "in sync again",
+}
+
+
+def table(found: Iterable[Answer]) -> str:
+    """The table, in Markdown."""
+    lines = [("fault", "client", *COLUMNS.values()), ("---",) * (2 + len(COLUMNS))]
+    last = ""
+    for (event, setting), group in grouped(
+        found, lambda one: (one["event"], one["setting"])
+    ).items():
+        if event in SHOWN_EVENTS and (setting in SHOWN or event in ALL_SHOWN):
+            known = {one.measure: one for one in group}
+            says = EVENTS[event].says if event != last else ""
+            cells = [_cell(known[name]) if name in known else "" for name in COLUMNS]
+            lines.append((says, SETTINGS[setting].says, *cells))
+            last = event
+    return "\n".join(f"| {' | '.join(line)} |" for line in lines)
+
+
+def _cell(answer: Answer) -> str:
+    """The real median, and from where to where the trials lie; once where both are one number."""
+    real, least, most = (f"{round(one, 1):g}" for one in (answer.published, *_ends(answer)))
+    simulated = least if least == most else f"{least} to {most}"
+    return real if simulated == real else f"{real}; {simulated}"
+
+
+def _ends(answer: Answer) -> tuple[float, float]:
+    return answer["least"], answer["most"]
+
+
+def differences(found: Iterable[Answer]) -> str:
+    """How many medians lie outside of the trials, by the reason."""
+    outside = grouped([one for one in found if not one.within], lambda one: one["why"] or "")
+    lines = [("faults", "medians", "why"), ("---",) * 3]
+    for why, group in outside.items():
+        events = dict.fromkeys(EVENTS[one["event"]].says for one in group)
+        lines.append(("; ".join(events), str(len(group)), why))
+    return "\n".join(f"| {' | '.join(line)} |" for line in lines)
+
+
+def main(places: Sequence[str]) -> None:
+    """Print the table of one results directory, or of several with a part each."""
+    found = answers(None, [row for place in places for row in Results(place).rows()])
+    print(table(found), differences(found), sep="\n\n")
+    print(f"\n{sum(one.within is True for one in found)} of {len(found)} medians")
+
+
+if __name__ == "__main__":
+    main(sys.argv[1:])

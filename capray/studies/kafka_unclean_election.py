@@ -1,0 +1,165 @@
+"""The last copy in sync is gone: does Kafka wait for it, or go on without it? What becomes of a
+hundred messages.
+
+Three brokers hold a partition. Both followers are cut off for 20 s, so that the leader alone is in
+sync. They return as it is cut off itself, for 80 s. One message a second is sent, by a client that
+reaches all who are not cut off.
+
+- `unclean.leader.election.enable=false`, the default: nobody leads until the last one is back.
+  Nothing is lost.
+- `true`: a follower leads. What only the last one had is gone, though it was confirmed.
+- `min.insync.replicas=2`: nothing is confirmed that one copy alone has. So whoever was in sync
+  before may lead, and nothing is lost.
+
+A message has no answer if none came within a second. docs/policies.md has the settings.
+
+    python experiments/kafka.py --scale ci --engine local
+"""
+
+from __future__ import annotations
+
+from argparse import Namespace
+from collections.abc import Mapping, Sequence
+from statistics import fmean
+from typing import Any, NamedTuple
+
+from capray.measures.consistency.wrong_answers import wrong_answers
+from capray.measures.inputs.phases import due, is_ok
+from capray.record.record import Record
+from capray.report.figures.static.canvas import PAGE, for_any_window
+from capray.report.figures.static.message_outcomes import Fate, draw_messages
+from capray.scenario.scenario import Scenario
+from capray.studies.framework.answers import Answer, answer_from, grouped
+from capray.studies.framework.page import Page
+from capray.studies.framework.study import Study, every_answer
+from capray.sweep.grid import Grid, Sweep, Variant
+from capray.sweep.results import Row
+from capray.theme import LIGHT, percent
+
+SECOND = 1_000_000
+AT_S, ALONE_S, GONE_S = 10, 20, 80
+FATES = ("arrived", "lost", "no answer")
+TITLE = "The last copy in sync is gone. Kafka can wait for it, or lose what it alone had."
+
+
+class Choice(NamedTuple):
+    """A heading of the figure: what a topic is set to."""
+
+    heading: str
+    settings: Mapping[str, Any]
+    exact: str
+
+
+WAIT = Choice("Wait for it", {}, "unclean.leader.election.enable=false")
+GO_ON = Choice(
+    "Go on without it",
+    {"unclean_leader_election_enable": True},
+    "unclean.leader.election.enable=true",
+)
+TWO = Choice(
+    "Confirm nothing that one copy alone has", {"min_insync_replicas": 2}, "min.insync.replicas=2"
+)
+# what a producer waits for, and what that is called
+LEADER, ALL = (1, "The leader confirms"), ("all", "All in sync confirm")
+ROWS = (
+    (WAIT, *LEADER),
+    (WAIT, *ALL),
+    (GO_ON, *LEADER),
+    (GO_ON, *ALL),
+    (TWO, "all", "Two at least confirm"),
+)
+
+
+def sweep_of(given: Namespace) -> Sweep:
+    """A variant for each row of the figure. Controllers have machines of their own."""
+    last = AT_S + ALONE_S
+    faults = [
+        {"shape": "unplug", "nodes": [1, 2], "at": f"{AT_S}s", "for": f"{ALONE_S}s"},
+        {"shape": "unplug", "nodes": [0], "at": f"{last}s", "for": f"{GONE_S}s"},
+    ]
+    return Sweep(
+        name="kafka",
+        variants=tuple(
+            Variant(
+                label=f"acks={acks}, {choice.exact}",
+                policy="kafka",
+                settings={"controllers": [3, 4, 5], **choice.settings},
+                shape="none",
+                base={
+                    "faults": faults,
+                    "clients": [{"name": "sender", "settings": {"acks": acks}}],
+                    "workload": {"keys": 1, "rate": 1.0, "read_share": 0.0, "arrivals": "even"},
+                },
+                about={"acks": str(acks), "choice": choice.heading},
+            )
+            for choice, acks, _ in ROWS
+        ),
+        grids=(Grid(nodes=(6,), durations=(f"{ALONE_S + GONE_S}s",)),),
+        at_us=AT_S * SECOND,
+        after_us=30 * SECOND,
+    )
+
+
+def row_of(scenario: Scenario, record: Record) -> Row:
+    """What became of the messages that were sent while something was cut off."""
+    wrong, began = wrong_answers(record), AT_S * SECOND
+    ended = began + (ALONE_S + GONE_S) * SECOND
+    fates = [
+        "lost" if i in wrong else "arrived" if is_ok(op) else "no answer"
+        for i, op in enumerate(record.history)
+        if op.f == "append" and began <= due(op) < ended
+    ]
+    shares = {fate: fates.count(fate) / len(fates) for fate in FATES}
+    return {"record": record.digest(), "messages": len(fates), **shares}
+
+
+def answers(sweep: Sweep, rows: Sequence[Row]) -> list[Answer]:
+    """The share of each fate, for each setting."""
+    about = {variant.label: variant.about for variant in sweep.variants}
+    return [
+        answer_from(fate, [row[fate] for row in own], label, **about[label])
+        for label, own in grouped(rows, lambda row: str(row["label"])).items()
+        for fate in FATES
+    ]
+
+
+# ---- the page ------------------------------------------------------------------------------------
+def drawn(
+    rows: Sequence[Row], wide: bool, colours: Mapping[str, str] = LIGHT, titled: bool = True
+) -> str:
+    """The figure as SVG."""
+    groups: dict[str, list[Fate]] = {}
+    for choice, acks, name in ROWS:
+        exact = f"acks={acks}, {choice.exact}"
+        if own := [row for row in rows if row["label"] == exact]:
+            arrived, lost = (fmean(row[fate] for row in own) for fate in FATES[:2])
+            groups.setdefault(choice.heading, []).append(Fate(name, exact, arrived, lost))
+    return draw_messages(TITLE, groups, wide, colours, titled)
+
+
+def page(sweep: Sweep, rows: Sequence[Row], found: list[Answer]) -> Page:
+    """What it costs to wait, to go on, and to have a second copy of everything."""
+
+    def most(choice: Choice, fate: str) -> str:
+        own = [one for one in found if (one["choice"], one.measure) == (choice.heading, fate)]
+        return f"<b>{percent(max([one.simulated for one in own], default=None))}</b>"
+
+    said = (
+        f"Who waits for it leaves up to {most(WAIT, 'no answer')} of the messages without an answer. "
+        f"Who goes on loses up to {most(GO_ON, 'lost')} that had been confirmed. Where two copies "
+        f"must have each message, {most(TWO, 'lost')} are lost, and {most(TWO, 'no answer')} have no "
+        "answer."
+    )
+    figure = for_any_window(lambda wide: drawn(rows, wide, PAGE, titled=False))
+    return Page(answer=said, drawn=figure, parts=[every_answer(found)])
+
+
+STUDY = Study(
+    question="Without its last copy in sync, does Kafka wait for it, or go on?",
+    sweep=sweep_of,
+    row_of=row_of,
+    answers=answers,
+    page=page,
+    seeds={"ci": 2, "default": 8, "full": 40},
+    columns=("acks", "choice", "measure", "simulated", "low", "high", "trials"),
+)

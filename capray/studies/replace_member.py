@@ -1,0 +1,391 @@
+"""A server of three is dead. Is its replacement added first, or is the dead one removed first?
+
+At 10 s one server of three, or one or two of five, die for good. At 30 s comes the first step, at
+70 s the second: a new server is added, whose process starts 20 s later, and a dead one is removed.
+At 150 s whoever leads dies too.
+
+An answer says how long no write was answered while the members changed, and whether the last loss was
+survived. The page says which rule of the real system decides.
+
+    python experiments/members.py --scale ci --engine local
+    python experiments/members.py --store etcd "etcd, unchecked" --json
+"""
+
+from __future__ import annotations
+
+import html
+from argparse import ArgumentParser, Namespace
+from collections.abc import Iterator, Sequence
+from itertools import pairwise, product
+from operator import itemgetter
+from statistics import median
+from typing import Any, NamedTuple
+
+import plotly.graph_objects as go
+
+from capray.record.record import Record
+from capray.replica import majority
+from capray.scenario.scenario import Scenario
+from capray.studies.framework.answers import Answer, grouped, table
+from capray.studies.framework.drawing import Box, cells, trials_told
+from capray.studies.framework.page import Page, Part
+from capray.studies.framework.study import Study, one_of
+from capray.sweep.grid import Grid, Sweep, Variant
+from capray.sweep.results import Row
+from capray.sweep.run import measured
+from capray.theme import DARK, LIGHT
+
+SECOND = 1_000_000
+DIED, STEP_1, STEP_2, AGAIN, LAST_LOSS, END = 10, 30, 70, 80, 150, 180  # s
+STARTS = 20  # s from a new server's addition to the start of its process
+SURVIVED = 160  # s: a write that is answered later shows that the last loss was survived
+ADD, REMOVE = "add first", "remove first"
+ORDERS = (ADD, REMOVE)
+PAUSE_S = 5  # a longer time without a write is no election
+LOAD = {"quiet_us": 0, "workload": {"rate": 4, "read_share": 0.0, "arrivals": "even", "keys": 3}}
+
+
+_STAY = "A dead member may always go (etcd, mayRemoveMember), and then {needed} of {size} must run."
+_BOTH_DEAD = " The other dead one forbids the addition (mayAddMember): remove both first."
+_IN_STEP = (
+    "A quorum of the new ensemble must be in step before it is proposed (ZooKeeper, isQuorumSynced)"
+)
+_FILES = "Each server counts by its own file (ZooKeeper, QuorumMaj): once they say {size}, {needed} must run"
+_ALONE = (
+    "A primary answers alone. Its successor needs a majority of all Sentinels that were ever seen"
+)
+
+
+class Store(NamedTuple):
+    """A line of the table, with the rule of the real system that decides where a server is added first,
+    and where one is removed first (empty: the same). `asks_again`: an administrator whose addition was
+    refused tries again after the second step."""
+
+    name: str
+    policy: str
+    settings: dict[str, Any]
+    added: str
+    removed: str = ""
+    asks_again: bool = False
+
+
+SENTINEL = {"down_after": "5s", "quorum": 2, "failover_timeout": "10s"}
+STORES = (
+    Store(
+        "etcd",
+        "etcd",
+        {},
+        "Who is asked must have been connected to every voter for 5 s (etcd, mayAddMember, "
+        "--strict-reconfig-check): while any is dead nothing is added.",
+        _STAY,
+        asks_again=True,
+    ),
+    Store(
+        "etcd, unchecked",
+        "etcd",
+        {"strict_reconfig_check": False},
+        "A voter counts from when its addition is applied, running or not (etcd-io/raft, "
+        "applyConfChange): {run} of {size} run, and {needed} must.",
+        _STAY,
+    ),
+    Store(
+        "ZooKeeper, reconfig",
+        "zookeeper",
+        {"reconfig_enabled": True},
+        _IN_STEP + ": {run} run, and {needed} of {size} must.",
+        _IN_STEP + ": {needed} of {size} are.",
+        asks_again=True,
+    ),
+    Store(
+        "ZooKeeper, restarts",
+        "zookeeper",
+        {"restart_pause": "5s"},
+        _FILES + ", and {run} do.",
+        _FILES + ".",
+    ),
+    Store(
+        "Redis, Sentinels reset",
+        "redis",
+        {**SENTINEL, "reset_sentinels": True},
+        _ALONE + "; SENTINEL RESET makes them forget the dead.",
+    ),
+    Store(
+        "Redis, not reset",
+        "redis",
+        SENTINEL,
+        _ALONE + ", the dead ones too. A newcomer has not seen those, so that it alone can win: "
+        "whether it asks first is chance.",
+    ),
+    Store(
+        "PostgreSQL, Patroni",
+        "patroni",
+        {"ttl": "20s", "loop_wait": "5s", "retry_timeout": "5s"},
+        "A new PostgreSQL copies the leader's data by itself (Patroni, bootstrap). Its host has no etcd: "
+        "of the {etcds} that there were {quorum} must run.",
+    ),
+    Store(
+        "PostgreSQL, repmgr",
+        "postgres",
+        {"promotion": "automatic", "reconnect_interval": "1s", "rejoin": "never"},
+        "A primary answers alone. Its successor must see more than half of the standbys that are "
+        "registered, dead or not (repmgr, do_election).",
+    ),
+    Store(
+        "Cassandra, QUORUM",
+        "cassandra",
+        {"read_consistency": "QUORUM", "write_consistency": "QUORUM"},
+        "A write needs two of a row's three replicas, however many servers there are; a newcomer takes "
+        "its ranges over once it has their data (Cassandra, bootstrap).",
+    ),
+)
+
+
+class Case(NamedTuple):
+    """How many servers there are, and how many of them are dead."""
+
+    nodes: int
+    dead: int
+
+    @property
+    def said(self) -> str:
+        return f"{self.nodes} servers, {('one', 'two')[self.dead - 1]} dead"
+
+
+CASES = (Case(3, 1), Case(5, 1), Case(5, 2))
+
+
+def case_of(answer: Answer) -> Case:
+    """Of which case an answer is."""
+    return Case(answer["servers"], answer["dead"])
+
+
+class Outcome(NamedTuple):
+    """What became of the clients' writes."""
+
+    name: str
+    text: str
+    colour: str
+
+
+GOES_ON = Outcome("goes on", "writes go on, and one more loss is survived", DARK["answered"])
+REFUSED = Outcome("refused", "the first step is refused; writes go on", LIGHT["warn"])
+NEXT_LOSS = Outcome("next loss", "writes go on until one more dies", DARK["stale"])
+STOPS = Outcome("stops", "no write is answered until the new server runs", LIGHT["rule"])
+OUTCOMES = {one.name: one for one in (GOES_ON, REFUSED, NEXT_LOSS, STOPS)}
+
+
+# ---- what is run ---------------------------------------------------------------------------------
+def options(parser: ArgumentParser) -> None:
+    """Which lines of the table."""
+    names = "; ".join(store.name for store in STORES)
+    parser.add_argument("--store", nargs="+", help=f"default: all: {names}")
+
+
+def sweep_of(given: Namespace) -> Sweep:
+    """Each store in each case, in both orders.  Raises InputError."""
+    names = one_of("store", given.store, [store.name for store in STORES])
+    variants = {
+        case: [
+            Variant(
+                label=f"{store.name} | {case.said} | {order}",
+                about={"store": store.name, "case": case.said, "order": order},
+                policy=store.policy,
+                settings=settings_of(store, case),
+                shape="none",
+                base={"members": case.nodes, "faults": list(schedule(store, case, order))},
+            )
+            for store in STORES
+            if store.name in names
+            for order in ORDERS
+        ]
+        for case in CASES
+    }
+    return Sweep(
+        name="members",
+        variants=tuple(variant for own in variants.values() for variant in own),
+        grids=tuple(
+            Grid(nodes=(case.nodes + 1,), durations=("0s",), labels=tuple(one.label for one in own))
+            for case, own in variants.items()
+        ),
+        at_us=DIED * SECOND,
+        after_us=(END - DIED) * SECOND,
+        base=LOAD,
+    )
+
+
+def settings_of(store: Store, case: Case) -> dict[str, Any]:
+    """PostgreSQL's settings name all standbys, the new one too."""
+    standbys = {"standbys": list(range(1, case.nodes + 1))} if store.policy == "postgres" else {}
+    return {**store.settings, **standbys}
+
+
+def schedule(store: Store, case: Case, order: str) -> Iterator[dict[str, Any]]:
+    """What happens, as a scenario's faults."""
+    new, dead = case.nodes, case.nodes - 1
+    added = STEP_1 if order == ADD else STEP_2
+    removed = STEP_1 if order == REMOVE else STEP_2
+    for node in range(case.nodes - case.dead, case.nodes):
+        yield fault("crash-process", DIED, node)
+    # so long the new server's process is not started
+    yield {**fault("crash-process", 1, new), "for_us": (added + STARTS - 1) * SECOND}
+    yield fault("add", added, new)
+    yield fault("remove", removed, dead)
+    if store.asks_again and order == ADD:
+        yield fault("add", AGAIN, new)
+    yield {"kind": "crash-process", "at_us": LAST_LOSS * SECOND}
+
+
+def fault(kind: str, at: int, node: int) -> dict[str, Any]:
+    """One step at a second."""
+    return {"kind": kind, "at_us": at * SECOND, "nodes": [node]}
+
+
+# ---- what came out -------------------------------------------------------------------------------
+def row_of(scenario: Scenario, record: Record) -> Row:
+    """capray's measures; the longest time without a write while members changed, how many were
+    answered at the end, and why the first step was refused."""
+    answered = sorted(
+        (op.complete or 0) / SECOND for op in record.history if op.f == "write" and op.type == "ok"
+    )
+    changing = [STEP_1, *(at for at in answered if STEP_1 < at < LAST_LOSS), LAST_LOSS]
+    first = next(fault for fault in record.faults if fault.at == STEP_1 * SECOND)
+    return {
+        **measured(scenario, record),
+        "beside_pause_s": max(b - a for a, b in pairwise(changing)),
+        "beside_end": sum(at > SURVIVED for at in answered),
+        "beside_refused": first.note,
+    }
+
+
+def answers(sweep: Sweep, rows: Sequence[Row]) -> list[Answer]:
+    """One answer for each store, case and order: a cell of the table, line by line."""
+    by_label = grouped(rows, lambda row: str(row["label"]))
+    place_of = itemgetter("store", "case", "order")
+    labels = {place_of(one.about): one.label for one in sweep.variants}
+    return [
+        answer_of(store, case, order, label, by_label[label])
+        for store, case, order in product(STORES, CASES, ORDERS)
+        if (label := labels.get((store.name, case.said, order), "")) in by_label
+    ]
+
+
+def answer_of(store: Store, case: Case, order: str, label: str, rows: Sequence[Row]) -> Answer:
+    """What most of its trials came to."""
+    pause = median(row["beside_pause_s"] for row in rows)
+    survives = sum(row["beside_end"] > 0 for row in rows) * 2 > len(rows)
+    refused = next((row["beside_refused"] for row in rows if row["beside_refused"]), "")
+    if pause > PAUSE_S:
+        outcome = STOPS
+    elif not survives:
+        outcome = NEXT_LOSS
+    else:
+        outcome = REFUSED if refused else GOES_ON
+    spares = [row["spare_members"] for row in rows if row["spare_members"] is not None]
+    about = {
+        "store": store.name,
+        "servers": case.nodes,
+        "dead": case.dead,
+        "order": order,
+        "longest_pause_s": round(pause, 1),
+        "spare_members": min(spares, default=None),
+        "refused": refused,
+        "rule": rule_of(store, case, order),
+        "trials": len(rows),
+    }
+    return Answer(measure="outcome", simulated=outcome.name, place=label, about=about)
+
+
+def rule_of(store: Store, case: Case, order: str) -> str:
+    """The rule of the real system that decides."""
+    nodes, dead = case
+    size = nodes + 1 if order == ADD else nodes - 1
+    text = store.added if order == ADD else store.removed or store.added
+    numbers = {"size": size, "needed": majority(size), "etcds": nodes, "quorum": majority(nodes)}
+    both = store.name == "etcd" and order == REMOVE and dead > 1
+    return text.format(run=nodes - dead, **numbers) + _BOTH_DEAD * both
+
+
+def cell(answer: Answer) -> str:
+    """What stands in its cell."""
+    if answer.simulated == STOPS.name:
+        return f"stops {int(answer['longest_pause_s'] + 0.5)} s"
+    return "one more loss stops it" if answer.simulated == NEXT_LOSS.name else str(answer.simulated)
+
+
+# ---- the page ------------------------------------------------------------------------------------
+QUESTION = "One server is dead: add its replacement first, or remove it first?"
+ANSWER = (
+    "Remove the dead server first. Added first, the new one counts before it runs: "
+    "{stopping} answered no write until it did."
+)
+SAFE = "Removed first, the dead server was no trouble to any of these."
+READING = """
+<p>One server of three, or one or two of five, died for good. An administrator takes the first step at
+30 s and the second at 70 s. The new server's process starts 20 s after it was added, as it does where
+somebody has yet to write its configuration, or writes it wrongly. At 150 s whoever leads dies too.</p>
+<p>etcd and ZooKeeper's reconfig refuse what would stop them. Their administrator tries again after the
+second step.</p>"""
+
+
+def page(sweep: Sweep, rows: Sequence[Row], answers: Sequence[Answer]) -> Page:
+    """The table as a picture, and the rule in each cell."""
+    stopping = dict.fromkeys(one["store"] for one in answers if one.simulated == STOPS.name)
+    names = " and ".join(f"<b>{html.escape(name)}</b>" for name in stopping)
+    heads = ("store", "case", "order", "outcome", "the rule that decides")
+    lines = [
+        (one["store"], case_of(one).said, one["order"], cell(one), one["rule"]) for one in answers
+    ]
+    return Page(
+        answer=ANSWER.format(stopping=names) if stopping else SAFE,
+        figures={"table": figure(answers, CASES)},
+        narrow={"table": figure(answers, (CASES[0], CASES[-1]), narrow=True)},
+        parts=[Part("Why", table(heads, lines))],
+        reading=READING,
+    )
+
+
+def figure(answers: Sequence[Answer], cases: Sequence[Case], narrow: bool = False) -> go.Figure:
+    """Stores against cases, each in both orders, coloured by what became of the writes."""
+    stores = list(dict.fromkeys(one["store"] for one in answers))
+    columns = [(case, order) for case in cases for order in ORDERS]
+    places = [column + 0.25 * (column // 2) for column in range(len(columns))]  # cases stand apart
+    answers = [one for one in answers if case_of(one) in cases]
+    boxes = [
+        Box(
+            places[columns.index((case_of(one), one["order"]))],
+            stores.index(one["store"]),
+            OUTCOMES[one.simulated].colour,
+            cell(one).replace("loss ", "<br>") if narrow else cell(one),
+        )
+        for one in answers
+    ]
+    heads = [
+        (f"<b>{case.said.replace(', ', '<br>')}</b><br>" if order == ADD else "<br><br>")
+        + (order.replace(" ", "<br>") if narrow else order)
+        for case, order in columns
+    ]
+    trials = trials_told((one["trials"] for one in answers), "cell")
+    below = 130 if narrow else 60
+    drawn = cells(
+        QUESTION,
+        f"{trials}; the new server runs {STARTS} s after its addition",
+        boxes,
+        {outcome.colour: outcome.text for outcome in OUTCOMES.values()},
+        dict(zip(places, heads)),
+        [name.replace(", ", "<br>") for name in stores],
+        150 + below + 40 * len(stores),
+        size=10 if narrow else 12,
+    )
+    return drawn.update_layout(margin={"t": 150, "l": 74 if narrow else 130, "r": 10, "b": below})
+
+
+STUDY = Study(
+    question=QUESTION,
+    sweep=sweep_of,
+    options=options,
+    row_of=row_of,
+    answers=answers,
+    page=page,
+    seeds={"ci": 1, "default": 5, "full": 20},
+    beside=("beside_pause_s", "beside_end", "beside_refused"),
+)

@@ -1,0 +1,158 @@
+"""A trial's numbers, counted as those of the real server were (measured.py).
+
+Decides: how each is read from a record. Times are seconds; null: not within the trial.
+May not know: what the real server did.
+"""
+
+from __future__ import annotations
+
+from bisect import bisect_left
+from collections import Counter
+from collections.abc import Callable, Sequence
+from itertools import pairwise, product
+
+from capray.measures.applications.bank import of_the_books, of_the_tries
+from capray.measures.applications.bank_anomalies import lost_among
+from capray.measures.inputs.transaction_ledger import books_of, has_written, last_books, tries_in
+from capray.record.record import Operation, Record
+from capray.scenario.scenario import Scenario
+from capray.studies.transactions.setups import FAILS_AT_US, SILENT_AT_US, S
+from capray.sweep.results import Row
+
+NEAR = 16  # commits: states that differ by more are not looked at for a fork
+
+
+def _percent(some: int, of: int) -> float | None:
+    return 100 * some / of if of else None
+
+
+def _refused(tries: Sequence[Operation], code: str) -> int:
+    return sum((one.error or "").startswith(code) for one in tries)
+
+
+def _done(tries: Sequence[Operation]) -> list[Operation]:
+    return [one for one in tries if one.type == "ok" and has_written(one)]
+
+
+def bank(record: Record, tries: list[Operation]) -> Row:
+    """Eight clients move money."""
+    done, met, books = _done(tries), of_the_tries(tries), of_the_books(record, tries)
+    unseen = 0  # rows that were written over a version that had not been read
+    for one in done:
+        read = {step[1]: step[3] for step in one.result if step[0] == "r"}
+        unseen += sum(step[0] == "w" and read.get(step[1]) != step[4] for step in one.result)
+    now, most_below = dict[str, int](), 0
+    for version in record.versions or ():
+        now[version.key] = version.value
+        most_below = max(most_below, sum(value < 0 for value in now.values()))
+    return {
+        "done": _percent(len(done), len(tries)),
+        "refused": _percent(_refused(tries, "40001"), len(tries)),
+        "poor": _percent(sum(one.type == "ok" for one in tries) - len(done), len(tries)),
+        "deadlocks": 1000 * met["deadlocks"] / len(tries),
+        "lost_updates": 1000 * unseen / len(done),
+        "money": books["money_created"] - books["money_lost"],
+        "below_zero": most_below,
+        "lowest": min(version.value for version in record.versions or ()),
+        "waited_ms": met["waited_for_locks_us"] / 1000 / len(tries),
+        "longest_wait": met["waited_for_locks_max_us"] / S,
+    }
+
+
+def on_call(record: Record, tries: list[Operation]) -> Row:
+    """Doctors leave."""
+    rounds = len(tries) // 2
+    return {
+        "nobody": _percent(of_the_books(record, tries)["nobody_on_call"], rounds),
+        "refused": _percent(_refused(tries, "40001"), rounds),
+    }
+
+
+def silence(record: Record, tries: list[Operation]) -> Row:
+    """A client holds rows that two others want."""
+    [own] = [one for one in tries if one.session == 0]
+    others = [one for one in tries if one.session in (1, 2)]
+    free = [one.invoke + one.value["waited_us"] for one in others if has_written(one)]
+    ended = own.value["ended_us"]
+    return {
+        "others_go_on": (min(free) - SILENT_AT_US) / S if free else None,
+        "client_hears": (ended - SILENT_AT_US) / S if ended < record.end else None,
+        "others_refused": _refused(others, "55P03"),
+        "is_done": int(own.value["id"] in last_books(record).transactions),
+    }
+
+
+def at_commit(record: Record, tries: list[Operation]) -> Row:
+    """COMMITs have no answer, and are tried again."""
+    unknown = {one.value["id"] for one in tries if one.type == "info"}
+    again = [one for one in tries if one.value["first_try"] in unknown]
+    return {
+        "paid_twice": _percent(of_the_books(record, tries)["paid_twice"], len(unknown)),
+        "retry_waits": _percent(_refused(again, "55P03"), len(unknown)),
+    }
+
+
+def fork(record: Record, tries: list[Operation]) -> Row:
+    """Counters are read at the primary and at a standby."""
+    checks = [one for one in tries if one.type == "ok" and one.value["do"] == "check"]
+    states: list[list[tuple[int, ...]]] = [
+        sorted({tuple(step[2] for step in one.result) for one in checks if one.node == n}, key=sum)
+        for n in (0, 1)
+    ]
+    pairs = set[tuple[tuple[int, int], ...]]()
+    for here in states[0]:
+        near = (bisect_left(states[1], sum(here) + by, key=sum) for by in (-NEAR, NEAR))
+        for there in states[1][slice(*near)]:
+            pairs.update(product(_only_in(here, there), _only_in(there, here)))
+    done = sorted((one.complete or 0, one.result[0][1]) for one in _done(tries))
+    told, at, missed = Counter[str](), 0, []
+    for one in (one for one in checks if one.node == 1):
+        while at < len(done) and done[at][0] <= one.invoke:
+            told[done[at][1]] += 1
+            at += 1
+        missed.append(any(step[2] < told[step[1]] for step in one.result))
+    forks = 1000 * len({frozenset(pair) for pair in pairs}) / len(done)
+    return {"forks": forks, "missed": _percent(sum(missed), len(missed))}
+
+
+def _only_in(one: tuple[int, ...], other: tuple[int, ...]) -> list[tuple[int, int]]:
+    """The commits that a state has and another lacks: each a counter, and its value."""
+    return [(i, n) for i, (a, b) in enumerate(zip(one, other)) for n in range(b + 1, a + 1)]
+
+
+def failover(record: Record, tries: list[Operation]) -> Row:
+    """The standby takes over."""
+    books, done = books_of(record, 1, record.end), _done(tries)
+    gone = lost_among(tries, books.transactions)
+    ledger = Counter[str]()
+    for one in tries:
+        if one.value["id"] in books.transactions:
+            ledger[one.value["rows"][0]] -= one.value["amount"]
+            ledger[one.value["rows"][1]] += one.value["amount"]
+    old = [at for one in done if one.node == 0 and (at := one.complete or 0) > FAILS_AT_US]
+    new_side = sorted(one.complete or 0 for one in done if (one.session or 0) < 4)
+    return {
+        "gone": len(gone),
+        "gone_new_side": sum((one.session or 0) < 4 for one in gone),
+        "old_last": (max(old) - FAILS_AT_US) / S if old else None,
+        "half_gone": sum(now - books.first[row] != ledger[row] for row, now in books.now.items()),
+        "unknown": sum(one.type == "info" for one in tries),
+        "gap": max(b - a for a, b in pairwise(new_side)) / S,
+    }
+
+
+PARTS: dict[str, Callable[[Record, list[Operation]], Row]] = {
+    "bank": bank,
+    "on call": on_call,
+    "silence": silence,
+    "COMMIT": at_commit,
+    "fork": fork,
+    "failover": failover,
+}
+
+
+def row_of(scenario: Scenario, record: Record) -> Row:
+    """A trial's row; its first client's name says of which part it is."""
+    numbers = PARTS[scenario.clients[0].name](record, tries_in(record.history))
+    sizes = {"messages": record.counters["messages"], "operations": len(record.history)}
+    return {"record": record.digest(), **numbers, **sizes}

@@ -1,0 +1,96 @@
+"""A sweep that is there takes more seeds: its trials are kept, and only the new ones are run.
+
+Decides: when two requests differ by the number of their seeds alone, which directory's trials a new
+one begins with, and which directory goes on with more seeds than are asked for.
+May not know: how trials are run.
+"""
+
+from __future__ import annotations
+
+import json
+import os
+import shutil
+from collections.abc import Mapping
+from contextlib import suppress
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+
+import msgspec
+
+from capray.atomic_write import replace_file
+from capray.sweep.provenance import code_digest
+
+if TYPE_CHECKING:
+    from capray.sweep.grid import Sweep
+
+Spec = Mapping[str, Any]
+
+
+def with_more_seeds(there: dict[str, Any], wanted: Spec) -> dict[str, Any]:
+    """What a directory was asked for, with the seeds that are wanted now where these are more. How
+    many a point gets under `--until-interval` follows from the first number, so there it stays."""
+    seeds, now = there.get("seeds"), wanted.get("seeds")
+    if isinstance(seeds, int) and isinstance(now, int) and seeds < now and not there.get("until"):
+        return {**there, "seeds": now}
+    return there
+
+
+def as_begun(sweep: Sweep, directory: Path) -> Sweep:
+    """A sweep that adds seeds where an interval is wide, as its directory was begun: with all that it
+    could add for every point, if that is so. Earlier versions began the main job like that."""
+    with suppress(OSError, ValueError, KeyError, TypeError, AttributeError):
+        there = json.loads((directory / "manifest.json").read_text(encoding="utf-8"))["spec"]
+        if sweep.until and not there.get("until") and there["seeds"] >= sweep.until.max_seeds:
+            return msgspec.structs.replace(sweep, seeds=there["seeds"], until=None)
+    return sweep
+
+
+def begin_with_fewer(manifest: Mapping[str, Any], directory: Path) -> Path | None:
+    """Begin a new directory with the trials of one beside it that was asked the same of fewer seeds,
+    by the same code. Returns that one; None where there is none, or the new directory is there."""
+    if directory.exists() or manifest["spec"].get("until"):
+        return None
+    begun: dict[int, Path] = {}
+    for file in directory.parent.glob("*/manifest.json"):
+        with suppress(OSError, ValueError, KeyError, TypeError, AttributeError):
+            there = json.loads(file.read_text(encoding="utf-8"))
+            until = there["spec"].pop("until", None) or {}
+            most = until.get("max_seeds", there["spec"]["seeds"] + 1)
+            if most <= manifest["spec"]["seeds"] and _same(there, manifest):
+                begun[there["spec"]["seeds"]] = file.parent
+    if not begun:
+        return None
+    source = begun[max(begun)]
+    new = directory.with_name(f"{directory.name}.part")
+    shutil.rmtree(new, ignore_errors=True)
+    new.mkdir()
+    there = json.loads((source / "manifest.json").read_text(encoding="utf-8"))
+    there.update(name=manifest["name"], digest="", trials=0)
+    there["spec"]["name"] = manifest["spec"]["name"]
+    there["spec"].pop("until", None)
+    replace_file(new / "manifest.json", json.dumps(there, indent=1) + "\n")
+    if (source / "trials.jsonl").exists():
+        shutil.copyfile(source / "trials.jsonl", new / "trials.jsonl")
+    os.replace(new, directory)
+    return source
+
+
+def _same(there: Mapping[str, Any], wanted: Mapping[str, Any]) -> bool:
+    """Whether two manifests ask for the same of the same code, but for the seeds. The directory's
+    has digests of the user's own sources, the new one their texts."""
+    sources = {name: code_digest(text) for name, text in wanted.get("sources", {}).items()}
+    now = json.loads(json.dumps({**wanted, "sources": sources}))
+    return _question({"sources": {}, **there}) == _question(now)
+
+
+def _question(manifest: Mapping[str, Any]) -> dict[str, Any]:
+    spec = {
+        name: value for name, value in manifest["spec"].items() if name not in ("name", "seeds")
+    }
+    made = {name: manifest.get(name) for name in ("kind", "format", "version", "capray", "sources")}
+    # the order of `over` is in the trials' keys
+    return {**made, "spec": json.dumps(spec, sort_keys=True), "over": _over(spec)}
+
+
+def _over(spec: Spec) -> list[list[str]]:
+    return [list(grid.get("over") or ()) for grid in spec["grids"]]

@@ -1,0 +1,422 @@
+"""Runs that were recorded elsewhere, of a real store say: histories and their faults -> a results
+directory that `report` and `compare` take.
+
+Decides: how such runs are described, how one becomes a Record, and what a directory of them holds.
+May not know: how anything is measured or drawn.
+
+A description is a TOML file, one table a run:
+
+    [[runs]]
+    history = "monday.jsonl.gz"          # beside this file; JSON Lines or Jepsen EDN
+    label = "my store"                   # the line it belongs to; runs of one label and length of cut are its trials
+    nodes = 5                            # default: as many as history and faults name
+    duration = "10s"                     # how long the cut was meant to be; default: how long it was
+    [[runs.faults]]                      # as they happened; kinds and fields of a scenario, a cut's groups written out
+    shape = "0,1|2,3,4"
+    at = "10.0064s"
+    for = "10.0272s"
+
+Or it is a folder with each run's operations in NAME.jsonl.gz, and an index.json. Times are seconds
+from the start, servers count from n1, and `replicas` is for keys that do not live on every node:
+
+    {"NAME": {"system": "my store", "variant": "leader_cut", "D": 10.0, "nodes": 5,
+              "t_cut": 10.006, "t_heal": 20.034, "minority": ["n1", "n2"],
+              "majority": ["n3", "n4", "n5"], "replicas": {"x": ["n1", "n2", "n3"]}}}
+
+The histories are copied into the directory, so that it stands alone: `reproduce` measures them
+again. Versions and counters are not known of such a run, so what needs them is null; a fault's
+counts are not known either.
+"""
+
+from __future__ import annotations
+
+import json
+import re
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from datetime import datetime, time
+from pathlib import Path
+from typing import Any
+
+import msgspec
+
+from capray.atomic_write import replace_file
+from capray.errors import InputError, duration_us, note_bare, show_us, wrong
+from capray.measures.inputs.phases import Groups
+from capray.measures.inputs.register_view import as_registers, initial_of
+from capray.measures.measure import count_nodes, measure
+from capray.measures.service.availability_bound import Placement
+from capray.record.history import HistoryFile, read_file, read_history
+from capray.record.importers.timestamps import DAY_NS, is_of_a_day, nanoseconds
+from capray.record.record import FaultWindow, Operation, Record
+from capray.scenario.faults import Fault
+from capray.scenario.partition_shapes import SHAPES, resolve
+from capray.scenario.toml_format import read_toml, with_units
+from capray.sweep.results import Results, Row, new_manifest
+from capray.text_files import ending, read_text
+
+FOLDER = "histories"
+EPOCH_US = 1_000_000_000_000_000  # times later than this are of the day, not of a run: 2001
+FIELDS = ("history", "label", "nodes", "duration", "faults")
+
+
+class Run(msgspec.Struct, kw_only=True, forbid_unknown_fields=True):
+    """One recorded run as the manifest keeps it. `history` is the file's name in the directory's
+    `histories/`; `seed` counts the runs of a point; `origin` is the microsecond of the history's
+    clock from which the faults count."""
+
+    label: str
+    nodes: int
+    duration: str
+    seed: int = 0
+    history: str = ""
+    faults: list[FaultWindow]
+    placement: dict[str, tuple[int, ...]] = {}
+    origin: int = 0
+
+
+def import_runs(
+    sources: Sequence[Path], out: Path, command: str, fresh: bool = False
+) -> tuple[str, int]:
+    """Write a results directory of the runs that `sources` describe; `fresh`: in place of what is
+    there. Returns (digest, number of runs). Raises InputError; then nothing is written."""
+    found = [one for source in sources for one in _described(source)]
+    if not found:
+        raise wrong("runs", " ".join(map(str, sources)), "a description with at least one run")
+    files: dict[str, Path] = {}
+    runs: list[Run] = []
+    rows: list[Row] = []
+    for file, run in found:
+        seed = sum(
+            (one.label, one.nodes, one.duration) == (run.label, run.nodes, run.duration)
+            for one in runs
+        )
+        name = f"{len(runs):04d}-{file.name}"
+        run = msgspec.structs.replace(run, seed=seed, history=name)
+        rows.append(_row(run, record_of(run, file)))
+        runs.append(run)
+        files[name] = file
+    spec = {"runs": [_plain(run) for run in runs]}
+    manifest = new_manifest("recorded", out.name, "recorded", command, spec)
+    results = Results(out)
+    with results.writing(manifest, fresh=fresh) as there:
+        for old, new in zip(there, rows):
+            results.refuse_changed(old, new)
+        (out / FOLDER).mkdir(exist_ok=True)
+        for name, file in files.items():
+            replace_file(out / FOLDER / name, Path(file).read_bytes())
+        for row in rows[len(there) :]:
+            results.append(row)
+        return results.finish(manifest, rows), len(rows)
+
+
+def _plain(run: Run) -> dict[str, Any]:
+    """A run for the manifest; an origin only where there is one."""
+    plain: dict[str, Any] = msgspec.to_builtins(run)
+    return plain if run.origin else {name: plain[name] for name in plain if name != "origin"}
+
+
+def runs_of(manifest: dict[str, Any]) -> list[Run]:
+    """The runs of a manifest."""
+    return msgspec.convert(manifest["spec"]["runs"], list[Run])
+
+
+def measured_again(manifest: dict[str, Any], directory: Path) -> list[Row]:
+    """The rows of a directory, measured again from its histories, in the order of their keys.
+    Raises InputError."""
+    rows = [
+        _row(run, record_of(run, directory / FOLDER / run.history)) for run in runs_of(manifest)
+    ]
+    return sorted(rows, key=lambda row: str(row["key"]))
+
+
+def shown_runs(manifest: dict[str, Any], directory: Path) -> Iterator[tuple[str, Record]]:
+    """The first run of each label, with a title, for the report's timelines."""
+    seen: set[str] = set()
+    for run in runs_of(manifest):
+        if run.label not in seen:
+            seen.add(run.label)
+            yield (
+                f"{run.label}, {run.nodes} nodes, cut {run.duration}, recorded",
+                record_of(run, directory / FOLDER / run.history),
+            )
+
+
+def record_of(run: Run, file: Path) -> Record:
+    """A recorded run as a record: versions and counters are not known.  Raises InputError."""
+    history = as_registers(_since(read_history(file), run.origin))
+    return _record(run.label, run.nodes, history, run.faults, run.placement, run.seed)
+
+
+def _record(
+    label: str,
+    nodes: int,
+    history: list[Operation],
+    faults: list[FaultWindow],
+    placement: Mapping[str, Iterable[int]],
+    seed: int = 0,
+) -> Record:
+    """What is known of a run; without a placement every node holds every key."""
+    keys = sorted({op.key for op in history if op.key is not None})
+    held = placement or {key: range(nodes) for key in keys}
+    return Record(
+        policy=label,
+        nodes=nodes,
+        seed=seed,
+        scenario="",
+        history=history,
+        faults=faults,
+        versions=None,
+        placement={key: tuple(replicas) for key, replicas in held.items()},
+        counters={},
+        end=max((op.invoke if op.complete is None else op.complete for op in history), default=0),
+    )
+
+
+def _since(history: list[Operation], origin: int) -> list[Operation]:
+    """The operations with times since `origin`."""
+    if origin:
+        for op in history:
+            for name in ("invoke", "complete", "intended", "deadline"):
+                at = getattr(op, name)
+                if at is not None:
+                    setattr(op, name, at - origin)
+    return history
+
+
+def _row(run: Run, record: Record) -> Row:
+    cut = next((fault for fault in run.faults if fault.kind == "partition"), None)
+    length = 0 if cut is None else (record.end if cut.until is None else cut.until) - cut.at
+    return {
+        "key": f"{run.label}|{run.nodes}|{run.duration}|{run.seed:06d}",
+        "label": run.label,
+        "policy": run.label,
+        "nodes": run.nodes,
+        "seed": run.seed,
+        "shape": "none" if cut is None else cut.shape,
+        "duration": run.duration,
+        "duration_us": length,
+        "record": record.digest(),
+        **measure(record, initial_of(record.history)),
+    }
+
+
+# ---- descriptions --------------------------------------------------------------------------------
+def _described(source: Path) -> Iterator[tuple[Path, Run]]:
+    if source.is_dir() or source.name == "index.json":
+        folder = source if source.is_dir() else source.parent
+        for name, one in real_server_index(folder).items():
+            record = real_server_record(name, folder)
+            run = Run(
+                label=f"{one['system']} {one['variant']}",
+                nodes=record.nodes,
+                duration=show_us(_us(one["D"])),
+                faults=record.faults,
+                placement=record.placement if one.get("replicas") else {},
+            )
+            yield folder / f"{name}.jsonl.gz", run
+        return
+    if ending(source) != ".toml":
+        accepts = 'a TOML file of [[runs]], or a folder with an index.json (docs/results.md, "In and out")'
+        raise wrong("runs", str(source), accepts)
+    raw = read_toml(source)
+    tables = raw.get("runs")
+    listed = isinstance(tables, list) and all(isinstance(one, dict) for one in tables)
+    if set(raw) != {"runs"} or not listed:
+        raise wrong(str(source), sorted(raw), "tables [[runs]] and nothing else")
+    for number, table in enumerate(tables or (), 1):
+        try:
+            found = _from_table(table, source)
+        except InputError as error:
+            raise InputError(f"{source}: run {number}: {error}") from None
+        yield found
+
+
+def _from_table(table: dict[str, Any], source: Path) -> tuple[Path, Run]:
+    for name in table:
+        if name not in FIELDS:
+            raise wrong("field", name, "one of " + ", ".join(FIELDS))
+    file, label = table.get("history"), table.get("label")
+    if not isinstance(file, str) or not isinstance(label, str) or not label:
+        raise InputError("history and label: it takes the name of a file and the name of a line")
+    described = table.get("faults", [])
+    if not isinstance(described, list):
+        raise wrong("faults", described, "tables [[runs.faults]]")
+    path = source.parent / file
+    found = read_file(path)
+    history = found.operations
+    _refuse_wide(path, found)
+    nodes = table.get("nodes", max(count_nodes(history, ()), _named(described)))
+    if nodes == 0 and "nodes" not in table:
+        raise InputError("nodes: is missing, and neither history nor faults name a node")
+    if not isinstance(nodes, int) or isinstance(nodes, bool) or nodes < 1:
+        raise wrong("nodes", nodes, "a whole number of 1 or more")
+    faults = [_window(_by_the_clock(raw, history), nodes) for raw in described]
+    named = [op.node for op in history if op.node is not None and not 0 <= op.node < nodes]
+    if named:
+        raise wrong("nodes", nodes, f"more nodes than that: the history names node {named[0]}")
+    _meet(history, faults)
+    origin = _origin(history)
+    for fault in faults:
+        fault.at -= origin
+        fault.until = None if fault.until is None else fault.until - origin
+    cut = next((fault for fault in faults if fault.kind == "partition"), None)
+    length = 0 if cut is None or cut.until is None else cut.until - cut.at
+    duration = table.get("duration", show_us(length) if length else "0s")
+    meant = duration_us(duration, "duration")
+    if isinstance(duration, int):
+        note_bare("duration", duration)
+        duration = show_us(meant)
+    run = Run(label=label, nodes=nodes, duration=duration, faults=faults, origin=origin)
+    return path, run
+
+
+def _refuse_wide(path: Path, file: HistoryFile) -> None:
+    """Raise InputError for a whole number beyond 64 bits: results are kept as MessagePack, which
+    has none."""
+    for i, op in enumerate(file.operations):
+        try:
+            msgspec.msgpack.encode(op)
+        except OverflowError:
+            for name in op.__struct_fields__:
+                try:
+                    msgspec.msgpack.encode(getattr(op, name))
+                except OverflowError:
+                    accepts = "whole numbers of at most 64 bits; write larger ones as text"
+                    problem = wrong(name, getattr(op, name), accepts)
+                    raise InputError(f"{path}:{file.line(i)}: {problem}") from None
+
+
+def _origin(history: Sequence[Operation]) -> int:
+    """The second in which a history begins that has the time of day; 0 for one that counts from its
+    own start."""
+    begins = min((op.invoke for op in history), default=0)
+    return begins - begins % 1_000_000 if begins >= EPOCH_US else 0
+
+
+def _meet(history: Sequence[Operation], faults: Sequence[FaultWindow]) -> None:
+    """Refuse faults of which none met the history: the two have not one clock."""
+    if not history or not faults:
+        return
+    begins = min(op.invoke for op in history)
+    ends = max(op.invoke if op.complete is None else op.complete for op in history)
+    if any(fault.at <= ends and (fault.until is None or fault.until >= begins) for fault in faults):
+        return
+    first = faults[0]
+    until = "" if first.until is None else f" to {_seconds(first.until)}"
+    raise InputError(
+        f"faults: none is within the history: that runs from {_seconds(begins)} to {_seconds(ends)}, the fault from {_seconds(first.at)}{until}; give `at` by the history's clock"
+    )
+
+
+def _seconds(us: int) -> str:
+    return f"{us / 1_000_000:.6f}".rstrip("0").rstrip(".") + " s"
+
+
+def _named(described: list[Any]) -> int:
+    """One more than the highest node that the faults name; 0 where none does, or where they are no
+    faults (that is said later)."""
+    named = [0]
+    for fault in described:
+        if isinstance(fault, dict):
+            written = f"{fault.get('shape')} {fault.get('links')}"
+            named += [int(node) + 1 for node in re.findall(r"\d+", written)]
+    return max(named)
+
+
+def _by_the_clock(raw: Any, history: Sequence[Operation]) -> Any:
+    """A fault whose `at` is a date or a time of day, as histories have them, with that in
+    microseconds. A time of day is on the day that puts it nearest to the history's beginning."""
+    at = raw.get("at") if isinstance(raw, dict) else None
+    at = at.isoformat() if isinstance(at, (datetime, time)) else at
+    if not isinstance(at, str) or ":" not in at:
+        return raw
+    try:
+        at_ns = nanoseconds([at], "at", "us")[0] or 0
+    except ValueError:
+        raise wrong("faults: at", at, "10s, 23:59:59.125 or 2026-01-31T23:59:59.125Z") from None
+    if is_of_a_day(at):
+        begins_ns = 1000 * min((op.invoke for op in history), default=0)
+        at_ns += (begins_ns - at_ns + DAY_NS // 2) // DAY_NS * DAY_NS
+    return {"at_us": at_ns // 1000} | {name: raw[name] for name in raw if name != "at"}
+
+
+def _window(raw: Any, nodes: int) -> FaultWindow:
+    try:
+        fault = msgspec.convert(with_units(raw), Fault).numbered(nodes, ())
+    except (msgspec.ValidationError, InputError) as error:
+        raise InputError(f"faults: {error}") from None
+    if problems := fault.problems(nodes):
+        raise InputError(problems[0])
+    until = fault.at_us + fault.for_us if fault.for_us else None
+    if fault.kind != "partition":
+        return FaultWindow(kind=fault.kind, at=fault.at_us, until=until, nodes=fault.numbers)
+    if fault.shape in SHAPES:
+        accepts = "the cut's groups written out, as they were: 0,1|2,3,4; or its links: 0-3, 1>2"
+        raise wrong("shape", fault.shape, accepts)
+    cut = resolve(fault.shape, nodes, 0, fault.numbers)
+    return _cut(fault.at_us, until, fault.shape, cut.groups, cut.blocked)
+
+
+def _cut(at: int, until: int | None, shape: str, groups: Groups, blocked: Any = ()) -> FaultWindow:
+    window = FaultWindow(kind="partition", at=at, until=until, shape=shape)
+    window.groups, window.blocked = groups, blocked
+    return window
+
+
+def foreign_record(
+    name: str,
+    history: Sequence[Operation],
+    nodes: int,
+    cut_us: int,
+    heal_us: int,
+    groups: Groups,
+    placement: Placement | None = None,
+) -> Record:
+    """A record of one complete cut from `cut_us` to `heal_us` between `groups`. The operations are
+    taken as they are, in their order."""
+    window = _cut(cut_us, heal_us, "|".join(",".join(map(str, group)) for group in groups), groups)
+    return _record(name, nodes, list(history), [window], placement or {})
+
+
+def real_server_index(folder: str | Path) -> dict[str, dict[str, Any]]:
+    """The runs that a folder of real servers' histories describes, by name. Raises InputError where
+    its index.json is not readable."""
+    path = Path(folder) / "index.json"
+    try:
+        found: dict[str, dict[str, Any]] = json.loads(read_text(path))
+    except (OSError, ValueError) as error:
+        raise InputError(f"{path}: cannot be read: {error}") from None
+    if not isinstance(found, dict) or not all(isinstance(run, dict) for run in found.values()):
+        raise InputError(f"{path}: it takes an object with one object a run")
+    for name, run in found.items():
+        for field in ("system", "variant", "D", "nodes", "minority", "majority", "t_cut", "t_heal"):
+            if field not in run:
+                raise InputError(f"{path}: run {name}: {field} is missing")
+    return found
+
+
+def real_server_record(name: str, folder: str | Path) -> Record:
+    """One run of real servers, from `<folder>/<name>.jsonl.gz` and its entry in index.json. Raises
+    InputError for a name that is not there."""
+    index = real_server_index(folder)
+    if name not in index:
+        raise wrong("run", name, "one of " + ", ".join(index))
+    run = index[name]
+    sides = [sorted(map(_node, run[side])) for side in ("minority", "majority")]
+    return foreign_record(
+        run["system"],
+        read_history(Path(folder) / f"{name}.jsonl.gz"),
+        run["nodes"],
+        *(_us(run["t_cut"]), _us(run["t_heal"])),
+        tuple(map(tuple, sides)),
+        {key: tuple(map(_node, servers)) for key, servers in run.get("replicas", {}).items()},
+    )
+
+
+def _node(server: str) -> int:
+    """`n1` is node 0."""
+    return int(server[1:]) - 1
+
+
+def _us(seconds: float) -> int:
+    return round(seconds * 1_000_000)

@@ -1,0 +1,29 @@
+"""How many machines stand on each side of a cut, by what a results table says of its shape.
+
+Decides: when a cut parts the cluster at all.
+May not know: measures, how a side is drawn.
+"""
+
+from __future__ import annotations
+
+from itertools import combinations
+
+from capray.scenario.partition_shapes import resolve
+
+
+def side_sizes(shape: str, nodes: int) -> tuple[int, ...]:
+    """The machines on each side of a cut, the smallest side first; one number where the shape does
+    not say; none where machines of different sides still reach each other.
+
+    >>> side_sizes("majority", 5), side_sizes("0,1|2,3|4,5", 6), side_sizes("bridge", 5)
+    ((2, 3), (2, 2, 2), ())
+    """
+    cut = resolve(shape, nodes, 0)
+    blocked = {frozenset(link) for link in cut.blocked}
+    apart = all(
+        frozenset((a, b)) in blocked
+        for one, other in combinations(cut.groups, 2)
+        for a in one
+        for b in other
+    )
+    return tuple(sorted(map(len, cut.groups))) if apart else ()

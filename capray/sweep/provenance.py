@@ -1,0 +1,144 @@
+"""What results were made of beside what was asked: a policy's own source, and capray itself.
+
+Decides: when two sources say the same, which trials are run again where capray is not the one that
+ran them.
+May not know: how trials are run, how a directory is written.
+
+Comments and layout of a source decide nothing, so they are no change. Whether a change of capray's own
+moves results nobody can tell from its source: where it has changed, one trial of each policy is run
+again and compared.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import io
+import sys
+import tokenize
+from collections.abc import Iterable, Mapping
+from functools import cache
+from importlib import import_module
+from pathlib import Path
+from typing import Any
+
+from capray.errors import NOTED
+from capray.measures.measure import as_known_to
+from capray.replica.user_modules import MAIN
+from capray.scenario.faults import own_kind
+from capray.scenario.scenario import Scenario
+from capray.sweep.user_measures import function_named
+from capray.sweep.user_sources import MAIN_FILE, sources_from, sources_of_main
+
+# the folders whose code decides what a row holds
+DECIDING = (
+    "record",
+    "replica",
+    "policies",
+    "scenario",
+    "simulation",
+    "checkers",
+    "measures",
+    "sweep",
+    "studies",
+)
+PLAIN = (tokenize.COMMENT, tokenize.NL, tokenize.ENCODING, tokenize.ENDMARKER)
+Row = Mapping[str, Any]
+
+
+def made_of(policies: Iterable[str], spec: Any = None) -> dict[str, Any]:
+    """What a manifest says of it: `capray`, the digest of its code; `sources`, the text of each file
+    of policies, and of faults, measures and a study in `spec`, that are not capray's, by its name on
+    Python's path; and how the request was read, where it may have been meant otherwise."""
+    asked = spec if isinstance(spec, Mapping) else {}
+    owners: list[Any] = [Scenario(policy=name).policy_class for name in sorted(set(policies))]
+    owners += map(function_named, asked.get("measures", ()))
+    owners += map(own_kind, sorted(_own_faults(spec)))
+    sources = sources_of_main([one.__qualname__ for one in owners if one.__module__ == MAIN])
+    study = str(asked.get("study", ""))
+    modules = (
+        [import_module("capray.studies.framework.study").module_of(study)] if ":" in study else []
+    )
+    for module in (*modules, *(sys.modules[one.__module__] for one in owners)):
+        sources.update(sources_from(module))
+    said = {"sources": sources, "read as": "; ".join(NOTED)}
+    return {"capray": capray_digest(), **{name: value for name, value in said.items() if value}}
+
+
+@cache
+def capray_digest() -> str:
+    """The digest of the code that decides results."""
+    package = Path(__file__).parents[1]
+    state = hashlib.blake2b(digest_size=8)
+    for folder in DECIDING:
+        for path in sorted((package / folder).rglob("*.py")):
+            state.update(path.relative_to(package).as_posix().encode() + b"\0" + path.read_bytes())
+    return state.hexdigest()
+
+
+def _own_faults(spec: Any) -> set[str]:
+    """The kinds of faults, anywhere in a request, that are classes of the user's own."""
+    if isinstance(spec, (list, tuple)):
+        return {kind for item in spec for kind in _own_faults(item)}
+    if not isinstance(spec, Mapping):
+        return set()
+    named = [one.get("kind") for one in spec.get("faults", ()) if isinstance(one, Mapping)]
+    return {kind for kind in named if kind and ":" in kind} | _own_faults(list(spec.values()))
+
+
+def sources_of(policy: str) -> dict[str, str]:
+    """The text of a policy's files by their names on Python's path; empty for capray's own. Raises
+    InputError where there is no such policy."""
+    return sources_from(sys.modules[Scenario(policy=policy).policy_class.__module__])
+
+
+def code_digest(text: str) -> str:
+    """The digest of what a source says, whatever its comments and its layout."""
+    try:
+        tokens = list(tokenize.generate_tokens(io.StringIO(text).readline))
+    except (tokenize.TokenError, SyntaxError):
+        said = text
+    else:
+        said = "".join(
+            "\n" + "\t" * (token.type == tokenize.INDENT) + "\b" * (token.type == tokenize.DEDENT)
+            if token.type in (tokenize.NEWLINE, tokenize.INDENT, tokenize.DEDENT)
+            else token.string
+            for token in tokens
+            if token.type not in PLAIN
+        )
+    return hashlib.blake2b(said.encode(), digest_size=8).hexdigest()
+
+
+def changed_sources(there: Mapping[str, str], now: Mapping[str, str]) -> list[str]:
+    """The names of the files that differ, by the digests that a manifest keeps. Earlier versions kept
+    nothing of what a script defined: then only what they kept is compared."""
+    unkept = MAIN_FILE in now and MAIN_FILE not in there
+    names = there.keys() if unkept else {*there, *now}
+    return sorted(name for name in names if there.get(name) != now.get(name))
+
+
+def one_of_each(rows: Iterable[Row]) -> list[Row]:
+    """The trial of each policy that costs least, one with a cut where there is any."""
+    chosen: dict[str, Row] = {}
+    for row in rows:
+        policy = str(row.get("policy"))
+        if policy not in chosen or _cost(row) < _cost(chosen[policy]):
+            chosen[policy] = row
+    return [chosen[policy] for policy in sorted(chosen)]
+
+
+def _cost(row: Row) -> tuple[int, bool, int, str]:
+    length = row.get("duration_us") or 0
+    return row.get("nodes") or 0, length == 0, length, str(row["key"])
+
+
+def first_change(there: Row, now: Row) -> str:
+    """The first value of a trial that is another now, in words; empty where none is. Columns that
+    only one of the two has are no change: capray measures more than it did."""
+    now = as_known_to(there.keys(), now)
+    digests_last = sorted(
+        there.keys() & now.keys(), key=lambda name: (name in ("record", "scenario"), name)
+    )
+    for name in digests_last:
+        if there[name] != now[name] and not name.startswith("wall_"):
+            return f"{name} of trial {there['key']} was {there[name]!r} and is {now[name]!r}"
+    return ""

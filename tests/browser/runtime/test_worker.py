@@ -1,0 +1,153 @@
+"""What a page asks of its worker, asked here on CPython: stages by their addresses, and code of
+one's own with its mistakes."""
+
+from __future__ import annotations
+
+import itertools
+import json
+import tomllib
+from types import SimpleNamespace
+
+import msgspec
+import pytest
+
+from capray.browser.course.exercise import OURS
+from capray.browser.runtime import loop_guard as loops
+from capray.browser.runtime.user_policy import LOOPS
+from capray.browser.runtime.worker import Worker
+from capray.engines import watchdog
+from capray.play.films.build_stage import stage_of
+from capray.play.site.incidents import file_of
+from capray.scenario.stories.story import read_story
+from capray.simulation.trial import simulate
+
+SAMPLE = (OURS / "sample.py").read_text(encoding="utf-8")
+ASKED = "self.waiting.add(request.id)"  # a line that every request passes
+GIVEN_UP = "self.waiting.remove(request.id)"  # and one that only a fault leads to
+MENDED = SAMPLE.replace('"ok", self.peek(request.key))', '"fail")')
+
+
+def line_of(text):
+    return SAMPLE[: SAMPLE.index(text)].count("\n") + 1
+
+
+@pytest.fixture
+def ask(monkeypatch):
+    """Asks a worker; `ask.lines` has what it said of being alive."""
+    monkeypatch.setattr(watchdog, "without_threads", None)
+    monkeypatch.setattr(LOOPS, "alive", None)
+    ticks = itertools.count()  # each statement takes a millisecond, however busy the machine is
+    monkeypatch.setattr(loops, "time", SimpleNamespace(perf_counter=lambda: next(ticks) / 1000))
+    lines = []
+    worker = Worker(lambda news: None, lines.append)
+
+    def ask(path, cast, **question):
+        status, kind, body = worker.ask(path, json.dumps(cast), json.dumps(question))
+        return status, json.loads(body) if kind == "application/json" else body
+
+    ask.lines = lines
+    return ask
+
+
+def test_an_incident_has_the_films_of_capray_play(ask):
+    shown = stage_of(file_of("etcd-two-servers"), [], [], {}).show()
+    expected = json.loads(msgspec.json.encode(shown)) | {"live": True}
+    assert ask("/stage", {"story": "etcd-two-servers"}) == (200, expected)
+
+
+def test_two_databases_get_the_same_clicks(ask):
+    cast = {"policy": ["abd", "crdt"], "nodes": 4}
+    assert ask("/stage", cast)[1]["scenes"] == []
+    _, shown = ask("/films", cast, steps=["1s cut A|B,C,D", "2s write x = 1 at A"])
+    films = [store["film"] for store in shown["stores"]]
+    assert [(len(film["names"]), len(film["asked"])) for film in films] == [(4, 1), (4, 1)]
+
+
+@pytest.mark.parametrize(
+    ("cast", "said"),
+    [
+        ({"policy": ["this:Policy"]}, "policy: 'this:Policy' is not accepted; it takes one of"),
+        ({"story": "../lesson"}, "story: '../lesson' is not accepted"),
+        ({"policy": ["abd"], "nodes": 31}, "at most 30"),
+        ({"policy": ["abd"], "nodes": "many"}, "nodes: 'many' is not accepted"),
+    ],
+)
+def test_an_address_that_names_no_stage_is_told_so(ask, cast, said):
+    status, body = ask("/stage", cast)
+    assert status == 400 and said in body and "\n" not in body
+
+
+@pytest.mark.parametrize(
+    ("old", "new", "said"),
+    [
+        (ASKED, "self.waiting.add(", "SyntaxError"),
+        (ASKED, "self.wating.add(request.id)", "no attribute 'wating'"),
+        (ASKED, "raise SystemExit(3)", "SystemExit"),
+        (ASKED, "while True: pass", "never ends"),
+        (ASKED, "[0 for _ in iter(int, 1) if _]", "never ends"),
+        (ASKED, "while True: 'a text alone'", "never ends"),
+        ("from typing import Any", "import numpy as np", "No module named 'numpy'"),
+        ("from typing import Any", "import no_such_module", "No module named"),
+    ],
+)
+def test_a_mistake_stands_at_its_line(ask, old, new, said):
+    status, slip = ask("/stage", {"code": SAMPLE.replace(old, new)})
+    assert (status, slip["line"]) == (422, line_of(old)) and said in slip["says"]
+
+
+def test_a_loop_is_stopped_though_it_catches_everything(ask):
+    code = "while True:\n    try:\n        x = 1\n    except BaseException:\n        pass"
+    assert "never ends" in ask("/stage", {"code": code})[1]["says"]
+
+
+def test_timers_without_end_are_stopped_too(ask, monkeypatch):
+    monkeypatch.setattr(loops, "WHOLE_S", 1)
+    code = SAMPLE.replace('self.role("leader" if', 'self.later(1, self.on_start); self.role("x" if')
+    status, slip = ask("/stage", {"code": code})
+    assert (status, slip["line"]) == (422, line_of("self.role(")) and "too often" in slip["says"]
+
+
+def test_a_line_that_is_begun_is_told_and_then_that_it_is_over(ask):
+    """So the page knows where a loop within C is."""
+    ask("/stage", {"code": "for _ in range(3):\n    x = 1\ny = 2"})
+    assert ask.lines == [1, 2, 0, 3]
+
+
+def test_code_without_a_whole_policy_is_told_what_it_lacks(ask):
+    assert "class Mine(Replica)" in ask("/stage", {"code": ""})[1]["says"]
+    lacking = ask("/stage", {"code": SAMPLE.replace("def on_request", "def on_requets")})[1]
+    assert lacking == {"line": line_of("class Copies"), "says": "Copies has no on_request"}
+
+
+def test_the_sample_is_broken_and_its_mend_survives_the_same_steps(ask):
+    _, found = ask("/break", {"code": SAMPLE}, faults=["cut"], seconds=200)
+    assert found["says"].startswith("1 is written at A, but ")
+    assert found["says"].endswith("answers “nothing”") and found["claims"] == ["linearizable"]
+    assert tomllib.loads(found["told"])["nodes"] == 3
+    _, shown = ask("/stage", {"code": SAMPLE, "told": found["told"]})
+    assert sorted(scene["do"] for scene in shown["scenes"]) == ["cut", "read", "write"]
+    assert shown["stores"][0]["title"] == "Copies"
+    again = [ask("/check", {"code": one}, checks=[found["told"]])[1] for one in (SAMPLE, MENDED)]
+    assert [(one["survived"], one["says"]) for one in again] == [(0, found["says"]), (1, "")]
+
+
+def test_a_mistake_that_only_a_cut_reaches_is_told_with_that_cut(ask):
+    cast = {"code": SAMPLE.replace(GIVEN_UP, "self.peak()")}
+    assert ask("/stage", cast)[0] == 200
+    clicked = ask("/films", cast, steps=["1s cut A|B,C", "2s read x at B"])
+    assert (clicked[0], clicked[1]["line"]) == (422, line_of(GIVEN_UP))
+    status, slip = ask("/break", cast, faults=["cut"], seconds=200)
+    assert (status, slip["line"]) == (422, line_of(GIVEN_UP)) and "\nafter: cut" in slip["says"]
+
+
+@pytest.mark.parametrize("policies", [["kafka", "abd"], ["abd", "kafka"]])
+def test_a_log_takes_the_same_clicks_and_the_saved_story_tells_both(ask, tmp_path, policies):
+    cast, steps = {"policy": policies}, ["1s write x = ann at A", "3s read x at B"]
+    stores = ask("/films", cast, steps=steps)[1]["stores"]
+    asked = {name: [op["f"] for op in one["film"]["asked"]] for name, one in zip(policies, stores)}
+    assert asked == {"kafka": ["append", "poll"], "abd": ["write", "read"]}
+    saved = ask("/story", cast, steps=steps)[1]
+    (tmp_path / "story.toml").write_text(saved["toml"])
+    stories = [read_story(tmp_path / "story.toml", variant) for variant in ("", policies[1])]
+    digests = [simulate(story.scenario(), story.seed).digest() for story in stories]
+    assert digests == list(saved["digests"].values())

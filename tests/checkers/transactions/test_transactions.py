@@ -1,0 +1,272 @@
+"""Transactions: each anomaly by its name, every order tried, Elle's verdicts, a real PostgreSQL."""
+
+from __future__ import annotations
+
+import io
+import json
+import os
+import random
+import runpy
+import tarfile
+from itertools import pairwise
+from pathlib import Path
+from typing import Any
+
+import numpy as np
+import pytest
+from support.transaction_histories import KINDS, MODES, history, holds, riddle
+
+import capray
+from capray.checkers.transactions import LEVELS, isolation
+from capray.checkers.transactions.cycles import components
+from capray.checkers.transactions.version_orders import Search
+from capray.commands.check import check
+from capray.record.history import read_history, write_history
+from capray.record.record import Operation
+
+FULL = bool(os.environ.get("CAPRAY_FULL"))
+SHARED = Path(__file__).parents[4] / "shared" / "prototypes" / "transactions"
+given_data = pytest.mark.skipif(not SHARED.is_dir(), reason="the histories are not at hand")
+
+
+def script(*lines: str) -> list[Operation]:
+    """`r x 1, w y 2`: all at once, but for one that begins with `then`; `fail` and `info` are
+    outcomes. `a` appends, and `[1;2]` is a list."""
+    ops, now = [], 0
+    for process, line in enumerate(lines):
+        first, _, rest = line.partition(": ")
+        words = first.split() if rest else []
+        now += 10 * ("then" in words)
+        kind: Any = next((word for word in words if word in ("fail", "info")), "ok")
+        steps = [step.split() for step in (rest or first).split(", ")]
+        value = [
+            [verb.replace("a", "append"), key, *(json.loads(one.replace(";", ",")) for one in more)]
+            for verb, key, *more in steps
+        ]
+        times: dict[str, Any] = {"invoke": now, "complete": None if kind == "info" else now + 5}
+        who = 0 if "same" in words else process
+        ops.append(
+            Operation(process=who, f="txn", key=None, value=value, result=None, type=kind, **times)
+        )
+    return ops
+
+
+STRICT, SESSION, SERIAL, SNAPSHOT, COMMITTED, UNCOMMITTED = LEVELS
+CASES = [
+    ("", STRICT, ["a x 1", "r x [1], a x 2", "r x [1;2]"]),
+    ("", STRICT, ["info: a x 1", "then: r x []", "then: r x [1]"]),
+    ("", STRICT, ["fail: a x 1", "then: a x 1", "then: r x [1]"]),
+    ("", STRICT, ["a 1 1", "then: r 2 []"]),
+    ("stale read", SESSION, ["a x 1", "then: r x []"]),
+    ("stale read", SESSION, ["w x 1", "then: w x 2", "then: r x 1"]),
+    ("stale read", SERIAL, ["w x 1", "then same: r x null"]),
+    ("time travel", SESSION, ["a x 1", "then: a x 2", "then: r x [2;1]"]),
+    ("write skew", SNAPSHOT, ["r x [], a y 1", "r y [], a x 1"]),
+    ("write skew", SNAPSHOT, ["r x 1, r y 1, w y 0", "r x 1, r y 1, w x 0"]),
+    ("long fork", COMMITTED, ["w x 1", "w y 1", "r x 1, r y null", "r x null, r y 1"]),
+    ("read skew", COMMITTED, ["a x 1, a y 1", "r x [], r y [1]"]),
+    ("lost update", COMMITTED, ["r x 100, w x 20", "r x 100, w x 20"]),
+    ("lost update", COMMITTED, ["w x 20 1 null", "r x 100 null, w x 20 2 1"]),
+    ("lost update", COMMITTED, ["r x [], a x 1, a y 1", "r y [], a x 2"]),
+    ("lost update", COMMITTED, ["w x 20 1 null", "w x 30 2 null"]),
+    ("non-repeatable read", COMMITTED, ["a x 1", "r x [], r x [1]"]),
+    ("missed own write", COMMITTED, ["w x 1, r x null"]),
+    ("aborted read", UNCOMMITTED, ["fail: a x 1", "r x [1]"]),
+    ("aborted read", UNCOMMITTED, ["fail: w x 1", "r x 1"]),
+    ("intermediate read", UNCOMMITTED, ["w x 1, w x 2", "r x 1"]),
+    ("intermediate read", UNCOMMITTED, ["a x 1, a x 2", "r x [1]"]),
+    ("dirty update", UNCOMMITTED, ["fail: w x 5 1 null", "w x 6 2 1"]),
+    ("future read", UNCOMMITTED, ["r x [1], a x 1"]),
+    ("two orders", UNCOMMITTED, ["a x 1", "a x 2", "r x [1]", "r x [2]"]),
+    ("two orders", UNCOMMITTED, ["a x 1, a x 2, a x 3", "r x [2;1;3]"]),
+    ("circular reads", UNCOMMITTED, ["w x 1, r y 1", "w y 1, r x 1"]),
+    ("dirty write", "none", ["a x 1, a y 1", "a x 2, a y 2", "r x [1;2]", "r y [2;1]"]),
+    ("duplicate write", "none", ["a x 1", "r x [1;1]"]),
+    ("garbage read", "none", ["w x 1", "then: r x 7"]),
+]
+
+
+def said(tmp_path: Path, ops: list[Operation] | str, **options: Any) -> tuple[int, str]:
+    if isinstance(ops, str):
+        (tmp_path / "h.edn").write_text(ops)
+    else:
+        write_history(tmp_path / "h.edn", ops)
+    out = io.StringIO()
+    return check([tmp_path / "h.edn"], out=out, err=out, **options), out.getvalue()
+
+
+@pytest.mark.parametrize(("name", "strongest", "lines"), CASES)
+def test_each_anomaly(tmp_path: Path, name: str, strongest: str, lines: list[str]) -> None:
+    found = isolation(script(*lines))
+    evidence = found.levels[0].evidence
+    assert (found.strongest, evidence.anomaly if evidence else "") == (strongest, name)
+    status, out = said(tmp_path, script(*lines), figure=str(tmp_path / "f.svg"), proof=True)
+    assert status == bool(name) and name in out.partition("\n")[0]
+    assert not name or "T1" in (tmp_path / "f.svg").read_text()
+
+
+@pytest.mark.parametrize("kind", KINDS)
+def test_every_order_tried_says_the_same(kind: str) -> None:
+    held = dict.fromkeys(LEVELS[:4], 0)
+    for seed in range(count := 6000 if FULL else 150):
+        ops = history(seed, kind, MODES[seed % len(MODES)], 3 + seed // 6 % 4)
+        found = isolation(ops, guess=False)
+        for level in held:
+            verdict = found.verdict(level)
+            assert verdict.status == ("valid" if holds(ops, level) else "invalid"), (seed, level)
+            held[level] += verdict.status == "valid"
+            circle = verdict.evidence.circle if verdict.evidence else []
+            assert all(one.after == other.before for one, other in pairwise(circle + circle[:1]))
+        assert found.verdict(COMMITTED).status == "valid" or MODES[seed % len(MODES)] == "lying"
+    assert count / 3 < held[STRICT] < held[SNAPSHOT] < count
+
+
+def test_guesses_of_an_order_are_taken_back(monkeypatch: pytest.MonkeyPatch) -> None:
+    taken, take_back = [], Search._take_back
+    monkeypatch.setattr(Search, "_take_back", lambda *given: taken.append(take_back(*given)))
+    checked = 0
+    for seed in range(20_000 if FULL else 150):
+        taken.clear()
+        found = isolation(ops := riddle(seed), guess=False)
+        for level in (SERIAL, SNAPSHOT) if taken else ():
+            assert (found.verdict(level).status == "valid") == holds(ops, level), (seed, level)
+            checked += 1
+    assert checked
+    for seed in (972, 1149, 1394):  # a guess that is turned rests on earlier ones
+        ops = riddle(seed, 6, 4)
+        assert holds(ops, SERIAL) and isolation(ops, guess=False).strongest == STRICT
+
+
+@pytest.mark.parametrize("kind", ["lists", "registers", "versions"])
+@pytest.mark.parametrize(
+    ("mode", "level"),
+    [("serializable", SERIAL), ("old snapshot", SNAPSHOT), ("committed", COMMITTED)],
+)
+def test_long_histories_are_decided(kind: str, mode: str, level: str) -> None:
+    found = isolation(history(5, kind, mode, 600, clients=8, keys=12), guess=False)
+    assert found.verdict(level).status == "valid" and "at least" not in found.strongest
+    assert mode == "serializable" or found.strongest == level
+
+
+def test_values_that_repeat_are_never_guessed_at() -> None:
+    ops = script(*(f"then: r x {i % 2}, w x {1 - i % 2}" for i in range(60)))
+    assert isolation(ops, 0).strongest == STRICT
+    ops[40].value[0][2] = 1
+    found = isolation(ops, 0)
+    assert [verdict.status for verdict in found.levels[:2]] == ["invalid", "unknown"]
+    assert found.verdict(COMMITTED).status == "valid"
+
+
+def test_a_search_that_gives_up_says_so(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("capray.checkers.transactions.levels._STEPS_A_TRANSACTION", 0)
+    ops = script("w x 1", "w x 2", "r x 1", "r x 2")
+    assert isolation(ops, budget=1).strongest == "at least read-committed"
+
+
+def test_a_long_circle_is_found_and_cut_short(tmp_path: Path) -> None:
+    ops = script(*(f"r {i} [], a {(i + 1) % 300} 1" for i in range(300)))
+    status, out = said(tmp_path, ops, figure=str(tmp_path / "f.svg"))
+    assert status == 1 and "The first 8 of 300 are shown" in out
+    assert "and 292 more" in (tmp_path / "f.svg").read_text()
+
+
+def test_components_are_who_reach_one_another() -> None:
+    for seed in range(30):
+        dice = random.Random(seed)
+        after = [dice.sample(range(20), dice.randrange(3)) for _ in range(20)]
+        step = np.array([[to in (at, *after[at]) for to in range(20)] for at in range(20)])
+        reach = np.linalg.matrix_power(step, 20)
+        parts = {tuple(np.flatnonzero(row)) for row in reach & reach.T if row.sum() > 1}
+        assert {tuple(sorted(one)) for one in components(after)} == parts
+
+
+# ---- as a user has it ----------------------------------------------------------------------------
+ON_CALL = script("r ann 1, r bob 1, w ann 0", "r ann 1, r bob 1, w bob 0")
+
+
+def test_levels_are_asked_for_by_name(tmp_path: Path) -> None:
+    assert [said(tmp_path, ON_CALL, consistency=level)[0] for level in LEVELS] == [1, 1, 1, 0, 0, 0]
+    out = said(tmp_path, ON_CALL, consistency="ladder")[1]
+    assert "strongest that holds: snapshot-isolation" in out
+    assert "reads ann: 1; reads bob: 1; writes ann = 0   did not see T2's write of bob" in out
+    row = json.loads(said(tmp_path, ON_CALL, json=True)[1])
+    assert row["evidence"]["circle"] == [[0, 1, "rw", "bob"], [1, 0, "rw", "ann"]]
+    assert capray.check(ON_CALL, "serializable").status == "invalid"
+    assert "garbage read" in said(tmp_path, ON_CALL, initial='{"ann": 1, "bob": 2}')[1]
+
+
+def test_single_reads_and_writes_are_transactions_of_one_step() -> None:
+    ops = capray.simulate({"policy": "abd", "nodes": 3, "duration": "2s"}).history
+    assert capray.check(ops, STRICT).status == "valid"
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        "{:type :ok :value [[:r :x nil] [:w :y 1]]}\n{:type :ok :value [[:r :y nil] [:w :x 1]]}\n",
+        'who,start,end,txn\nann,1,4,"[[""r"",1,[]],[""append"",2,1]]"\n'
+        + 'bob,2,5,"[[""r"",2,[]],[""append"",1,1]]"\n',
+    ],
+)
+@pytest.mark.filterwarnings("ignore::capray.errors.Note")
+def test_files_may_leave_out_much(tmp_path: Path, text: str) -> None:
+    (tmp_path / "h").write_text(text)
+    assert isolation(read_history(tmp_path / "h")).anomalies == {"write skew": 1}
+
+
+@pytest.mark.parametrize(
+    ("lines", "options", "says"),
+    [
+        (["a x 1", "then: a x 1"], {}, "h.edn:3: 1 is appended to x a second time"),
+        (["a x 1, w x 2"], {}, "h.edn:1: step: ['w', 'x', 2] is not accepted"),
+        (["r x 1, incr x 2"], {}, "it takes [r key value], [w key value] or"),
+        (["w x 1"], {"consistency": "causal"}, "it takes of transactions strict-serializable"),
+        (["w x 1"], {"consistency": "repeatable-read"}, "snapshot-isolation, which PostgreSQL"),
+    ],
+)
+def test_what_cannot_be_judged_is_one_line(
+    tmp_path: Path, lines: list[str], options: dict[str, str], says: str
+) -> None:
+    status, out = said(tmp_path, script(*lines), **options)
+    assert status == 2 and says in out and out.count("\n") == 1
+
+
+# ---- beside others -------------------------------------------------------------------------------
+
+
+@given_data
+@pytest.mark.parametrize(
+    ("name", "strongest", "anomaly"),
+    [
+        ("read_committed", COMMITTED, "lost update"),
+        ("repeatable_read", SNAPSHOT, "write skew"),
+        ("long-fork", COMMITTED, "long fork"),
+        ("serializable", STRICT, ""),
+    ],
+)
+def test_a_real_postgresql(name: str, strongest: str, anomaly: str) -> None:
+    found = isolation(read_history(SHARED / f"{name}-postgres-15.18.jsonl"))
+    assert found.strongest == strongest and anomaly in (found.anomalies or [""])
+
+
+@given_data
+def test_elle_says_the_same(tmp_path: Path) -> None:
+    """Elle was asked for five levels: not for sessions. In two histories it misses that two
+    transactions appended to one list, each without seeing the other, since nobody read that list
+    afterwards. In a third two reads of one length tell two orders, and which counts is chance."""
+    rows = [json.loads(line) for line in (SHARED / "elle-verdicts.jsonl").read_text().splitlines()]
+    made, differ = runpy.run_path(str(SHARED / "gen.py")), []
+    with tarfile.open(SHARED / "simulator-histories.tar.xz") as packed:
+        texts = {
+            Path(one.name).name: packed.extractfile(one).read() for one in packed if one.isfile()
+        }  # type: ignore[union-attr]
+    for row in rows if FULL else rows[::18]:
+        if row["from"] == "gen.py":
+            seed = int(row["file"][:4])
+            events = made["history"](seed, txns=10 + seed % 5 * 10, keys=2 + seed % 3)[1]
+            texts[row["file"]] = made["edn"](events).encode()
+        (tmp_path / "h.edn").write_bytes(texts[row["file"]])
+        ours = isolation(read_history(tmp_path / "h.edn")).strongest
+        if ours.replace("strong-session-", "") != (row["holds"] or "none"):
+            differ.append((row["file"][:4], ours))
+    assert differ == ([("0085", COMMITTED), ("0125", COMMITTED), ("0148", "none")] if FULL else [])

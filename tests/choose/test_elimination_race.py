@@ -1,0 +1,88 @@
+"""A race of settings: who is clearly worse ends early, and the order follows from the runs alone."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Any
+
+from capray.choose.criteria import ANSWERED, LOST, OLD, counts_of, right, wrong
+from capray.choose.elimination_race import ROUNDS, Standing, beats, race, surely_beats
+
+COUNTS = (ANSWERED, OLD, LOST)
+
+
+def row(answered: float, old: float = 0.0, lost: int = 0, **more: Any) -> dict[str, Any]:
+    """A trial of 1,000 requests, half of them reads."""
+    found = {"availability": answered, "stale_share_ordered": old, "lost_writes": lost}
+    return {**found, "stale_reads_ordered": 500 * old, "operations": 1000, **more}
+
+
+def run_race(*settings: Any) -> tuple[list[Standing], list[tuple[int, int]]]:
+    """Each setting a function of the seed. Returns every look, and what was run."""
+    rows: dict[int, dict[int, Any]] = {number: {} for number in range(len(settings))}
+    ran: list[tuple[int, int]] = []
+
+    def run(wanted: Sequence[tuple[int, int]]) -> None:
+        ran.extend(wanted)
+        for setting, seed in wanted:
+            rows[setting][seed] = settings[setting](seed)
+
+    return list(race(len(settings), 7, run, rows, lambda: COUNTS)), ran
+
+
+def test_a_setting_beats_another_that_is_better_on_no_count_and_worse_on_one():
+    assert beats(row(0.9), row(0.8), COUNTS)
+    assert not beats(row(0.9, old=0.2), row(0.8), COUNTS)
+    assert not beats(row(0.9), row(0.88), COUNTS)  # two points of a hundred are nothing
+    assert not beats(row(0.9), row(0.9), COUNTS)
+
+
+def test_five_runs_of_five_are_more_than_chance_and_four_of_five_are_not():
+    better, worse = dict.fromkeys(range(5), row(0.9)), dict.fromkeys(range(5), row(0.5))
+    assert surely_beats(better, worse, COUNTS)
+    assert not surely_beats({**better, 4: row(0.1)}, worse, COUNTS)
+    assert not surely_beats(better, better, COUNTS)
+
+
+def test_who_is_clearly_worse_ends_early_and_trade_offs_stay():
+    looks, ran = run_race(
+        lambda seed: row(0.5 + seed / 1000),  # worse than the next on every count
+        lambda seed: row(0.9 - seed / 1000),
+        lambda seed: row(1.0, old=0.9 + seed / 1000),
+    )
+    assert looks[0].left == (1, 2, 0) and not looks[0].certain
+    assert looks[-1].left == (1, 2) and looks[-1].beaten_by == {0: 1} and looks[-1].certain
+    assert looks[-1].runs == ROUNDS[1] and len(ran) == 3 * ROUNDS[1]
+    assert {seed for _, seed in ran} == set(range(7, 7 + ROUNDS[1]))
+
+
+def test_settings_with_the_same_numbers_in_five_runs_are_one():
+    def same(seed: int) -> Any:
+        return row(0.9 + seed / 1000, record=id(seed))
+
+    late = [same(7), *[row(0.1)] * 4]  # as good in its first run alone
+    looks, ran = run_race(same, same, lambda seed: late[seed - 7])
+    assert looks[0].left == (0, 1, 2)  # one run tells nothing
+    assert looks[1].left == (0, 2) and looks[1].beaten_by == {1: 0}
+    assert len(ran) >= 15
+
+
+def test_an_uncertain_order_gets_all_runs_and_is_said_to_be_uncertain():
+    looks, _ = run_race(
+        lambda seed: row(0.9 if seed % 2 else 0.5),
+        lambda seed: row(0.5 if seed % 2 else 0.9),
+    )
+    assert [look.runs for look in looks] == list(ROUNDS) and not looks[-1].certain
+
+
+def test_what_was_answered_wrongly_is_not_right():
+    assert right(row(0.9, old=0.2, lost=50)) == 0.9 - 0.1 - 0.05
+    cut = {"availability_during_minority": 0.0, "availability_during": 0.6, "operations_during": 10}
+    assert right({**row(0.9), **cut, "stale_reads_ordered_during": 1}) == 0.5
+    assert wrong({**row(0.9, lost=50), **cut}) == 0  # before and after the cut is not counted
+
+
+def test_waits_for_a_leader_count_only_where_there_is_one():
+    led, alone = ({"gap_write_us": 9, "leader_changes": changes} for changes in (1, None))
+    assert [count.column for count in counts_of([row(1) | led])][-2:] == [*led]
+    assert "gap_write_us" not in [count.column for count in counts_of([row(1) | alone])]

@@ -1,0 +1,102 @@
+"""What helps against an incident: its kept runs, and an incident that options have changed."""
+
+from __future__ import annotations
+
+import os
+from pathlib import Path
+
+import pytest
+from test_cli import call
+
+from capray.commands.maintenance import run_mitigations as helps
+from capray.play.site.incidents import file_of, incidents
+from capray.play.site.mitigations import kept_file, table_of
+from capray.scenario.toml_format import read_toml
+
+FULL = bool(os.environ.get("CAPRAY_FULL"))
+AGAIN = "make them again: python -m capray.commands.maintenance.run_mitigations"
+Capture = pytest.CaptureFixture[str]
+
+
+@pytest.mark.parametrize("name", incidents())
+def test_each_has_runs_of_all_that_was_tried_and_what_it_proposes_does_something(name: str) -> None:
+    table = table_of(file_of(name), read_toml(file_of(name)))
+    assert table is not None, f"{AGAIN} {name}"
+    assert len(table.rows) > 1 and sum(one.best for one in table.tried) <= 1
+    if table.best is not None and name != "etcd-add-before-remove":  # whose refusal does no harm
+        assert table.rows[table.tried.index(table.best)] != table.rows[0]
+
+
+@pytest.mark.parametrize("name", incidents() if FULL else ["etcd-added-not-started"])
+def test_the_kept_runs_are_what_runs_give_today(name: str) -> None:
+    assert helps.main([name, "--check"]) == 0, f"{AGAIN} {name}"
+
+
+def test_runs_are_kept_beside_the_file_and_a_change_is_noticed(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    name = "redis-short-outage"
+    file = tmp_path / f"{name}.toml"
+    story = file_of(name).read_text().partition("[helps]")[0]
+    tried = 'tried = [{ name = "Patient", variant = "patient" }]'
+    file.write_text(
+        f'{story}[helps]\nsays = ""\nabout = "it"\nwatch = "12s"\noutages = ["7s"]\n{tried}'
+    )
+    monkeypatch.setattr(helps, "file_of", lambda _: file)
+    monkeypatch.setattr(helps, "SEEDS", 1)
+    assert helps.main([name, "--check"]) == 1 and not kept_file(file).exists()
+    assert helps.main([name]) == 0 and helps.main([name, "--check"]) == 0
+    table = table_of(file, read_toml(file))
+    assert table is not None
+    was, patient = ([cell.said for cell in row] for row in table.rows)
+    assert was[0] == "ok, and lost" and was[1].endswith("writes lost")
+    assert patient[:2] == ["ok, and kept", "nothing lost"]
+    assert float(was[2].split()[0]) < 30 <= float(patient[2].split()[0])  # seconds of pause
+    assert table.tried[1].lines == {
+        "sentinel.conf": ["sentinel down-after-milliseconds mymaster 30000"]
+    }
+
+
+def test_an_incident_ends_with_what_helps(monkeypatch: pytest.MonkeyPatch, capsys: Capture) -> None:
+    status, out, _ = call(monkeypatch, capsys, "run", "kafka-leader-alone-confirms")
+    after = out.partition("One truth told? No: 1 write was lost\n\nWhat helps: ")[2]
+    assert status == 0 and "producer.properties:\n    acks=all" in after and "ok, and lost" in after
+
+
+@pytest.mark.parametrize(
+    ("words", "status", "said"),
+    [
+        (
+            "postgres-failover-in-43s --set synchronous=true",
+            0,
+            (
+                "With synchronous true: no write is lost. (As it happened: 1 write was lost.)\n"
+                "In return the write at 12 s gets no answer.\n"
+            ),
+        ),
+        (
+            "cassandra-one-copy --set replication_factor=2",
+            0,
+            "With replication_factor 2, the write of a: ok. (As it happened: refused.)\n",
+        ),
+        (
+            "zookeeper-stale-read --variant sync --set read_mode=local",
+            1,
+            "With read_mode local: 1 read was out of date. (As it happened: nothing was wrong.)\n",
+        ),
+    ],
+)
+def test_a_changed_incident_is_held_against_itself(
+    monkeypatch: pytest.MonkeyPatch, capsys: Capture, words: str, status: int, said: str
+) -> None:
+    code, out, err = call(monkeypatch, capsys, "run", *words.split())
+    assert code == status and out.endswith(said) and "expect" not in (out + err).lower()
+
+
+def test_a_copy_of_an_incident_is_somebodys_own_story(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: Capture
+) -> None:
+    mine = tmp_path / "etcd-stale-read.toml"
+    mine.write_text(file_of(mine.stem).read_text())
+    code, out, _ = call(monkeypatch, capsys, "run", mine, "--set", "read_consistency=linearizable")
+    assert code == 1 and "EXPECTED" in out

@@ -1,0 +1,199 @@
+"""The page of a sweep while it runs: there early, renewed, and honest about a sweep that was
+stopped."""
+
+from __future__ import annotations
+
+import json
+import re
+import shutil
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+
+from capray.commands.compare import compare_directories
+from capray.commands.report import draw
+from capray.commands.support.live_page import LivePage
+from capray.commands.support.live_page_process import Drawer, status_words
+from capray.sweep.grid import Grid, Sweep, Variant
+from capray.sweep.run import run_sweep
+
+TINY = Sweep(
+    name="tiny",
+    seeds=2,
+    at_us=1_000_000,
+    after_us=2_000_000,
+    base={"quiet_us": 500_000},
+    variants=(Variant(label="one", policy="abd"), Variant(label="two", policy="rdbms")),
+    grids=(Grid(nodes=(3,), durations=("0s", "3s")),),
+)
+
+
+@pytest.fixture(scope="module")
+def half(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    """A sweep stopped after the first seed of every point."""
+    directory = tmp_path_factory.mktemp("live") / "tiny"
+
+    def stop(done: int, *_: object) -> None:
+        if done == 4:
+            raise KeyboardInterrupt
+
+    with pytest.raises(KeyboardInterrupt):
+        run_sweep(TINY, directory, "local", progress=stop, command="capray sweep tiny.toml")
+    return directory
+
+
+@pytest.fixture(scope="module")
+def whole(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    """The sweep when it is over, with its page."""
+    directory = tmp_path_factory.mktemp("live") / "whole"
+    run_sweep(TINY, directory, "local", command="capray sweep tiny.toml")
+    draw(directory)
+    return directory
+
+
+def status_of(page: Path) -> str:
+    """What the page says of the sweep; empty on a whole page."""
+    found = re.search(r"<p class=status id=status>(.*?)</p>", page.read_text(), re.DOTALL)
+    return re.sub("<[^>]+>", "", found[1]) if found else ""
+
+
+def test_of_many_variants_the_page_runs_no_trial_itself(
+    half: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("capray.commands.support.live_page_process.MOST_AHEAD", 1)
+    drawer = Drawer(half)
+    drawer.run_ahead()
+    assert not drawer.rows
+    monkeypatch.setattr("capray.commands.support.live_page_process.MOST_AHEAD", 2)
+    drawer.run_ahead()
+    assert len(drawer.rows) == 2
+
+
+def test_the_early_page_answers_for_every_policy_and_says_how_much_it_shows(half: Path) -> None:
+    drawer = Drawer(half)
+    drawer.look()
+    drawer.draw({"done": 4, "total": 8, "failed": 0}, running=True)
+    text = drawer.page.read_text()
+    said = (
+        "4 of 8 trials: the sweep is running. Every point is here, and this page becomes more exact"
+    )
+    assert status_of(drawer.page).startswith(said)
+    assert re.search(r"<html lang=en data-renew=[1-9]\d* data-written=\d+>", text)
+    assert ">one<" in text and ">two<" in text and "<select id=trial-pick>" in text
+    assert len(drawer.records) == 2
+
+
+def test_the_first_page_runs_a_trial_of_each_policy_and_has_the_rows_that_the_sweep_will_have(
+    half: Path, tmp_path: Path
+) -> None:
+    (tmp_path / "manifest.json").write_text((half / "manifest.json").read_text())
+    drawer = Drawer(tmp_path)
+    drawer.run_ahead()
+    ahead = dict(drawer.rows)
+    assert sorted(row["label"] for row in ahead.values()) == ["one", "two"]
+    assert {row["duration"] for row in ahead.values()} == {"3s"}
+    drawer.draw({"done": 0, "total": 8, "failed": 0}, running=True)
+    assert status_of(drawer.page).startswith("2 of 8 trials")
+    assert "as points come in" in status_of(drawer.page) and len(drawer.missing) == 2
+    there = Drawer(half)
+    there.look()
+    assert {key: there.rows[key] for key in ahead} == ahead
+
+
+def test_the_whole_page_is_the_one_that_report_writes_and_no_longer_renews_itself(
+    whole: Path, tmp_path: Path
+) -> None:
+    drawer = Drawer(Path(shutil.copytree(whole, tmp_path / "again")))
+    drawer.look()
+    drawer.draw({"done": 8, "total": 8, "failed": 0}, running=True)
+    last = draw(drawer.page.parent, drawer.records).read_text()
+    assert last == (whole / "report.html").read_text()
+    assert "<html lang=en >" in last and not status_of(drawer.page)
+
+
+def test_when_the_sweeps_process_ends_the_page_says_that_it_was_stopped(half: Path) -> None:
+    where = json.dumps({"done": 4, "total": 8, "failed": 0}) + "\n"
+    command = [sys.executable, "-m", "capray.commands.support.live_page_process", str(half)]
+    subprocess.run(command, input=where.encode(), check=True, timeout=120)
+    page = half / "report.html"
+    assert "4 of 8 trials: the sweep was stopped" in status_of(page)
+    assert "capray sweep tiny.toml" in status_of(page) and "data-renew" not in page.read_text()[:99]
+
+
+def test_the_whole_page_is_drawn_when_all_trials_are_there_and_written_when_the_sweep_is_over(
+    whole: Path, tmp_path: Path
+) -> None:
+    shutil.copytree(whole, tmp_path / "again")
+    manifest, page = tmp_path / "again/manifest.json", tmp_path / "again/report.html"
+    wanted, complete = page.read_text(), manifest.read_text()
+    manifest.write_text(json.dumps({**json.loads(complete), "digest": "", "trials": 0}))
+    page.unlink()
+    command = [sys.executable, "-m", "capray.commands.support.live_page_process", str(page.parent)]
+    with subprocess.Popen(command, stdin=subprocess.PIPE) as drawing:
+        assert drawing.stdin is not None
+        drawing.stdin.write(b'{"complete": true}\n')
+        drawing.stdin.flush()
+        with pytest.raises(subprocess.TimeoutExpired):
+            drawing.wait(2)
+        assert not page.exists()
+        manifest.write_text(complete)
+        drawing.stdin.write(b'{"over": true}\n')
+        drawing.stdin.close()
+        assert drawing.wait(60) == 0
+    assert page.read_text() == wanted
+
+
+def test_a_sweep_that_ends_with_all_trials_but_no_table_was_stopped(half: Path) -> None:
+    lines = b'{"done": 4, "total": 4, "failed": 0}\n{"complete": true}\n'
+    command = [sys.executable, "-m", "capray.commands.support.live_page_process", str(half)]
+    subprocess.run(command, input=lines, check=True, timeout=120)
+    assert "4 of 4 trials: the sweep was stopped" in status_of(half / "report.html")
+
+
+def test_a_sweep_that_goes_on_says_so_in_its_manifest_before_it_is_complete(
+    half: Path, tmp_path: Path
+) -> None:
+    shutil.copytree(half, tmp_path / "half")
+    seen = []
+
+    def look(*_: object) -> None:
+        seen.append(json.loads((tmp_path / "half/manifest.json").read_text())["command"])
+
+    run_sweep(TINY, tmp_path / "half", "local", progress=look, command="capray sweep --fresh")
+    assert seen[-1] == "capray sweep --fresh"
+
+
+def test_a_sweep_that_is_over_in_a_moment_starts_no_drawing(half: Path) -> None:
+    page = LivePage(half)
+    page.begin()
+    assert page.end(whole=True) is False and page.drawer is None
+
+
+def test_failures_and_markup_are_told_as_they_are() -> None:
+    where = {"done": 1000, "total": 1224, "failed": 3}
+    said = status_words(where, False, {"command": "capray sweep <a>"})
+    assert said.startswith("<b>1,000 of 1,224 trials</b>, 3 failed") and "&lt;a&gt;" in said
+
+
+def test_where_trials_take_long_the_first_are_shown_meanwhile(
+    half: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("capray.commands.support.live_page_process.FIRST_S", 0.0)
+    drawer, there = Drawer(half), []
+    drawer.run_ahead(lambda: there.append(len(drawer.rows)))
+    assert there == [1] and len(drawer.rows) == 2
+
+
+def test_a_single_run_says_that_it_is_one_of_several(whole: Path) -> None:
+    assert "One of 2 runs. 1 of 3 machines" in (whole / "report.html").read_text()
+
+
+@pytest.mark.parametrize(("out", "page"), [("both", "both/comparison.html"), ("a.html", "a.html")])
+def test_two_results_are_drawn_into_a_folder_or_a_page(
+    whole: Path, tmp_path: Path, capsys: pytest.CaptureFixture[str], out: str, page: str
+) -> None:
+    assert compare_directories(whole, whole, [], [], [], False, tmp_path / out, False) == 0
+    assert capsys.readouterr().out.endswith(f"Open it: {tmp_path / page}\n")
+    assert (tmp_path / page).read_text().startswith("<!doctype html>")

@@ -1,0 +1,544 @@
+"""Stories: from a file's lines to a trial, and back to lines that a person reads."""
+
+from __future__ import annotations
+
+import json
+import tomllib
+from pathlib import Path
+from typing import Any
+
+import pytest
+from support.doc_pages import blocks
+from test_cli import call
+
+from capray.commands.support.narrate_story import tell
+from capray.errors import InputError
+from capray.measures.measure import measure
+from capray.measures.story_expectations import Seen, judge
+from capray.record.record import Record
+from capray.report.prose.story import show_nodes
+from capray.scenario.stories.steps import FORMS, read_step, read_steps, step_line
+from capray.scenario.stories.story import (
+    Story,
+    read_story,
+    story_from_dict,
+    story_toml,
+    varied,
+    write_story,
+)
+from capray.simulation.trial import simulate
+from capray.simulation.windowed import simulate_in_windows
+
+ROOT = Path(__file__).parents[3]
+BICYCLE = """
+story = "Two shops sell one bicycle"
+policy = "cassandra"
+names = ["London", "Paris"]
+steps = \"\"\"
+1s   write bicycle = free at London
+2s   cut London|Paris
+3s   write bicycle = ann at London, expect ok
+4s   write bicycle = bob at Paris, expect ok      # the same one
+9s   heal
+60s  read bicycle at London, expect bob
+\"\"\"
+expect = ["conflicts = 1"]
+
+[variants.quorum]
+settings = { read_consistency = "QUORUM", write_consistency = "QUORUM" }
+expect = ["the write of bicycle at Paris is no answer"]
+"""
+
+
+def story_of(text: str, variant: str = "") -> Story:
+    raw = tomllib.loads(text)
+    return story_from_dict(varied(raw, variant) if variant else raw)
+
+
+def run(story: Story) -> Record:
+    return simulate(story.scenario(), story.seed)
+
+
+@pytest.fixture(scope="module")
+def bicycle() -> tuple[Story, Record]:
+    story = story_of(BICYCLE)
+    return story, run(story)
+
+
+# ---- steps ---------------------------------------------------------------------------------------
+STEPS = (
+    "3s write x = 1 at A",
+    "3s write x = -17 at 0, expect ok",
+    '3s write x = "two words, at B" at B',
+    "1.5s read x at leader, expect no answer",
+    "3s delete x at A, expect refused",
+    "3s remove milk from cart at A",
+    "3s ann locks seat",
+    "3s ann unlocks seat",
+    "3s ann adds 1 to x",
+    "3s ann pays 80 from joint to shop",
+    "3s ann leaves if bob stays",
+    "3s ann checks joint and shop at B",
+    "3s ann sends order 7",
+    "3s poll order from 0 at A, expect 7",
+    "3s ann writes x = 1 for 5s",
+    "3s unplug ann for 5s",
+    "3s plug ann",
+    "3s cut A|B,C",
+    "3s cut isolate-leader for 20s",
+    "3s heal",
+    "3s heal A|B,C",
+    "3s crash A",
+    "3s crash-host leader for 5min",
+    "3s restart A",
+    "3s pause A",
+    "3s resume A",
+    "3s slow A by 50 for 10s",
+    "3s skew A by -5s",
+    "3s add C",
+    "3s remove B",
+    "3s replace B by C",
+    "3s wipe B for 5s",
+    "3s force-new-cluster at A",
+    "1234.567ms expect A holds x = 1",
+)
+
+
+@pytest.mark.parametrize("line", STEPS)
+def test_a_step_is_written_as_it_is_read(line: str) -> None:
+    step = read_step(line)
+    assert step_line(step).split() == line.split()
+    assert read_step(step_line(step)) == step
+
+
+def test_every_form_of_a_step_is_tried_above() -> None:
+    assert {read_step(line).do for line in STEPS} == set(FORMS)
+
+
+def test_times_count_from_the_step_before_and_remarks_are_left_out() -> None:
+    steps = read_steps('1s read x at A\n\n  # nothing\n+500ms write x = "#1" at A # one\n+1s heal')
+    assert [step.at_us for step in steps] == [1_000_000, 1_500_000, 2_500_000]
+    assert steps[1].value == "#1"
+
+
+@pytest.mark.parametrize(
+    ("lines", "said"),
+    [
+        ("write x = 1 at A", "a time and what happens then"),
+        ("3s wrote x = 1 at A", "one of write, read, "),
+        ("3s write x at A", "write KEY = VALUE at NODE"),
+        ("3s write x = two words at A", "text in quotation marks"),
+        ("3s slow A by much", "a whole number"),
+        ("3s cut A|B for ever", "groups such as A|B,C, links such as A-C, or one of majority, "),
+        ("3s read x at A\n2s read x at A", "not before the last step's, 3s"),
+        ("3s read x at D", "'D' is not accepted; it takes A, B, C, or leader"),
+        ("3s crash A\n4s restart B", "what an earlier step began: crash A"),
+        ("3s heal", "there is no cut before it"),
+        ("3s cut A|D", "'A|D' is not accepted; it takes the nodes A, B, C, leader and rest"),
+        ("3s cut A-D", "it takes the nodes A, B, C, leader and rest"),
+        ("3s cut virginia|rest", "leader and rest; dc:NAME is a region"),
+        ("3s cut C", "C|rest cuts C off from all others"),
+        ("3s cut leader-minorty", "or one of majority, leader-minority, "),
+        ("3 cut A|B", "a time and what happens then: 3s write x = 1 at A (units: us, ms, s"),
+        ("3s Heal", "one of write, read, "),
+        ("3s write x = 1 at A expect ok", "and behind a comma what must come: , expect ok"),
+        ("3s write x = 1 at A\n4s read x at B, expect timeout", "or what a step writes: 1"),
+    ],
+)
+def test_a_line_that_is_no_step_is_refused_with_what_it_takes(lines: str, said: str) -> None:
+    with pytest.raises(InputError) as refused:
+        story_from_dict({"policy": "abd", "nodes": 3, "steps": lines})
+    assert said in str(refused.value) and "\n" not in str(refused.value)
+
+
+def test_a_field_that_nobody_has_is_refused_with_the_storys_own() -> None:
+    with pytest.raises(InputError, match="unknown field 'step' is not accepted; it takes story, "):
+        story_from_dict({"story": "A typing error", "step": "3s read x at A"})
+
+
+# ---- the story as a trial ------------------------------------------------------------------------
+def test_a_story_is_a_scenario_with_requests_and_faults(bicycle: tuple[Story, Record]) -> None:
+    scenario = bicycle[0].scenario()
+    assert (scenario.nodes, scenario.workload.rate, scenario.end_us) == (2, 0, 62_000_000)
+    assert [(fault.shape, fault.at_us, fault.for_us) for fault in scenario.faults] == [
+        ("0|1", 2_000_000, 7_000_000)
+    ]
+    asked = [(one.at_us, one.node, one.f, one.key, one.value) for one in scenario.requests]
+    assert asked[2] == (4_000_000, 1, "write", "bicycle", "bob") and len(asked) == 4
+    assert len(bicycle[1].history) == 4  # and nobody else asks, not even in the end
+
+
+@pytest.mark.parametrize("policy", ["etcd", "zookeeper", "cassandra", "redis"])
+@pytest.mark.parametrize("rate", [0, 10])
+def test_a_story_leaves_the_same_bytes_in_windows(policy: str, rate: int) -> None:
+    steps = """
+    2s  write x = 1 at leader
+    3s  cut isolate-leader for 4s
+    4s  write x = 2 at A
+    4s  write x = 3 at B
+    5s  crash B
+    5s  read x at B
+    8s  restart B
+    8s  read x at B
+    9s  pause A for 1s
+    9s  read x at A
+    """
+    story = story_from_dict(
+        {
+            "policy": policy,
+            "nodes": 3,
+            "steps": steps,
+            "workload": {"rate": rate},
+            "duration": "12s",
+        }
+    )
+    record = run(story)
+    assert record.digest() == simulate_in_windows(story.scenario(), 0).digest()
+    assert len([op for op in record.history if op.key == "x"]) == 6
+
+
+def test_a_cut_ends_as_soon_as_anything_ends_it() -> None:
+    steps = "1s cut A|B for 9s\n2s cut isolate\n4s heal A|B\n6s heal\n7s read x at A"
+    faults = story_from_dict({"policy": "abd", "steps": steps}).scenario().faults
+    assert [(fault.at_us, fault.for_us) for fault in faults] == [
+        (1_000_000, 3_000_000),
+        (2_000_000, 4_000_000),
+    ]
+
+
+def test_a_fault_ends_by_itself_or_never() -> None:
+    steps = "1s crash A for 2s\n5s pause B\n7s read x at A"
+    faults = story_from_dict({"policy": "abd", "steps": steps}).scenario().faults
+    assert [(fault.kind, fault.for_us) for fault in faults] == [
+        ("crash-process", 2_000_000),
+        ("pause", 0),
+    ]
+
+
+def test_who_asks_where_no_step_does() -> None:
+    def rate(**given: Any) -> float:
+        return story_from_dict({"policy": "abd", **given}).scenario().workload.rate
+
+    assert (
+        rate(expect="linearizable"),
+        rate(steps="1s cut isolate"),
+        rate(steps="1s read x at A"),
+    ) == (20, 20, 0)
+    assert rate(steps="1s read x at A", workload={"rate": 5}) == 5
+
+
+def test_a_counter_holds_the_sum_of_what_reached_it() -> None:
+    steps = "1s write likes = 2 at A\n2s write likes = 3 at B\n8s read likes at C, expect 5"
+    story = story_from_dict(
+        {"policy": "crdt", "settings": {"type": "g-counter"}, "nodes": 3, "steps": steps}
+    )
+    record = run(story)
+    told = tell(story, record, measure(record))
+    assert show_nodes(told.lines[-1].held) == "5 on A,B,C" and not told.failed()
+
+
+def test_a_request_comes_after_all_that_breaks_and_mends_at_its_instant() -> None:
+    steps = "1s write x = 1 at A\n2s crash A\n2s read x at A, expect refused\n3s restart A\n3s read x at A, expect 1"
+    story = story_from_dict({"policy": "rdbms", "nodes": 1, "steps": steps})
+    record = run(story)
+    assert not tell(story, record, measure(record)).failed()
+
+
+def test_a_story_comes_back_from_its_file(tmp_path: Path, bicycle: tuple[Story, Record]) -> None:
+    story, record = bicycle
+    write_story(tmp_path / "a.toml", story)
+    again = read_story(tmp_path / "a.toml")
+    assert again == story and run(again).digest() == record.digest()
+    assert "steps = " + '"""\n' in story_toml(story)
+
+
+def test_a_variant_changes_fields_and_all_that_is_expected() -> None:
+    story = story_of(BICYCLE, "quorum")
+    assert story.setup["settings"] == {"read_consistency": "QUORUM", "write_consistency": "QUORUM"}
+    assert not any(step.expect for step in story.steps)
+    record = run(story)
+    assert not tell(story, record, measure(record)).failed()
+    with pytest.raises(InputError, match="'all' is not accepted; it takes quorum"):
+        story_of(BICYCLE, "all")
+
+
+@pytest.mark.parametrize(
+    ("given", "said"),
+    [
+        ({"names": ["A", "B"], "nodes": 3}, "a name for each of the 3 nodes"),
+        ({"names": ["A", "A"]}, "no name twice"),
+        ({"names": ["leader", "A"]}, "'leader' is not accepted"),
+        ({"names": ["New York", "A"]}, "letters and digits"),
+        ({"steps": 3}, "text with a step a line"),
+        ({"steps": "1s read x at A", "polices": "etcd"}, "unknown field 'polices'"),
+        ({"expect": [1]}, "a sentence, or a list of sentences"),
+        ({"steps": "1s delete x at A", "policy": "zookeeper"}, "request.f"),
+        ({"steps": "1s read x at A", "nodes": "3"}, "nodes: '3' is not accepted"),
+        ({"steps": "1s read x at A", "workload": 3}, "scenario.workload: 3"),
+        ({"steps": "1s read x at A", "faults": 3}, "scenario.faults: 3"),
+    ],
+)
+def test_a_wrong_story_is_refused_in_one_line(given: dict[str, Any], said: str) -> None:
+    with pytest.raises(InputError) as refused:
+        story_from_dict({"policy": "abd", **given})
+    assert said in str(refused.value) and "\n" not in str(refused.value)
+
+
+# ---- the story told ------------------------------------------------------------------------------
+def test_a_story_is_told_with_what_each_node_holds(bicycle: tuple[Story, Record]) -> None:
+    story, record = bicycle
+    told = tell(story, record, measure(record))
+    assert [(line.said, line.answer, show_nodes(line.held)) for line in told.lines] == [
+        ("write bicycle = free at London", "ok", "free on London,Paris"),
+        ("cut London | Paris", "", ""),
+        ("write bicycle = ann at London", "ok", "ann on London; free on Paris"),
+        ("write bicycle = bob at Paris", "ok", "ann on London; bob on Paris"),
+        ("healed", "", ""),
+        ("read bicycle at London", "bob", "bob on London,Paris"),
+    ]
+    assert not told.failed()
+
+
+@pytest.mark.parametrize(
+    ("sentence", "holds"),
+    [
+        ("linearizable", True),
+        ("not linearizable", False),
+        ("no acknowledged write is lost", True),
+        ("acknowledged writes are lost", False),
+        ("the read is bob", True),
+        ("the last read of bicycle at London is ann", False),
+        ("the last read at Paris is bob", False),
+        ("the last write is ok", True),
+        ("Paris holds bicycle = bob", True),
+        ("1 holds bicycle = ann", False),
+        ("conflicts = 1", True),
+        ("conflicts != 1", False),
+        ("availability >= 1", True),
+        ("latency_p99 < 1s", True),
+        ("convergence > 1min", False),
+        ("cap_available = true", True),
+        ("linearizable = invalid", False),
+        ("failover_write = null", False),
+        ("recovery_last != null", True),
+    ],
+)
+def test_sentences_about_a_record(
+    bicycle: tuple[Story, Record], sentence: str, holds: bool
+) -> None:
+    story, record = bicycle
+    seen = Seen(record, measure(record), story.node_names())
+    assert judge(sentence, seen).holds is holds
+
+
+ELECTIONS = """
+5s   expect C leads
+10s  cut isolate-leader
+10s  expect a leader within 3s
+40s  heal
+41s  read x at A
+"""
+
+
+@pytest.fixture(scope="module")
+def elections() -> tuple[Story, Seen]:
+    given = {"policy": "etcd", "settings": {"pre_vote": True}, "nodes": 3, "seed": 1}
+    story = story_from_dict({**given, "steps": ELECTIONS})
+    record = run(story)
+    return story, Seen(record, measure(record), story.node_names())
+
+
+@pytest.mark.parametrize(
+    ("sentence", "at_us", "holds"),
+    [
+        ("a leader within 3s", 10_000_000, True),
+        ("a leader within 500ms", 10_000_000, False),
+        ("a leader within 1ms", 15_000_000, True),
+        ("a leader within 10ms", 0, False),
+        ("a leader within 3s", None, True),
+        ("a leader within 500ms", None, False),
+        ("leader_changes >= 1", None, True),
+    ],
+)
+def test_sentences_about_who_leads(
+    elections: tuple[Story, Seen], sentence: str, at_us: int | None, holds: bool
+) -> None:
+    story, seen = elections
+    told = tell(story, seen.record, seen.measurement)
+    assert not told.failed() and "C leads" in [line.said for line in told.lines]
+    assert judge(sentence, seen, at_us).holds is holds
+
+
+def test_a_store_without_a_leader_has_none_within_any_time(bicycle: tuple[Story, Record]) -> None:
+    story, record = bicycle
+    judged = judge("a leader within 1h", Seen(record, measure(record), story.node_names()))
+    assert (judged.holds, judged.found) == (False, "this policy has no leaders")
+
+
+@pytest.mark.parametrize(
+    ("cut", "words"),
+    [
+        ("A|B,C", "A | B,C"),
+        ("A-C", "A-C"),
+        ("A>C, A-B", "A-B, A>C"),
+        ("bridge", "bridge: A-C"),
+        ("dc:0|rest", "A | B,C"),
+    ],
+)
+def test_a_cut_is_told_by_its_sides_or_its_links(cut: str, words: str) -> None:
+    steps = f"1s cut {cut} for 2s\n2s read x at A"
+    story = story_from_dict({"policy": "abd", "nodes": 3, "link": "wan-3dc", "steps": steps})
+    record = run(story)
+    told = tell(story, record, measure(record))
+    assert f"cut {words}" in [line.said for line in told.lines]
+
+
+def test_a_sentence_about_an_instant_is_of_that_instant(bicycle: tuple[Story, Record]) -> None:
+    story, record = bicycle
+    seen = Seen(record, measure(record), story.node_names())
+    held = [
+        judge("Paris holds bicycle = free", seen, at_us).holds
+        for at_us in (500_000, 3_500_000, 4_500_000)
+    ]
+    assert held == [False, True, False]
+
+
+@pytest.mark.parametrize(
+    "sentence", ["all is well", "conflict = 1", "Rome holds bicycle = bob", "conflicts = few"]
+)
+def test_what_is_no_sentence_is_refused(bicycle: tuple[Story, Record], sentence: str) -> None:
+    story, record = bicycle
+    with pytest.raises(InputError, match="is not accepted; it takes"):
+        judge(sentence, Seen(record, measure(record), story.node_names()))
+
+
+def test_a_duration_that_had_not_ended_is_longer_than_any() -> None:
+    story = story_from_dict(
+        {
+            "policy": "etcd",
+            "nodes": 3,
+            "steps": "5s cut A|B|C",
+            "workload": {"rate": 5},
+            "duration": "9s",
+        }
+    )
+    record = run(story)
+    seen = Seen(record, measure(record), story.node_names())
+    assert judge("failover_write > 1h", seen).holds and not judge("failover_write < 1h", seen).holds
+
+
+# ---- the command ---------------------------------------------------------------------------------
+def test_a_told_story_ends_with_status_0_where_all_comes_as_expected(
+    monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str], tmp_path: Path
+) -> None:
+    (tmp_path / "a.toml").write_text(BICYCLE)
+    picture = tmp_path / "a.html"
+    status, out, err = call(monkeypatch, capsys, "run", tmp_path / "a.toml", "--figure", picture)
+    assert (status, err) == (0, "")
+    assert (
+        "   4s  write bicycle = bob at Paris    ok " in out
+        and "expect conflicts = 1: as expected (1)" in out
+    )
+    [truth] = [line for line in out.splitlines() if line.startswith("One truth told? ")]
+    assert truth == "One truth told? No: 1 write was lost"  # the page says the same
+    assert "London" in picture.read_text() and truth.partition("? ")[2] in picture.read_text()
+
+
+def test_the_manuals_first_story_is_read_and_written_in_python(
+    monkeypatch: pytest.MonkeyPatch, tmp_path: Path
+) -> None:
+    page = ROOT / "docs/stories.md"
+    found = blocks(page)
+    monkeypatch.chdir(tmp_path)
+    Path(found[0].file).write_text(found[0].text)
+    [python] = [block.text for block in found if block.language == "python"]
+    exec(compile(python, page.name, "exec"), {})  # noqa: S102 (a reader runs it too)
+    assert read_story("again.toml") == read_story(found[0].file)
+
+
+def test_what_did_not_come_is_status_1_and_the_line_is_named(
+    monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str], tmp_path: Path
+) -> None:
+    (tmp_path / "a.toml").write_text(BICYCLE)
+    given = (
+        "run",
+        tmp_path / "a.toml",
+        "--set",
+        "read_consistency=QUORUM",
+        "--set",
+        "write_consistency=QUORUM",
+    )
+    status, out, err = call(monkeypatch, capsys, *given)
+    assert status == 1 and "EXPECTED ok, not no answer" in out
+    assert (
+        err
+        == "capray: not as expected: 3s write bicycle = ann at London, expect ok: no answer; and 2 more\n"
+    )
+    status, out, _ = call(monkeypatch, capsys, *given, "--json")
+    answer = json.loads(out)
+    assert status == 1 and answer["as_expected"] is False
+    assert answer["story"]["lines"][3]["judged"] == {
+        "expect": "ok",
+        "holds": False,
+        "found": "no answer",
+    }
+
+
+def test_a_wrong_sentence_is_status_2_and_nothing_is_written(
+    monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str], tmp_path: Path
+) -> None:
+    (tmp_path / "a.toml").write_text(BICYCLE.replace("conflicts = 1", "all is well"))
+    files = (
+        "--figure",
+        tmp_path / "a.html",
+        "--history",
+        tmp_path / "a.jsonl",
+        "--out",
+        tmp_path / "out",
+    )
+    status, out, err = call(monkeypatch, capsys, "run", tmp_path / "a.toml", *files)
+    assert (status, out) == (2, "") and err.startswith(
+        "capray: expect: 'all is well' is not accepted"
+    )
+    assert [one.name for one in tmp_path.iterdir()] == ["a.toml"]
+
+
+@pytest.mark.ray
+def test_a_story_leaves_the_same_bytes_on_actors(one_ray: None) -> None:
+    from capray.engines.engine import run as run_on
+
+    steps = """
+    1s     cut A | B, C for 1s
+    1.1s   write x = 1 at A, expect no answer
+    1.5s   write x = 2 at B, expect ok
+    """
+    story = story_from_dict({"policy": "abd", "nodes": 3, "quiet": "1s", "steps": steps})
+    record = run(story)
+    assert [op.type for op in record.history if op.f == "write"] == ["info", "ok"]
+    [(_, outcome, _)] = run_on([(0, story.scenario(), 0)], "actors")
+    assert outcome.digest() == record.digest()
+
+
+@pytest.mark.parametrize(
+    ("steps", "expect", "said"),
+    [
+        ("1s read x at A, expect 1", [], "1s read x at A, expect 1: nothing"),
+        ("1s expect A holds x = 1", [], "1s expect A holds x = 1: nothing"),
+        ("1s read x at A", ["the last read is 1"], "expect the last read is 1: nothing"),
+    ],
+)
+def test_a_complaint_says_once_what_was_expected(steps: str, expect: list[str], said: str) -> None:
+    story = story_from_dict({"policy": "rdbms", "nodes": 1, "steps": steps, "expect": expect})
+    record = run(story)
+    assert tell(story, record, measure(record)).complaint() == f"not as expected: {said}"
+
+
+def test_the_page_of_an_incident_tells_its_steps(monkeypatch, capsys, tmp_path):
+    """Drawn again, too: the directory has the story."""
+    out = tmp_path / "it"
+    for command in (("run", "redis-short-outage", "--out", out), ("report", out)):
+        (out / "report.html").unlink(missing_ok=True)
+        assert call(monkeypatch, capsys, *command)[0] == 0
+        page = (out / "report.html").read_text(encoding="utf-8")
+        assert "<p class=kicker>Eight seconds without network. " in page
+        assert page.count('<span class="told">ok, but lost') == 1 and "One truth told?" in page

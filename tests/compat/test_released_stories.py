@@ -1,0 +1,64 @@
+"""The incidents of released versions end as they did, by their own files.
+
+They are kept beside this file, since a clone may lack the commits. One that is still the same trial
+with the same expectations is run by tests/commands/test_incidents.py, and not again here.
+"""
+
+import subprocess
+import tomllib
+from pathlib import Path
+
+import pytest
+from support.doc_pages import ROOT, blocks
+
+from capray.commands.support.narrate_story import tell
+from capray.measures.measure import measure
+from capray.scenario.stories.story import story_from_dict, varied
+from capray.simulation.trial import simulate
+
+RELEASED = {one.file: one.text for one in blocks(Path(__file__).with_name("released_stories.md"))}
+INCIDENTS = "experiments/incidents"
+WORDS = ("story", "source", "helps")
+
+
+def tellings(text: str) -> dict[str, dict]:
+    """A story and its variants, by name, without the words that decide nothing."""
+    raw = {k: v for k, v in tomllib.loads(text).items() if k not in WORDS}
+    variants = {name: varied(raw, name) for name in raw.get("variants", {})}
+    return {"": {k: v for k, v in raw.items() if k != "variants"}, **variants}
+
+
+TODAY = [
+    told
+    for file in (ROOT / INCIDENTS).glob("*.toml")
+    for told in tellings(file.read_text()).values()
+]
+CHANGED_SINCE = {
+    f"{file} {variant}".strip(): told
+    for file, text in RELEASED.items()
+    for variant, told in tellings(text).items()
+    if told not in TODAY
+}
+
+
+@pytest.mark.parametrize("name", CHANGED_SINCE)
+def test_it_ends_as_it_did(name):
+    story = story_from_dict(CHANGED_SINCE[name])
+    record = simulate(story.scenario(), story.seed)
+    told = tell(story, record, measure(record))
+    assert not told.failed(), told.complaint()
+
+
+@pytest.mark.parametrize("version", ["06f9115", "437b333", "c73122d", "56f84b6"])
+def test_every_incident_of_a_version_is_kept_as_it_was(version):
+    command = ["git", "grep", "-h", "-e", "", version, "--", f"{INCIDENTS}/*.toml"]
+    try:
+        shown = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, check=False)
+    except FileNotFoundError:
+        pytest.skip("git is not installed")
+    if shown.stderr:
+        pytest.skip(f"this clone lacks {version}")
+    left = shown.stdout
+    for text in sorted(RELEASED.values(), key=len, reverse=True):
+        left = left.replace(text, "")
+    assert not left

@@ -1,0 +1,246 @@
+"""The network and every node as Ray actors: the same bytes as in one process, also where actors die
+on the way.
+
+One fleet, an actor a node, serves the whole module: to start it is what costs time.
+"""
+
+from __future__ import annotations
+
+import os
+import signal
+import threading
+import time
+from collections.abc import Iterator
+from types import SimpleNamespace
+from typing import Any
+
+import msgspec
+import pytest
+
+from capray.engines.interactive_cluster import Cluster
+from capray.engines.trial_jobs import Ending, run_local
+from capray.errors import InputError
+from capray.policies import POLICIES, load
+from capray.record.record import Record
+from capray.scenario.faults import Fault
+from capray.scenario.remote_clients import Clients
+from capray.scenario.scenario import Scenario
+from capray.scenario.workload import Workload
+from capray.simulation.trial import simulate
+
+ray = pytest.importorskip("ray")
+actors = pytest.importorskip("capray.engines.actors.network_actor")
+raycluster = pytest.importorskip("capray.engines.ray_cluster")
+fleets = pytest.importorskip("capray.engines.actors.fleets")
+mixed = pytest.importorskip("capray.engines.mixed")
+tasks = pytest.importorskip("capray.engines.tasks")
+pytestmark = [pytest.mark.ray, pytest.mark.timeout(240), pytest.mark.usefixtures("one_ray")]
+
+S = 1_000_000
+FAULTS = (
+    Fault(shape="leader-minority", at_us=S, for_us=2 * S),
+    Fault(shape="one-way", at_us=2 * S, for_us=2 * S),
+    Fault(kind="pause", nodes=(1,), at_us=S, for_us=S),
+    Fault(kind="crash-process", nodes=(2,), at_us=3 * S, for_us=S),
+    Fault(kind="crash-host", at_us=3 * S, for_us=S, on_role="leader"),
+    Fault(kind="slow", nodes=(0,), at_us=S, for_us=S, service_us=300),
+    Fault(kind="skew", nodes=(1,), at_us=S, for_us=S, offset_us=-40_000),
+)
+
+
+def there(policy: str) -> bool:
+    try:
+        load(policy)
+    except InputError:
+        return False
+    return True
+
+
+def short(policy: str, nodes: int = 3, duration_us: int = 5 * S, link: str = "lan") -> Scenario:
+    return Scenario(
+        policy=policy,
+        nodes=nodes,
+        faults=FAULTS,
+        duration_us=duration_us,
+        quiet_us=S,
+        link=link,
+        workload=Workload(rate=10, keys=2),
+    ).resolved()
+
+
+def digests(runs: object) -> dict[int, str]:
+    return {key: record.digest() for key, record, _ in runs}  # type: ignore[attr-defined]
+
+
+def expected(jobs: list[tuple[int, Scenario, int]]) -> dict[int, str]:
+    return {key: simulate(scenario, seed).digest() for key, scenario, seed in jobs}
+
+
+@pytest.fixture(scope="module")
+def fleet(one_ray: None) -> Iterator[object]:
+    fleet = fleets.Fleet(nodes_per_actor=1)
+    yield fleet
+    fleet.close()
+
+
+def test_three_engines_one_result_on_every_policy(fleet: object) -> None:
+    jobs = [
+        (number, short(policy), number)
+        for number, policy in enumerate(p for p in POLICIES if there(p))
+    ]
+    wanted = expected(jobs)
+    assert digests(fleet.run(jobs)) == wanted  # type: ignore[attr-defined]
+    assert digests(fleets.run_tasks(jobs)) == wanted
+    assert digests(run_local(jobs)) == wanted
+
+
+def test_where_a_run_is_shared_between_actors_and_tasks_every_trial_ends_once(
+    fleet: object,
+) -> None:
+    jobs = [
+        (3 * seed + i, short(p), seed) for seed in (0, 1) for i, p in enumerate(("abd", "etcd"))
+    ]
+    runs = list(mixed.run_mixed(jobs, SimpleNamespace(fleets=[fleet]), 8))
+    assert len(runs) == 4 and digests(runs) == expected(jobs)
+    assert {key for key, _, rounds in runs if rounds} == {3, 4}  # compared, under the last seed
+
+
+def test_one_fleet_serves_clusters_of_several_sizes(fleet: object) -> None:
+    sizes = {
+        n: Scenario(
+            policy="abd", nodes=n, duration_us=2 * S, quiet_us=0, workload=Workload(rate=10, keys=2)
+        ).resolved()
+        for n in (2, 1, 3)
+    }
+    jobs = [
+        (10 * nodes + seed, scenario, seed)
+        for nodes, scenario in sizes.items()
+        for seed in range(3)
+    ]
+    assert digests(fleet.run(jobs, in_flight=4)) == expected(jobs)  # type: ignore[attr-defined]
+    assert ray.get(fleet.network.state.remote())["hosts"] == 3  # type: ignore[attr-defined]
+
+
+def test_nodes_may_share_an_actor_and_trials_tell_their_rounds() -> None:
+    fleet = fleets.Fleet(nodes_per_actor=3)
+    try:
+        jobs = [(seed, short("abd", 3, 4 * S), seed) for seed in range(2)]
+        runs = list(fleet.run(jobs))
+        assert digests(runs) == expected(jobs) and all(rounds > 100 for _, _, rounds in runs)
+        assert ray.get(fleet.network.state.remote())["hosts"] == 1
+        visitors = (Clients(count=2), Clients(beside=0))  # on machines of their own
+        visited = msgspec.structs.replace(short("etcd"), clients=visitors).resolved()
+        assert digests(fleet.run([(9, visited, 1)])) == expected([(9, visited, 1)])
+        assert ray.get(fleet.network.state.remote())["hosts"] == 2
+    finally:
+        fleet.close()
+
+
+def killing(pid: int, after_s: float) -> threading.Thread:
+    """Kill one process that the test itself has started, a little later."""
+    thread = threading.Thread(target=lambda: (time.sleep(after_s), os.kill(pid, signal.SIGKILL)))
+    thread.start()
+    return thread
+
+
+def run_while_killing(fleet: object, pid: int) -> tuple[dict[int, str], dict[int, str]]:
+    # a long way: long windows, few rounds
+    jobs = [(seed, short("abd", 3, 5 * S, "wan-3dc"), seed) for seed in range(8)]
+    found: dict[int, Record] = {}
+    thread: threading.Thread | None = None
+    for key, record, _ in fleet.run(jobs, in_flight=4):  # type: ignore[attr-defined]
+        found[key] = record
+        thread = thread or killing(pid, 0.1)  # the first trial has ended: others are under way
+    assert thread is not None
+    thread.join()
+    return {key: record.digest() for key, record in found.items()}, expected(jobs)
+
+
+def test_a_node_actor_that_dies_is_replaced_and_only_its_trials_are_run_again(
+    fleet: object,
+) -> None:
+    list(fleet.run([(0, short("abd", link="wan-3dc"), 0)]))  # type: ignore[attr-defined]  # starts them
+    pids = ray.get(fleet.network.host_processes.remote())  # type: ignore[attr-defined]
+    found, wanted = run_while_killing(fleet, pids[1])
+    assert found == wanted
+    state = ray.get(fleet.network.state.remote())  # type: ignore[attr-defined]
+    assert (state["replaced"], fleet.restarts) == (1, 0)  # type: ignore[attr-defined]
+    after = ray.get(fleet.network.host_processes.remote())  # type: ignore[attr-defined]
+    assert after[1] != pids[1] and (after[0], after[2]) == (pids[0], pids[2])
+
+
+def test_a_network_actor_that_dies_is_replaced_with_its_fleet(fleet: object) -> None:
+    pid = ray.get(fleet.network.process_id.remote())  # type: ignore[attr-defined]
+    found, wanted = run_while_killing(fleet, pid)
+    assert found == wanted and fleet.restarts == 1  # type: ignore[attr-defined]
+
+
+def story(cluster: Cluster) -> Cluster:
+    cluster.write(0, "x", 1)
+    cluster.partition("0|1,2")
+    cluster.write(2, "x", 2)
+    cluster.read(0, "x")
+    cluster.heal().crash(1)
+    cluster.read(1, "x")
+    return cluster.restart(1).pause(2).advance("500ms").resume(2).advance("2s")
+
+
+def test_the_interactive_cluster_is_the_same_on_actors() -> None:
+    here = story(Cluster("abd", nodes=3, seed=5, deadline="300ms"))
+    with Cluster("abd", nodes=3, seed=5, deadline="300ms", engine="actors") as there:
+        story(there)
+        assert there.record().digest() == here.record().digest() == there.record().digest()
+        assert (repr(there), there.data("x"), there.now, there.history) == (
+            repr(here),
+            here.data("x"),
+            here.now,
+            here.history,
+        )
+
+
+@pytest.mark.parametrize("written", ["{}", "ray://{}", "127.0.0.1:ten"])
+def test_no_ray_cluster_at_the_address_is_one_line_at_once(
+    written: str, nobody: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    address = written.format(nobody)
+    monkeypatch.setattr(ray, "is_initialized", lambda: False)
+    start = time.monotonic()
+    with pytest.raises(
+        InputError,
+        match=f"address: '{address}' is not accepted; it takes the address of a running Ray cluster",
+    ) as error:
+        raycluster.start_ray(address)
+    assert "\n" not in str(error.value) and time.monotonic() - start < 30
+
+
+def test_an_answer_may_name_its_call_by_an_equal_reference(monkeypatch: pytest.MonkeyPatch) -> None:
+    """As `ray.wait` does at a ray:// address."""
+
+    class Calls:
+        """One call, known by identity."""
+
+        def __init__(self) -> None:
+            self.calls = [("call", 1)]
+
+        def ask(self) -> list[Any]:
+            return self.calls
+
+        def take(self, call: Any) -> Iterator[Ending]:
+            assert call is self.calls.pop()
+            yield 0, "ended", 1
+
+    def wait(calls: list[Any], num_returns: int) -> tuple[list[Any], list[Any]]:
+        return [tuple(iter(calls[0]))], []  # another object
+
+    monkeypatch.setattr(ray, "wait", wait)
+    assert list(tasks.endings(Calls())) == [(0, "ended", 1)]
+
+
+def test_what_ray_announces_is_said_too(monkeypatch: pytest.MonkeyPatch) -> None:
+    def init(**options: Any) -> None:
+        raise ConnectionAbortedError("Initialization failure from server:\nno server was started\n")
+
+    monkeypatch.setattr(ray, "is_initialized", lambda: False)
+    monkeypatch.setattr(ray, "init", init)
+    with pytest.raises(InputError, match="failure from server: no server was started"):
+        raycluster.start_ray("auto")

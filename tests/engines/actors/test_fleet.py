@@ -1,0 +1,243 @@
+"""Where fleets and their node actors stand, and which trial goes to which fleet: the driver's
+arithmetic, without a cluster."""
+
+from __future__ import annotations
+
+from itertools import count
+from types import SimpleNamespace
+from typing import Any
+
+import msgspec
+import pytest
+
+fleet = pytest.importorskip("capray.engines.actors.fleets")
+
+from capray.engines import engine, mixed
+from capray.engines import ray_cluster as raycluster
+from capray.errors import Failure
+from capray.scenario.scenario import Scenario
+from capray.scenario.workload import Workload
+
+S = 1_000_000
+
+
+def job(key: int, nodes: int = 3, seconds: int = 10, rate: float = 9.0) -> Any:
+    return (
+        key,
+        Scenario(
+            policy="abd",
+            nodes=nodes,
+            duration_us=seconds * S,
+            quiet_us=0,
+            workload=Workload(rate=rate),
+        ),
+        1,
+    )
+
+
+def processors(monkeypatch: pytest.MonkeyPatch, **machines: int) -> None:
+    found = [
+        {"NodeID": name * 56, "Alive": True, "Resources": {"CPU": count} if count else {}}
+        for name, count in machines.items()
+    ]
+    monkeypatch.setattr(fleet, "machines", lambda: found)
+    monkeypatch.setattr(raycluster, "machines", lambda: found)
+
+
+@pytest.mark.parametrize(
+    ("machines", "asked", "places"),
+    [
+        ({"a": 8, "b": 4, "c": 1}, 0, "aabaab"),  # one for two processors, so that c has none
+        ({"a": 8, "b": 4, "c": 1}, 3, "aab"),
+        ({"a": 2, "b": 2}, 2, "ab"),
+        ({"a": 1}, 0, "a"),
+        ({"a": 1, "b": 1}, 3, "aba"),
+    ],
+)
+def test_fleets_stand_where_most_processors_are_left_for_them(
+    machines: dict[str, int], asked: int, places: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    processors(monkeypatch, **machines)
+    found = [machine[0] for machine in fleet.plan(asked)]
+    assert sorted(found) == sorted(places) and found[0] == "a"
+
+
+@pytest.mark.parametrize(("placement", "stand"), [("pack", "bbbbb"), ("spread", "acbac")])
+def test_node_actors_stand_with_their_network_actor_or_on_all_machines_in_turn_that_one_last(
+    placement: str,
+    stand: str,
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    processors(monkeypatch, a=2, b=2, c=2)
+    monkeypatch.setattr(
+        raycluster.ray, "get_runtime_context", lambda: SimpleNamespace(get_node_id=lambda: "b" * 56)
+    )
+    assert (
+        "".join(raycluster.machine_for(placement, number).node_id[0] for number in range(5))
+        == stand
+    )
+
+
+class Unstarted(fleet.Fleet):  # type: ignore[misc,name-defined]
+    """A fleet whose actors nobody starts: it counts what it is asked."""
+
+    def _start(self) -> Any:
+        return SimpleNamespace(
+            work=SimpleNamespace(
+                remote=lambda fresh, in_flight: ([key for key, *_ in fresh], in_flight)
+            )
+        )
+
+
+def test_the_fleet_with_the_least_to_do_is_given_the_next_trial_and_no_more_than_its_share() -> (
+    None
+):
+    one, two = Unstarted(), Unstarted()
+    jobs = [job(1, 5, 40), *(job(key, 3, 10) for key in range(2, 20))]
+    run = fleet.FleetRun([one, two], jobs, in_flight=8)
+    assert run.ask() == [one.calls[0], two.calls[0]]
+    assert list(one.given)[:1] == [1]
+    assert len(one.given) == len(two.given) == 4 + 1
+    # 5 x 40 is 6.7 times 3 x 10: the other came last again
+    assert list(two.given)[:4] == [2, 3, 4, 5]
+    assert [call[0] for call in one.calls] == [list(one.given), []] and {
+        call[1] for call in one.calls
+    } == {4}
+    del one.given[1]
+    assert run.ask() and len(one.given) == 5
+    assert not fleet.FleetRun([Unstarted()], [], in_flight=4).ask()
+
+
+def test_the_largest_clusters_are_run_first_and_of_each_size_the_costliest() -> None:
+    jobs = [job(1, 3, 5), job(2, 5, 5), job(3, 3, 50), job(4, 5, 5, rate=90.0)]
+    run = fleet.FleetRun([Unstarted()], jobs, in_flight=8)
+    run.ask()
+    assert list(run.fleets[0].given) == [4, 2, 3, 1]
+
+
+# ---- engine `mixed` ------------------------------------------------------------------------------
+def test_one_trial_of_each_policy_is_compared_under_the_last_seed_and_over_the_runs_each_setting() -> (
+    None
+):
+    number = count()
+    jobs = [
+        (next(number), job(0, nodes, seconds)[1], seed)
+        for seed in range(3)
+        for nodes in (3, 5)
+        for seconds in (20, 10)
+    ]
+    jobs.append((12, msgspec.structs.replace(jobs[0][1], settings={"durable": False}), 2))
+    runs = [mixed.compared(jobs) for _ in range(60)]
+    # the cheapest of each
+    assert {tuple(key for key, _, _ in run) for run in runs} == {(9,), (12,)}
+    large = [(13, job(0, 25, 10)[1], 2), (14, job(0, 60, 90)[1], 2)]
+    assert {job[1].nodes for job in mixed.compared([*jobs, *large])} == {3}
+    assert mixed.compared(jobs, {jobs[0][1].policy}) == []
+    assert mixed.compared(large) == large[:1]  # there is nothing smaller
+
+
+def test_in_a_large_run_trials_ride_along_that_need_no_more_actors_or_turns() -> None:
+    points = [job(0, 3, 10), job(0, 3, 40), job(0, 5, 10)]
+    jobs = [(3 * seed + at, one[1], seed) for seed in range(21) for at, one in enumerate(points)]
+    runs = [mixed.compared(jobs) for _ in range(60)]
+    # all cost 21 x (30 + 120 + 50); 6 % of that are eight of 30
+    assert {len({key for key, _, _ in run}) for run in runs} == {8}
+    assert {key for run in runs for key, _, _ in run} == set(range(3, 63, 3))
+
+
+def test_the_actors_start_once_every_trial_has_its_first_answer(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    jobs = [(key, job(key)[1], seed) for key, seed in ((0, 0), (1, 0), (2, 1), (3, 1))]
+    ended, started = [], []
+
+    class Actors:
+        @property
+        def fleets(self) -> list[Any]:
+            started.append(list(ended))
+            return []
+
+    class OneByOne:
+        """Ends its jobs one after the other."""
+
+        def __init__(self, jobs: list[Any], *_: Any) -> None:
+            self.jobs = list(jobs)
+
+        def ask(self) -> list[int]:
+            return [one[0] for one in self.jobs[:1]]
+
+        def take(self, call: int) -> Any:
+            ended.append(self.jobs.pop(0)[0])
+            yield call, "same", 0
+
+    monkeypatch.setattr(mixed, "TaskRun", lambda jobs, *_: OneByOne(jobs))
+    monkeypatch.setattr(mixed, "FleetRun", lambda _, jobs, *__: OneByOne(jobs))
+    monkeypatch.setattr("ray.wait", lambda calls, num_returns: (calls[:1], []))
+    told = [key for key, _, _ in mixed.run_mixed(jobs, Actors(), 1)]
+    assert sorted(told) == [0, 1, 2, 3] and started == [[0, 1]]
+    policy = jobs[0][1].policy
+    assert len(list(mixed.run_mixed(jobs, Actors(), 1, None, {policy}))) == 4
+    assert len(started) == 1, "of a policy that was compared before, nothing is"
+
+
+THERE = Failure("Error: there")
+
+
+@pytest.mark.parametrize(
+    ("on_actors", "in_task", "told"),
+    [
+        ({"record": "aa", "x": 1}, {"record": "aa", "x": 1}, {"record": "aa", "x": 1}),
+        ({"record": "aa"}, {"record": "bb"}, Failure(mixed.DIFFER.format("aa", "bb"))),
+        (THERE, {"record": "bb"}, Failure(mixed.DIFFER.format("'Error: there'", "bb"))),
+        (THERE, Failure("Error: here"), Failure("Error: here")),
+    ],
+)
+def test_a_trial_that_has_two_results_has_failed(
+    on_actors: Any, in_task: Any, told: Any, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    jobs = [job(0), job(1, 5)]
+    ended = [(-1, on_actors, 7), (0, in_task, 0), (1, "b", 0)]
+    monkeypatch.setattr(mixed, "endings", lambda *_: iter(ended))
+    monkeypatch.setattr(mixed, "FleetRun", lambda *_: None)
+    monkeypatch.setattr(mixed, "TaskRun", lambda *_: None)
+    fleets = SimpleNamespace(fleets=[])
+    answers = list(mixed.run_mixed(jobs, fleets, 1))
+    assert answers == [(0, told, 7), (1, "b", 0)] and type(answers[0][1]) is type(told)
+
+
+def test_a_dead_machine_is_told_once(
+    monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> None:
+    alive = [{"NodeID": name, "NodeManagerAddress": f"{name}.example"} for name in "ab"]
+    monkeypatch.setattr(raycluster, "machines", lambda: alive)
+    monkeypatch.setattr(raycluster, "_is_in", lambda _: True)
+    monkeypatch.setattr(raycluster, "LOOK_EVERY_S", 0)
+    monkeypatch.setattr(raycluster, "_joined", "a head")
+    roll = raycluster.Roll()
+    roll.call()
+    alive.pop()
+    roll.call()
+    roll.call()
+    said = "capray: note: the machine b.example has died; its trials run again\n"
+    assert capsys.readouterr().err == said
+
+
+def test_what_is_kept_for_the_actors_before_ray_is_up_is_drawn_anew(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    settings = [{"durable": False}, {"write_back": False}, {}]
+    jobs = [
+        (key, msgspec.structs.replace(job(0)[1], settings=one), 0)
+        for key, one in enumerate(settings)
+    ]
+    kept = set()
+
+    def ahead(given: list[Any], *_: Any) -> Any:
+        kept.update(key for key, *_ in jobs if jobs[key] not in given)
+        return [(key, "done", 0) for key, *_ in jobs]
+
+    monkeypatch.setattr("capray.engines.early_trials.run_ahead", ahead)
+    monkeypatch.setattr(engine, "_ray_is_up", lambda: False)
+    for _ in range(60):
+        list(engine.Engine(engine.Where()).run(jobs))
+    assert kept == {0, 1, 2}

@@ -1,0 +1,157 @@
+"""The actors' engine with threads in place of Ray's processes: the same code in a few seconds, also
+where a machine is too busy to start Ray (test_actors.py has the real ones)."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Callable, Iterator
+from concurrent.futures import FIRST_COMPLETED, Future, ThreadPoolExecutor, wait
+from types import SimpleNamespace
+from typing import Any
+
+import msgspec
+import pytest
+
+exceptions = pytest.importorskip("ray.exceptions")
+
+from capray.engines.actors import channels as carriers
+from capray.engines.actors import network_actor
+from capray.engines.actors import node_actor as node_actors
+from capray.record.record import Record
+from capray.scenario.faults import Fault
+from capray.scenario.scenario import Scenario
+from capray.scenario.workload import Workload
+from capray.simulation.trial import simulate
+
+S = 1_000_000
+
+
+class Actor:
+    """An object in a thread of its own; one that ends by SystemExit is dead."""
+
+    def __init__(self, make: Callable[[], Any]) -> None:
+        self.thread = ThreadPoolExecutor(1)
+        self.made = self.thread.submit(make)
+        self.dead = False
+
+    def __getattr__(self, method: str) -> Any:
+        return SimpleNamespace(remote=lambda *given: self.thread.submit(self._call, method, given))
+
+    def _call(self, method: str, given: tuple[Any, ...]) -> Any:
+        try:
+            if not self.dead:
+                return getattr(self.made.result(), method)(*given)
+        except SystemExit:
+            self.dead = True
+        raise exceptions.RayError("the actor is dead")
+
+
+class Threads:
+    """What the engine asks of Ray."""
+
+    def get(self, calls: Any, timeout: float | None = None) -> Any:
+        if isinstance(calls, list):
+            return [self.get(call, timeout) for call in calls]
+        return calls.result(timeout)
+
+    def wait(self, calls: list[Future[Any]], timeout: float) -> tuple[list[Any], list[Any]]:
+        done, others = wait(calls, timeout, FIRST_COMPLETED)
+        return list(done), list(others)
+
+    def remote(self, cls: type) -> Any:
+        starter = SimpleNamespace(remote=lambda *given: Actor(lambda: cls(*given)))
+        starter.options = lambda **_: starter
+        return starter
+
+    def kill(self, actor: Actor) -> None:
+        actor.dead = True
+
+    def get_runtime_context(self) -> Any:
+        return SimpleNamespace(get_node_id=lambda: "here")
+
+
+@pytest.fixture(autouse=True)
+def threads(monkeypatch: pytest.MonkeyPatch) -> Iterator[Threads]:
+    threads = Threads()
+    for module in (carriers, network_actor, node_actors):
+        monkeypatch.setattr(module, "ray", threads)
+    monkeypatch.setattr(network_actor, "machine_for", lambda *_: None)
+    yield threads
+
+
+def jobs(count: int, largest: int = 3) -> list[Any]:
+    cut = Fault(at_us=S // 2, for_us=S // 4)
+    fields = {"duration_us": S, "quiet_us": 0, "workload": Workload(rate=10, keys=2)}
+    return [
+        (key, Scenario(policy=policy, nodes=nodes, faults=(cut,), **fields).resolved(), key)
+        for key in range(count)
+        for policy, nodes in [(("abd", "etcd", "cassandra")[key % 3], (2, largest)[key % 2])]
+    ]
+
+
+def run(network: Any, some: list[Any]) -> None:
+    """Run jobs, and compare each record with that of the plain loop."""
+    found = {}
+    while ended := network.work([] if found else some, 4):
+        for one in ended:
+            assert not one.error and not one.given_back
+            found[one.key] = msgspec.msgpack.decode(one.record, type=Record).digest()
+    assert found == {key: simulate(scenario, seed).digest() for key, scenario, seed in some}
+
+
+@pytest.mark.parametrize("carrier", [carriers.UnixSockets, carriers.Calls])
+@pytest.mark.parametrize("nodes_per_actor", [1, 2])
+def test_trials_ride_together_and_larger_clusters_get_more_actors(
+    carrier: Any, nodes_per_actor: int, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(network_actor, "carrier_over", carrier)
+    network = network_actor.NetworkActor(nodes_per_actor)
+    run(network, jobs(6))
+    run(network, jobs(2, largest=5))
+    assert network.state() == {"hosts": -(-5 // nodes_per_actor), "replaced": 0}
+
+
+@pytest.mark.parametrize("carrier", [carriers.UnixSockets, carriers.Calls])
+def test_a_node_actor_that_dies_is_replaced_and_its_trials_begin_again(
+    carrier: Any, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(network_actor, "carrier_over", carrier)
+    rounds, served = iter(range(1_000_000)), node_actors.served
+
+    def dies_once(actor: Any, order: bytes) -> bytes:
+        if next(rounds) == 200:
+            raise SystemExit
+        return served(actor, order)
+
+    monkeypatch.setattr(node_actors, "served", dies_once)
+    network = network_actor.NetworkActor()
+    run(network, jobs(6))
+    assert network.state() == {"hosts": 3, "replaced": 1}
+
+
+def test_large_orders_and_reports_pass_each_other(
+    threads: Threads, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """More than a socket holds is under way with each actor, and nobody waits for ever."""
+    monkeypatch.setattr(node_actors, "served", lambda _, order: order)
+    lines = carriers.UnixSockets([threads.remote(node_actors.NodeActor).remote() for _ in range(2)])
+    orders = [b"a" * 4_000_000, b"b" * 4_000_000]
+    for host, order in enumerate(orders):
+        lines.ask(host, order)
+    assert [lines.answer(0), lines.answer(1)] == orders
+    lines.close()
+
+
+@pytest.mark.skipif(not hasattr(os, "SCHED_BATCH"), reason="only Linux has it")
+def test_an_actor_that_is_woken_lets_its_sender_go_on(
+    threads: Threads, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    if os.sched_getscheduler(0) not in (os.SCHED_OTHER, os.SCHED_BATCH):
+        pytest.skip("somebody has chosen how this process is scheduled")
+    os.sched_setscheduler(0, os.SCHED_OTHER, os.sched_param(0))
+    monkeypatch.setattr(node_actors, "served", lambda *_: bytes([os.sched_getscheduler(0)]))
+    lines = carriers.UnixSockets([threads.remote(node_actors.NodeActor).remote()])
+    lines.ask(0, b"?")
+    theirs = lines.answer(0)[0]
+    lines.close()
+    assert theirs == os.sched_getscheduler(0) == os.SCHED_BATCH

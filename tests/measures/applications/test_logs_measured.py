@@ -1,0 +1,95 @@
+"""What is measured of logs: counts and times that one can read off a history, and a real Kafka's."""
+
+from __future__ import annotations
+
+import json
+from pathlib import Path
+
+import pytest
+from support.operations import operation
+
+from capray.measures.inputs.register_view import as_registers
+from capray.measures.measure import measure, measure_history
+from capray.record.history import read_history
+from capray.record.record import FaultWindow, Operation, Record
+from capray.report.prose.trial import in_words, trial_of
+
+MEASURED = Path(__file__).parents[4] / "shared" / "reference" / "kafka"
+S = 1_000_000
+
+
+def appended(n: int, at_s: float, offset: int | None, **more: object) -> Operation:
+    at = int(at_s * S)
+    return operation(n, "append", at, at + 1000, value=n, result=offset, node=0, **more)
+
+
+def polled(n: int, at_s: float, *records: int, **more: object) -> Operation:
+    """Records that are where their numbers say."""
+    at, result = int(at_s * S), [[one, one] for one in records]
+    return operation(90 + n, "poll", at, at + 1000, result=result, node=1, **more)
+
+
+def history() -> list[Operation]:
+    """Written at 1, 2, 3, 4 and 9 s. What was written at 3 and 4 is lost, the first of them after
+    somebody had read it; what was written at 9 stands in its place, and is read at 11."""
+    last = [[0, 0], [1, 1], [2, 4]]
+    return [
+        *[appended(n, n + 1, n) for n in range(4)],
+        polled(0, 1.5, 0),
+        polled(1, 3.5, 1, 2),
+        appended(4, 9, 2),
+        polled(2, 9.5),
+        operation(93, "poll", 11 * S, 11 * S + 1000, result=[[2, 4]], node=1),
+        operation(99, "poll", 20 * S, 20 * S + 1, result=last, final=True, node=1),
+    ]
+
+
+CUT = FaultWindow(kind="partition", at=int(2.5 * S), until=8 * S, groups=((0,), (1, 2)))
+
+
+def test_what_is_lost_and_how_long_that_goes_on() -> None:
+    row = measure_history(history(), [CUT])
+    assert (row["lost_writes"], row["lost_writes_seen"], row["written_twice"]) == (2, 1, 0)
+    assert row["lost_writes_during_minority"] == 2 and row["lost_writes_during_majority"] is None
+    assert row["lasting_gap_us"] == 6.5 * S + 1000  # from the cut to the next that lasted
+    late = row["stale_reads_ordered"], row["stale_share_ordered"], row["staleness_max_ordered_us"]
+    assert late == (1, 0.25, row["reader_lag_us"]) and row["reader_lag_us"] == 0.5 * S - 1000
+    assert row["availability_read"] == 1 and row["operations_read"] == 4
+
+
+def test_a_measure_of_other_keys_is_null() -> None:
+    """A log has no values that replace one another, a register no records."""
+    log = measure_history(history(), [CUT])
+    register = measure_history([operation(0, "write", 0, 1, value=1), operation(1, "read", 2, 3)])
+    of_registers = ("linearizable", "stale_reads", "stale_share", "gamma_us")
+    assert all(log[name] is None and register[name] is not None for name in of_registers)
+    of_logs = ("lost_writes_seen", "written_twice", "lasting_gap_us", "reader_lag_us")
+    assert all(register.get(name) is None and log[name] is not None for name in of_logs)
+
+
+def recorded(ops: list[Operation]) -> Record:
+    """A trial of a store that told nothing of its copies."""
+    known = {"versions": None, "placement": {}, "counters": {"messages": 0}, "end": 21 * S}
+    return Record(scenario="", policy="", seed=0, nodes=3, history=ops, faults=[CUT], **known)
+
+
+def test_a_trial_is_told_in_the_voice_of_all_others() -> None:
+    lost = recorded(history())
+    assert in_words(trial_of(lost)).endswith(
+        "2 writes were lost, 100% of the 2 that it confirmed; everybody got an answer."
+    )
+    assert measure(lost)["divergence_final"] is None
+    kept = recorded([appended(0, 3, 0), polled(0, 4, 0), polled(1, 20, 0, final=True)])
+    assert in_words(trial_of(kept)).endswith(
+        "everybody got an answer, and nothing was out of date."
+    )
+
+
+@pytest.mark.parametrize("run", ["leader_10.acks1", "last_50.acks1_unclean", "leader_10.all_mi2"])
+def test_a_real_kafka_is_measured_as_it_was(run: str) -> None:
+    if not MEASURED.exists():
+        pytest.skip("the recorded operations of measured servers are not at hand")
+    index = json.loads((MEASURED / "index.json").read_text())[run]
+    row = measure_history(as_registers(read_history(MEASURED / f"{run}.jsonl.gz")))
+    known = index["measured"]
+    assert (row["lost_writes"], row["lost_writes_seen"]) == (known["lost"], known["lost_seen"])

@@ -1,0 +1,27 @@
+"""Crashes of one node that overlap end as one restart, after which it holds what it announces."""
+
+from __future__ import annotations
+
+from capray.measures.measure import measure
+from capray.scenario.stories.story import story_from_dict
+from capray.simulation.trial import simulate
+
+
+def test_what_a_replica_announces_after_overlapping_crashes_is_held() -> None:
+    crashes = [
+        {"kind": "crash-host", "nodes": [0], "at": at, "for": lasts}
+        for at, lasts in (("2s", "1400ms"), ("2500ms", "1450ms"))
+    ]
+    load = {"rate": 20, "keys": 40}
+    trial = {"policy": "abd", "nodes": 3, "duration": "4s", "workload": load, "faults": crashes}
+    assert measure(simulate(trial, 1))["divergence_final"] == 0
+
+
+def test_what_the_first_of_two_crashes_took_is_not_held_after_the_second() -> None:
+    """The write is confirmed before the journal has it; the second crash takes nothing more."""
+    steps = "1s write x = 1 at A\n1.01s crash-host A for 2s\n2s crash A for 2s\n9s read x at A"
+    told = {"policy": "mongodb", "nodes": 1, "settings": {"w": 1}, "steps": steps}
+    earlier = {**told, "steps": "100ms crash A for 100ms\n" + steps}  # its vote is in the journal
+    record = simulate(story_from_dict(earlier).scenario(), 0)
+    assert [op.result for op in record.history if op.f == "read"] == [None]
+    assert measure(record)["lost_writes"] == 1

@@ -1,0 +1,137 @@
+"""Changes of leader, and time without one."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import msgspec
+import pytest
+
+from capray.commands.reproduce import row_differences
+from capray.measures.inputs.phases import Calendar
+from capray.measures.measure import measure
+from capray.measures.service.leaders import leaderless, measure_leaders
+from capray.record.record import FaultWindow, Record
+from capray.scenario.partition_shapes import resolve
+from capray.scenario.scenario import from_dict
+from capray.simulation.trial import simulate
+from capray.simulation.windowed import simulate_in_windows
+from capray.sweep.results import digest
+
+S = 1_000_000
+
+
+def trial(
+    *roles: tuple[int, int, str], faults: tuple[FaultWindow, ...] = (), nodes: int = 5, **more: Any
+) -> Record:
+    """A trial of 100 s in which nothing was asked; times are in seconds."""
+    told = [(at * S, node, role) for at, node, role in roles]
+    return Record(
+        policy="x",
+        nodes=nodes,
+        seed=0,
+        scenario="",
+        history=[],
+        faults=list(faults),
+        versions=[],
+        placement={},
+        counters={},
+        end=100 * S,
+        roles=told,
+        **more,
+    )
+
+
+def cut(shape: str, at: int, until: int, leader: int = 0, nodes: int = 5) -> FaultWindow:
+    found = resolve(shape, nodes, leader)
+    return FaultWindow(
+        kind="partition", at=at * S, until=until * S, groups=found.groups, blocked=found.blocked
+    )
+
+
+def measured(record: Record) -> tuple[int, float, int, float]:
+    """Changes and seconds without a leader: in the whole trial, and during its faults."""
+    row = measure_leaders(record, Calendar(record.faults, record.nodes))
+    return (
+        row["leader_changes"],
+        row["no_leader_us"] / S,
+        row["leader_changes_during"],
+        row["no_leader_during_us"] / S,
+    )
+
+
+def test_the_first_leader_is_no_change_and_the_time_before_it_does_not_count() -> None:
+    assert measured(trial((3, 1, "leader"))) == (0, 0, 0, 0)
+
+
+def test_another_leader_and_the_same_one_again_are_changes() -> None:
+    told = ((1, 0, "leader"), (10, 0, "follower"), (12, 1, "leader"), (20, 1, "candidate"))
+    assert measured(trial(*told, (25, 1, "leader"), (30, 1, "leader"))) == (2, 7, 0, 0)
+
+
+def test_who_leads_a_minority_leads_nobody() -> None:
+    """It goes on believing that it leads, until another has been elected and the cut has healed."""
+    faults = (cut("leader-minority", 10, 40),)
+    told = ((1, 0, "leader"), (13, 3, "leader"), (41, 0, "follower"))
+    assert measured(trial(*told, faults=faults)) == (1, 3, 1, 3)
+    assert measured(trial((1, 0, "leader"), faults=(cut("majority", 10, 40),))) == (0, 0, 0, 0)
+
+
+def test_a_partial_cut_ends_a_reign_where_it_leaves_no_majority() -> None:
+    for shape, seconds in (("quorum-loss", 30), ("bridge-leader-end", 0), ("chain", 30)):
+        assert measured(trial((1, 0, "leader"), faults=(cut(shape, 10, 40),)))[1] == seconds
+    chain = cut("chain", 10, 40, nodes=3)
+    assert measured(trial((1, 0, "leader"), faults=(chain,), nodes=3))[1] == 0
+
+
+def test_a_dead_leader_leads_no_more_and_a_paused_one_does_when_it_goes_on() -> None:
+    crash = FaultWindow(kind="crash-process", at=10 * S, until=15 * S, nodes=(0,))
+    assert measured(trial((1, 0, "leader"), (17, 0, "leader"), faults=(crash,))) == (1, 7, 0, 5)
+    pause = FaultWindow(kind="pause", at=10 * S, until=15 * S, nodes=(0,))
+    assert measured(trial((1, 0, "leader"), faults=(pause,))) == (0, 5, 0, 5)
+    three = FaultWindow(kind="pause", at=10 * S, until=15 * S, nodes=(1, 2, 3))
+    assert measured(trial((1, 0, "leader"), faults=(three,))) == (0, 5, 0, 5)
+
+
+def test_a_flapping_cut_counts_while_it_cuts() -> None:
+    whole = [(0, 12 * S, 14 * S), (0, 16 * S, 18 * S)]
+    record = trial((1, 0, "leader"), faults=(cut("isolate-leader", 10, 18),), whole=whole)
+    assert list(leaderless(record)) == [(10 * S, 12 * S), (14 * S, 16 * S)]
+
+
+def test_without_any_leader_the_whole_trial_counts_and_without_leaders_nothing() -> None:
+    assert measured(trial())[:2] == (0, 100)
+    none = msgspec.structs.replace(trial(), roles=None)
+    assert set(measure_leaders(none, Calendar([], 5)).values()) == {None}
+
+
+@pytest.mark.parametrize("policy", ["etcd", "zookeeper", "omnipaxos", "redis", "rdbms"])
+def test_a_policy_with_leaders_has_them_measured(policy: str) -> None:
+    raw = {"policy": policy, "faults": [{"shape": "leader-minority", "at": "10s", "for": "25s"}]}
+    settings = {"down_after": "5s"} if policy == "redis" else {}
+    more = {"duration": "45s", "workload": {"rate": 1}, "settings": settings}
+    scenario = from_dict({**raw, **more})
+    record = simulate(scenario, 1)
+    row = measure(record)
+    elects = policy != "rdbms"
+    assert row["leader_changes_during"] == elects
+    assert 0.5 < row["no_leader_during_us"] / S < (20 if elects else 25.1)
+    if not elects:
+        assert row["no_leader_during_us"] == 25 * S
+    again = simulate_in_windows(scenario, 1)
+    assert (again.roles, again.whole) == (record.roles, record.whole)
+
+
+def test_a_policy_without_leaders_has_none() -> None:
+    row = measure(simulate(from_dict({"policy": "abd", "duration": "3s"}), 0))
+    assert row["leader_changes"] is None and row["no_leader_us"] is None
+
+
+def test_results_from_before_these_measures_stay_equal() -> None:
+    """Their columns are no part of a digest, and differ only where both sides have them."""
+    old = {"key": "a", "availability": 1.0}
+    new = {**old, "leader_changes": 1, "no_leader_during_us": 5}
+    assert digest([old]) == digest([new])
+    assert list(row_differences([old], [new])) == []
+    (line,) = row_differences([new], [{**new, "leader_changes": 2}])
+    assert (line["column"], line["there"], line["now"]) == ("leader_changes", 1, 2)

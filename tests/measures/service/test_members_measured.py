@@ -1,0 +1,86 @@
+"""How many failures a changing cluster could still take: the arithmetic that people ask about."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import pytest
+
+from capray.measures.measure import measure
+from capray.measures.service.membership import standings_of
+from capray.record.record import FaultWindow, MemberEvent, Record
+
+S = 1_000_000
+
+
+def record(faults: list[FaultWindow], *events: MemberEvent, nodes: int = 4) -> Record:
+    """A trial of 60 s whose first three nodes are members at first."""
+    plain: dict[str, Any] = {"policy": "etcd", "seed": 0, "scenario": "", "history": []}
+    first = MemberEvent(0, -1, "counts", (0, 1, 2))
+    return Record(
+        **plain,
+        nodes=nodes,
+        faults=faults,
+        versions=None,
+        placement={},
+        counters={},
+        end=60 * S,
+        members=[first, *events],
+    )
+
+
+def crash(node: int, at: int, until: int | None = None) -> FaultWindow:
+    end = None if until is None else until * S
+    return FaultWindow(kind="crash-process", at=at * S, until=end, nodes=(node,))
+
+
+def counts(at: int, node: int, *voters: int) -> MemberEvent:
+    return MemberEvent(at * S, node, "counts", voters)
+
+
+def add(node: int, at: int, note: str = "") -> FaultWindow:
+    return FaultWindow(kind="add", at=at * S, until=at * S, nodes=(node,), note=note)
+
+
+def test_two_of_four_one_more_and_it_stopped() -> None:
+    """One of three is dead, a fourth is added and runs 10 s later."""
+    seen = record([crash(2, 6), add(3, 10)], counts(10, 0, 0, 1, 2, 3), counts(20, 3, 0, 1, 2, 3))
+    told = [
+        (one.at // S, len(one.running), len(one.voters), one.spare) for one in standings_of(seen)
+    ]
+    assert told == [(0, 3, 3, 1), (6, 2, 3, 0), (10, 2, 4, -1), (20, 3, 4, 0)]
+    row = measure(seen)
+    assert (row["spare_members"], row["no_quorum_us"], row["newcomer_us"]) == (-1, 10 * S, 10 * S)
+
+
+def test_removed_first_it_could_always_take_what_it_could_before() -> None:
+    steps = [crash(2, 6), FaultWindow(kind="remove", at=9 * S, until=9 * S, nodes=(2,)), add(3, 10)]
+    seen = record(steps, counts(9, 0, 0, 1), counts(10, 0, 0, 1, 3), counts(11, 3, 0, 1, 3))
+    assert [one.spare for one in standings_of(seen)] == [1, 0, 0, 0, 1]
+    assert measure(seen)["no_quorum_us"] == 0
+
+
+def test_a_newcomer_that_reads_old_changes_sets_nobody_back() -> None:
+    steps = [FaultWindow(kind="remove", at=9 * S, until=9 * S, nodes=(2,)), add(3, 10)]
+    late = [counts(9, 1, 0, 1), counts(11, 3, 0, 1), counts(12, 3, 0, 1, 3)]
+    seen = record(steps, counts(9, 0, 0, 1), counts(10, 0, 0, 1, 3), *late)
+    assert [one.voters for one in standings_of(seen)] == [(0, 1, 2), (0, 1), (0, 1, 3), (0, 1, 3)]
+
+
+def test_a_refused_newcomer_is_waited_for_by_nobody() -> None:
+    row = measure(record([crash(2, 6), add(3, 10, "etcdserver: unhealthy cluster")]))
+    assert (row["spare_members"], row["newcomer_us"], row["newcomer_censored"]) == (0, None, None)
+
+
+@pytest.mark.parametrize("size", [0, 1000])
+def test_what_was_moved_is_counted(size: int) -> None:
+    moved = MemberEvent(11 * S, 3, "received", size=size)
+    row = measure(record([add(3, 10)], counts(10, 0, 0, 1, 2, 3), moved))
+    assert (row["moved_bytes"], row["newcomer_censored"]) == (size, True)
+
+
+def test_where_nobody_comes_or_goes_nothing_is_said() -> None:
+    still = record([crash(2, 6, 9)])
+    still.members = []
+    row = measure(still)
+    assert row["spare_members"] is row["no_quorum_us"] is row["moved_bytes"] is None

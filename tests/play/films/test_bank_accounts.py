@@ -1,0 +1,120 @@
+"""Transactions as people see them: a story's lines, its film, the terminal, `capray choose`."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+from hypothesis import given
+from hypothesis import strategies as st
+
+from capray.choose.question import Question, settings_of
+from capray.commands.support.narrate_story import tell
+from capray.measures.measure import measure
+from capray.play.films.build_stage import stage_of_raw
+from capray.play.films.film import Film
+from capray.play.site.incidents import file_of
+from capray.play.site.story_page import story_page
+from capray.play.site.story_presentation import telling_of
+from capray.report.prose.trial import in_words, trial_of
+from capray.scenario.stories.steps import read_step, step_line
+from capray.scenario.stories.story import read_story
+from capray.scenario.toml_format import read_toml
+from capray.scenario.transactions import with_settings
+from capray.simulation.trial import simulate
+
+S = 1_000_000
+ROWS = st.lists(st.sampled_from(["a", "to", "shop", "and", "x<y>"]), min_size=2, max_size=4)
+
+
+def film(name: str) -> Film:
+    shown = stage_of_raw(read_toml(file_of(name))).show()
+    return shown.stores[0]["film"]  # type: ignore[no-any-return]
+
+
+@given(ROWS, st.integers(1, 999), st.sampled_from(["", " at B"]))
+def test_a_step_is_read_as_it_was_written(rows: list[str], amount: int, place: str) -> None:
+    for said, named in (
+        (f"pays {amount} from {rows[0]} to {rows[1]}", rows[:2]),
+        (f"leaves if {rows[0]} stays", ["ann", rows[0]]),
+        (f"checks {', '.join(rows[:-1])} and {rows[-1]}", rows),
+    ):
+        step = read_step(f"1s ann {said}{place}")
+        assert step.key.split(",") == named and read_step(step_line(step)) == step
+
+
+@pytest.mark.parametrize(
+    ("name", "answers", "verdict"),
+    [
+        (
+            "from-nothing",
+            ["paid", "paid, too", "joint 20, shop 80, inn 80"],
+            "money worth 80 came from nothing",
+        ),
+        ("nobody-on-call", ["left", "left, too", "ann 0, bob 0"], "nobody was on call"),
+        ("was-i-charged", ["paid twice", "ann 40, shop 60"], "1 payment was made twice"),
+        (
+            "two-orders",
+            ["paid", "paid", "north 10, south 0", "north 0, south 20"],
+            "readers saw two changes in opposite orders",
+        ),
+    ],
+)
+def test_a_story_says_what_each_was_told(name: str, answers: list[str], verdict: str) -> None:
+    story = read_story(file_of(f"money-{name}"))
+    record = simulate(story.scenario(), story.seed)
+    told = tell(story, record, measure(record))
+    assert [line.answer for line in told.lines if line.kind == "request"] == answers
+    assert told.verdict.endswith(f"No: {verdict}") and verdict in in_words(trial_of(record))
+
+
+def test_the_sum_is_wrong_from_the_second_commit_on() -> None:
+    bank = film("money-from-nothing").bank
+    assert bank is not None and bank.rows == ["joint", "shop", "inn"]
+    assert [bank.sheet(0, at * S // 2)[3:] for at in (7, 9)] == [("100", False), ("180", True)]
+
+
+def test_the_padlock_of_who_is_gone_stays() -> None:
+    bank = film("money-silent-till").bank
+    assert bank is not None
+    assert [bank.sheet(0, at * S).holders for at in (100, 114)] == [["ann", "ann", "bob"], [""] * 3]
+
+
+def test_a_rows_name_stays_text(tmp_path: Path) -> None:
+    file = tmp_path / "own.toml"
+    file.write_text('policy = "rdbms"\nnodes = 1\nsteps = "1s ann pays 1 from <i>a to b"')
+    page = story_page(telling_of(file))
+    assert "&lt;i&gt;a" in page and "<i>a" not in page
+
+
+def test_choose_moves_the_level_and_how_the_application_is_written() -> None:
+    raw = with_settings({"nodes": 2}, {"transactions.work": "transfers"})
+    tried = settings_of(Question(("rdbms",), raw))
+    assert len(tried) == 18 and len(tried[0].scenario.visitors) == 4
+    last = tried[-1].scenario
+    assert (last.settings["isolation"], last.transactions["style"]) == (
+        "serializable",
+        "for_update",
+    )
+
+
+RENT = {"policy": "rdbms", "nodes": 1, "steps": "1s ann pays 80 from joint to shop"}
+LOCKED = {"locked": {"transactions": {"style": "for_update"}}}
+
+
+def test_columns_are_titled_by_what_their_applications_do_otherwise() -> None:
+    def titles(**more: object) -> list[str]:
+        return [one.title for one in stage_of_raw({**RENT, "variants": LOCKED | more}).stores]
+
+    styles = ("read_then_write", "for_update")
+    assert titles() == [f"A single server with style {style}" for style in styles]
+    strict = titles(strict={"settings": {"isolation": "serializable"}})
+    assert strict == ["A single server", "locked", "strict"]
+
+
+def test_play_sets_what_the_application_does() -> None:
+    given = ["transactions.think=2s", "1.transactions.style=in_place"]
+    stores = stage_of_raw({**RENT, "variants": LOCKED}, settings=given).stores
+    assert [one.story.scenario().transactions for one in stores] == [
+        {"think": "2s", "style": style} for style in ("in_place", "for_update")
+    ]

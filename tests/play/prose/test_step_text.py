@@ -1,0 +1,50 @@
+"""What a page says of steps whose author has not remarked on them."""
+
+from pathlib import Path
+
+import pytest
+
+from capray.play.films.build_stage import stage_of, stage_of_raw
+from capray.play.prose.step_text import ASKS, DOES, sentence
+from capray.scenario.stories.steps import FORMS, read_step
+from capray.scenario.toml_format import read_toml
+
+INCIDENTS = Path(__file__).parents[3] / "experiments" / "incidents"
+
+
+@pytest.mark.parametrize(
+    ("line", "said"),
+    [
+        ("1s write x = 1 at A", "Somebody writes x = 1 at A."),
+        ("1s ann writes x = 2 if 1", "Ann writes x = 2, if it is 1."),
+        ("1s read x at leader with ONE", "Somebody reads x at the leader with ONE."),
+        ("1s cut A|rest", "The network breaks: A cannot reach the others."),
+        ("1s cut A,B|C", "The network breaks: C cannot reach the others."),
+        ("1s cut A,B|C,D,E", "The network breaks: A and B cannot reach the others."),
+        ("1s cut A|B", "The network breaks: A and B do not reach each other."),
+        ("1s cut isolate-leader", "The network breaks: The leader reaches nobody."),
+        ("1s cut A|B|C", "The network breaks: 3 parts do not reach each other."),
+        ("1s skew B by -5s", "The clock of B jumps back by 5s."),
+        ("1s slow A by 50", "A becomes 50 times as slow."),
+    ],
+)
+def test_a_step_is_a_sentence(line, said):
+    assert sentence(read_step(line)) == said
+
+
+def test_every_kind_of_step_has_one():
+    assert set(FORMS) == {*DOES, *ASKS, "cut", "skew"}
+
+
+def test_stores_that_differ_in_one_setting_are_called_by_it():
+    raw = read_toml(INCIDENTS / "etcd-stale-read.toml")
+    assert [store.title for store in stage_of_raw(raw).stores] == [
+        "etcd with read consistency serializable",
+        "etcd with read consistency linearizable",
+    ]
+    named = stage_of(INCIDENTS / "etcd-stale-read.toml", [], [], {})
+    assert [store.title for store in named.stores] == ["Any machine may answer", "Most must agree"]
+    assert [store.title for store in stage_of(None, [], [], {}).stores] == [
+        "Cassandra, 2 machines must agree",
+        "Cassandra, one machine may answer",
+    ]

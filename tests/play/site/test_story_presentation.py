@@ -1,0 +1,111 @@
+"""A story as rows of steps and columns of databases, and its picture to share."""
+
+from __future__ import annotations
+
+import re
+from pathlib import Path
+from xml.etree import ElementTree
+
+import pytest
+
+from capray.errors import InputError
+from capray.play.site.incidents import chapters, file_of, incidents, story_file
+from capray.play.site.key_moments import films_of, moments_of
+from capray.play.site.machines_svg import machines_svg
+from capray.play.site.share_card import card, three
+from capray.play.site.story_page import story_page
+from capray.play.site.story_presentation import Telling, telling_of
+from capray.report.figures.files import AS_IT_IS, _for_kaleido
+from capray.scenario.toml_format import read_toml
+from capray.theme import Cast
+
+
+@pytest.fixture(scope="module")
+def lost() -> Telling:
+    return telling_of(file_of("postgres-failover-in-43s"))
+
+
+@pytest.fixture(scope="module")
+def lock() -> Telling:
+    return telling_of(file_of("lock-holder-stands-still"))
+
+
+def told(story: Telling) -> list[tuple[str, ...]]:
+    """What happened, and what each database's people were told."""
+    return [
+        (f"{one.broke} {one.says}".strip(), *(cell.told for cell in one.cells))
+        for one in moments_of(story.sides[0].shown)
+    ]
+
+
+def test_each_step_says_what_people_were_told_and_between_them_who_takes_over(
+    lost: Telling,
+) -> None:
+    assert told(lost) == [
+        ("Somebody writes x = 1 at East.", "ok", "ok"),
+        ("The network breaks. East cannot reach the others.", "", ""),
+        ("Somebody writes x = 2 at East.", "ok, but lost", "no answer"),
+        ("West takes over.", "East and West both lead", "East and West both lead"),
+        ("Somebody reads x at West.", "1, out of date", "1"),
+        ("The network works again.", "2 is gone", "all copies say 1"),
+        ("Somebody reads x at West.", "1, out of date", "1"),
+    ]
+
+
+def test_a_lock_that_two_have_is_the_moment_that_decides(lock: Telling) -> None:
+    words = {what: cells for what, *cells in told(lock)}
+    assert words["Bob gets the lock seat."] == ["ann and bob both have it"] * 2
+    assert words["Ann wakes up."] == ["bob has it"] * 2
+    assert "One at a time?" in story_page(lock) and "No: two had the lock for 1" in story_page(lock)
+
+
+def test_the_page_ends_with_the_answer_for_each_database(lost: Telling) -> None:
+    page = story_page(lost)
+    ends = re.findall(r'class="end \w*" data-name="([^"]+)">([^<]+)', page)
+    assert ends == [
+        ("Does not wait for a copy", "No: 1 write was lost"),
+        ("Waits for a copy", "Yes"),
+    ]
+    assert "default-src 'none'" in page and "http" not in page.replace("http-equiv", "")
+
+
+def test_the_card_shows_what_went_wrong_what_came_of_it_and_the_end(lost: Telling) -> None:
+    chosen = [one.says for one in three(moments_of(lost.sides[0].shown))]
+    assert chosen[0] == "Somebody writes x = 2 at East." and len(chosen) == 3
+    svg = ElementTree.fromstring(card(lost))
+    assert svg.attrib["viewBox"] == "0 0 1200 630"
+    assert "A write that was answered ok never came back." in card(lost)
+    options = _for_kaleido(card(lost), Path("card.png"), AS_IT_IS)["opts"]
+    assert (options["width"], options["height"], options["scale"]) == (1200, 630, 1.0)
+
+
+def test_a_single_link_is_drawn_as_one_and_the_picture_begins_with_it() -> None:
+    story = telling_of(file_of("etcd-one-link"))
+    first = three(moments_of(story.sides[0].shown))[0]
+    assert first.says == "A and C do not reach each other."
+    drawn = machines_svg(films_of(story.sides[0].shown)[0], "x", first.cells[0].at, Cast())
+    assert re.findall(r'<path d="([^"]+)"', drawn) == ["M29 7V1.5H129V7"]  # from A over B to C
+
+
+def test_a_users_text_stays_text(tmp_path: Path) -> None:
+    file = tmp_path / "mine.toml"
+    text = file_of("etcd-stale-read").read_text(encoding="utf-8")
+    file.write_text(re.sub('story = ".*"', 'story = "<b>mine</b> & yours"', text), encoding="utf-8")
+    for drawn in (story_page(telling_of(file)), card(telling_of(file))):
+        assert "&lt;b&gt;mine&lt;/b&gt; &amp; yours" in drawn and "<b>mine" not in drawn
+
+
+def test_every_incident_stands_in_the_gallery_once_with_a_name_for_each_variant() -> None:
+    files = {path.stem for path in file_of("x").parent.glob("*.toml")}
+    assert files == incidents().keys()
+    assert sum(len(chapter.incidents) for chapter in chapters()) == len(files)
+    for name, one in incidents().items():
+        assert len(one.columns) == 1 + len(read_toml(file_of(name)).get("variants", {})), name
+        assert len(one.line) <= 80 and len(one.title) <= 40, name
+
+
+def test_an_incident_is_found_by_its_name() -> None:
+    assert story_file(Path("redis-short-outage")) == file_of("redis-short-outage")
+    assert story_file(Path("mine.toml")) == Path("mine.toml")
+    with pytest.raises(InputError, match="redis-short-outage"):
+        story_file(Path("redis-short-outag"))

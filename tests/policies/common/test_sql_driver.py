@@ -1,0 +1,37 @@
+"""One person who asks once, beside an application's pool (PostgreSQL manual 34.1.1.3, 34.1.2)."""
+
+from capray import Cluster
+from capray.measures.story_expectations import answered, judge_answer
+from capray.policies.common.sql_driver import EXPIRED
+from capray.scenario.stories.story import story_from_dict
+from capray.simulation.trial import simulate
+
+
+def history(steps: str, **more):
+    story = story_from_dict({"policy": "patroni", "nodes": 5, "steps": steps, **more})
+    return sorted(simulate(story.scenario(), 0).history, key=lambda op: op.invoke)
+
+
+def test_a_step_passes_two_silent_hosts_within_its_deadline():
+    (write,) = history("3s cut A,B|C,D,E\n60s write x = 1 at E")
+    assert write.type == "ok" and 750_000 < write.complete - write.invoke < 800_000
+
+
+def test_with_time_to_spare_each_host_has_the_whole_connect_timeout():
+    (write,) = history("3s cut A,B|C,D,E\n60s write x = 1 at E", workload={"deadline": "9s"})
+    assert write.type == "ok" and 1_800_000 < write.complete - write.invoke < 1_850_000
+
+
+def test_a_step_that_finds_no_host_was_never_sent_and_leaves_no_connection_to_the_next():
+    steps = "1s write x = 1 at E\n3s cut E|rest\n4s write x = 2 at E\n6s heal\n20s read x at E"
+    first, second, read = history(steps)
+    assert (first.type, second.type, second.error, read.result) == ("ok", "fail", EXPIRED, 1)
+    assert all(judge_answer(word, second).holds for word in ("refused", "no answer", "not ok"))
+    assert not judge_answer("ok", second).holds and answered(second) == "no answer"
+
+
+def test_a_request_by_hand_is_such_a_step():
+    with Cluster("patroni", nodes=3, engine="local") as cluster:
+        cluster.partition("0|1,2")
+        cluster.advance("60s")
+        assert cluster.write(2, "x", 7).type == "ok"

@@ -1,0 +1,55 @@
+"""Redis servers are added and taken away, and what Sentinels remember of them."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import pytest
+
+from capray.measures.measure import measure
+from capray.record.record import Record
+from capray.scenario.stories.story import story_from_dict
+from capray.simulation.trial import simulate
+
+S = 1_000_000
+
+
+def trial(*steps: str, nodes: int = 5, **settings: Any) -> Record:
+    """Clients at every node; node A is the primary."""
+    load = {"rate": 3, "keys": 3}
+    given = {"down_after": "5s", "quorum": 2, "failover_timeout": "20s", **settings}
+    plain = {"duration": "40s", "quiet": "1s", "workload": load, "settings": given}
+    story = story_from_dict({"policy": "redis", "nodes": nodes, "steps": list(steps), **plain})
+    return simulate(story.scenario(), 1)
+
+
+def primaries(record: Record) -> list[int]:
+    return [node for _, node, role in record.roles or () if role == "leader"]
+
+
+@pytest.mark.parametrize("reset", [False, True])
+def test_sentinels_never_forget_who_was_taken_away(reset: bool) -> None:
+    """ "Sentinels never forget already seen Sentinels ... since we don't want to dynamically change the
+    majority needed to authorize a failover": of five, two were taken away; the primary dies, and
+    two living Sentinels are no majority of five. After SENTINEL RESET they are one of three."""
+    steps = ("6s remove C", "7s remove D", "20s crash A")
+    record = trial(*steps, reset_sentinels=reset)
+    assert (len(primaries(record)) == 2) == reset
+
+
+def test_a_newcomer_is_known_by_its_first_hello_and_can_be_promoted() -> None:
+    record = trial("6s add D", "10s crash B", "20s crash A", nodes=4, reset_sentinels=True)
+    met = [one for one in record.members if one.what == "counts" and one.node == 0]
+    assert met[0].voters == (0, 1, 2, 3) and met[0].at < 9 * S
+    assert len(primaries(record)) == 1, "two of four are no majority"
+    record = trial("6s add D", "20s crash A", nodes=4)
+    assert len(primaries(record)) == 2
+
+
+def test_a_primary_that_comes_back_empty_empties_its_replicas() -> None:
+    """Redis replication, "Safety of replication when master has persistence turned off": "nodes B and C
+    will replicate from node A, which is empty, so they'll effectively destroy their copy of the data".
+    """
+    record = trial("10s wipe A", nodes=3)
+    row = measure(record)
+    assert primaries(record) == [0, 0] and row["lost_writes"] == row["forgotten_writes"] > 0

@@ -1,0 +1,102 @@
+"""What a replica says that it is doing: for every policy, from its real state."""
+
+from __future__ import annotations
+
+import re
+
+import pytest
+
+from capray.engines.interactive_cluster import Cluster, InProcess
+from capray.policies import POLICIES
+from capray.replica import Doing, Replica, Stream
+
+# policy: what node 0 says while all is well; cut off from 1 and 2, while its client's write waits;
+# and after 40 s of that
+SAID = {
+    "rdbms": ("is the one server, and answers alone",) * 3,
+    "zookeeper": (
+        "follows {2}, and answers reads from its own copy",
+        "has passed a request on to {2}, which asks 2 of 3 nodes",
+        "has no leader, and refuses its clients: 2 of 3 nodes must agree on one, 1 did",
+    ),
+    "etcd": (
+        "follows {1}",
+        "has asked {1}, and waits",
+        "wants to lead: 2 of 3 nodes must vote for it, 1 did",
+    ),
+    "dynamo": (
+        "answers a write when 2 nodes have it, a read from 2",
+        "reads x: 2 nodes must answer, 1 did",  # for the context of the write
+        "answers a write when 2 nodes have it, a read from 2",
+    ),
+    "crdt": ("answers alone, and tells the others by and by",) * 3,
+    "redis": ("is primary: answers alone, and copies later",) * 3,
+    "cassandra": (
+        "answers a write when 1 of 3 nodes has it, a read from 1",
+        "answers a write when 1 of 3 nodes has it, a read from 1",
+        "answers a write when 1 of 3 nodes has it, a read from 1; keeps what {1} and {2} missed",
+    ),
+    "write-all": (
+        "answers reads alone; a write needs all 3 nodes",
+        "writes x: all 3 nodes must agree, 1 did",
+        "answers reads alone; a write needs all 3 nodes",
+    ),
+    "postgres": ("is the primary: answers writes and reads",) * 3,
+    "patroni": (
+        "is the primary: has the leader key",
+        "is the primary: has the leader key",
+        "steps down: waits until its standbys have all of its log",
+    ),
+    "abd": (
+        "answers when 2 of 3 nodes have answered it",
+        "writes x: 2 of 3 nodes must say what they hold, 1 did",
+        "writes x: 2 of 3 nodes must say what they hold, 1 did",
+    ),
+    "kafka": ("leads x", "leads x: waits for {1} and {2}", "leads x: waits for {1} and {2}"),
+    "mongodb": (
+        "leads: a write needs 2 machines",
+        "leads: 2 must have the write",
+        "has no leader: one needs 2 votes",
+    ),
+    "omnipaxos": ("follows {2}", "has asked {2}, and waits", "has asked {2}, and waits"),
+}
+
+
+def doing(cluster: Cluster, node: int) -> Doing:
+    """What a node says now."""
+    assert isinstance(cluster.engine, InProcess)
+    said = cluster.engine.trial.nodes[node].replica.doing()
+    assert said is not None
+    return said
+
+
+@pytest.mark.parametrize("policy", list(POLICIES))
+def test_every_policy_says_what_it_is_doing(policy: str) -> None:
+    cluster = Cluster(policy, nodes=3, deadline="100ms")
+    cluster.advance("1s")
+    cluster.write(0, "x", 1)
+    cluster.advance("1s")
+    seen = [doing(cluster, 0)]
+    cluster.partition("0|1,2")
+    cluster.write(0, "x", 2)
+    seen.append(doing(cluster, 0))
+    cluster.advance("40s")
+    seen.append(doing(cluster, 0))
+    assert tuple(one.says for one in seen) == SAID[policy]
+    for node in range(3):
+        said = doing(cluster, node)
+        named = {int(number) for number in re.findall(r"\{(\d+)\}", said.says)}
+        assert named | {*said.awaits, *(said.alive or ())} <= {0, 1, 2}
+        assert node not in said.awaits and (said.alive is None or node in said.alive)
+
+
+def test_who_is_alive_is_what_the_node_thinks() -> None:
+    cluster = Cluster("cassandra", nodes=3)
+    cluster.advance("5s").partition("0|1,2")
+    assert doing(cluster, 0).alive == (0, 1, 2)  # nobody has told it
+    cluster.advance("40s")
+    assert [doing(cluster, node).alive for node in range(3)] == [(0,), (1, 2), (1, 2)]
+
+
+def test_a_policy_need_not_say_anything() -> None:
+    assert Replica(0, 1, None, Stream(0, "replica")).doing() is None

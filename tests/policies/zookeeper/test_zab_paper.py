@@ -1,0 +1,400 @@
+"""Zab (Junqueira, Reed and Serafini, DSN 2011, section IV) step by step, in our words, and
+sentences of ZooKeeper 3.8's Internals, Administrator's and Programmer's Guide and source, quoted,
+where tests/policies/zookeeper/test_policy_zookeeper.py does not hold them."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import pytest
+from test_policy_zookeeper import SECOND, alone, ensemble, history, taken
+
+from capray.policies.zookeeper.replica import ZooKeeper
+from capray.policies.zookeeper.settings import ZooKeeperSettings
+from capray.policies.zookeeper.zab_messages import (
+    CREATE_SESSION,
+    FOLLOWING,
+    LEADING,
+    LOOKING,
+    SET,
+    Ack,
+    AckEpoch,
+    Commit,
+    Diff,
+    FollowerInfo,
+    Forward,
+    LeaderInfo,
+    NewLeader,
+    NotLeading,
+    Proposal,
+    UpToDate,
+    epoch_of,
+    make_zxid,
+)
+from capray.replica import SEND, SET_TIMER
+
+
+def said(server: ZooKeeper, kind: type[Any] | tuple[type[Any], ...]) -> list[tuple[int, Any]]:
+    """The messages of one kind, or of several, that it has sent since it was last asked, and to
+    whom."""
+    return [
+        (effect[1], effect[2])
+        for effect in taken(server)
+        if effect[0] == SEND and isinstance(effect[2], kind)
+    ]
+
+
+def leading(nodes: int = 5) -> ZooKeeper:
+    """Node 0, elected, whose followers 1 and 2 have acknowledged epoch 1; nobody has acknowledged
+    NEWLEADER."""
+    server = alone(nodes)
+    server.on_start()
+    server.elected(0)
+    for src in (1, 2):
+        server.on_message(src, FollowerInfo(0))
+    for src in (1, 2):
+        server.on_message(src, AckEpoch(1, 0, 0))
+    return server
+
+
+def broadcasting(nodes: int = 5) -> ZooKeeper:
+    """The same, when a quorum is in step; the tests' client has session 1."""
+    server = leading(nodes)
+    for src in (0, 1, 2):
+        server.on_message(src, Ack(make_zxid(1)))
+    server.on_message(1, Forward(1, CREATE_SESSION, "", None, 0))
+    for src in (0, 1, 2):
+        server.on_message(src, Ack(make_zxid(1, 1)))
+    taken(server)
+    return server
+
+
+def following() -> ZooKeeper:
+    """Node 0, which serves as a follower of node 1 in epoch 1, with three proposals that are not
+    committed."""
+    server = alone(3)
+    server.on_start()
+    server.elected(1)
+    server.on_message(1, LeaderInfo(1))
+    server.on_message(1, Diff(1, ()))
+    server.on_message(1, NewLeader(1))
+    server.on_message(1, UpToDate(1))
+    for proposal in history((1, 1), (1, 2), (1, 3)):
+        server.on_message(1, proposal)
+    return server
+
+
+def write(server: ZooKeeper, src: int, value: str) -> None:
+    server.on_message(src, Forward(7, SET, "x", value, make_zxid(1, 1)))
+
+
+# ---- phase 1: discovery --------------------------------------------------------------------------
+@pytest.mark.parametrize(
+    ("accepted", "epoch", "answer"), [(3, 5, (4, 5)), (5, 5, (-1, 5)), (6, 5, None)]
+)
+def test_a_follower_accepts_an_epoch_that_is_not_older_than_one_it_has_accepted(
+    accepted: int, epoch: int, answer: tuple[int, int] | None
+) -> None:
+    """Phase 1, follower: it acknowledges NEWEPOCH(e') where f.p < e', and makes f.p e'.
+    Learner.registerWithLeader: an equal one is acknowledged with -1: "since we have already acked
+    an epoch equal to the leaders, we cannot ack again"; an older one: "Leaders epoch, " ... " is
+    less than accepted epoch, "."""
+    server = alone(3)
+    server.on_start()
+    server.accepted, server.current = accepted, 4
+    server.elected(1)
+    server.on_message(1, LeaderInfo(epoch))
+    acks = [(message.current, server.accepted) for _, message in said(server, AckEpoch)]
+    assert acks == ([] if answer is None else [answer])
+    assert server.state == (LOOKING if answer is None else FOLLOWING)
+
+
+# ---- phase 2: synchronisation --------------------------------------------------------------------
+def test_a_leader_becomes_active_when_a_quorum_is_in_step() -> None:
+    """Internals, "Guarantees, Properties, and Definitions": "A leader becomes active only when a
+    quorum of followers (The leader counts as a follower as well. You can always vote for yourself )
+    has synced up with the leader"."""
+    server = leading(5)
+    taken(server)
+    for src in (0, 1, 1):  # its own; one follower's, twice
+        server.on_message(src, Ack(make_zxid(1)))
+    assert not server.serving and said(server, UpToDate) == []
+    server.on_message(2, Ack(make_zxid(1)))
+    assert server.serving and [to for to, _ in said(server, UpToDate)] == [1, 2]
+
+
+def test_a_follower_that_comes_before_its_leaders_port_is_open_tries_again() -> None:
+    """Learner.connectToLeader: "Unexpected exception, tries={}, ... connecting to {}", again after
+    leaderConnectDelayDuringRetryMs, 100. So did the followers of 9 of 15 elections of real servers
+    3.8.0: those that came within 6 ms of their leader's."""
+    server = alone(3, leader_port_us=7_000)
+    server.on_start()
+    server.elected(0)
+    server.on_message(1, FollowerInfo(0))
+    assert (
+        [to for to, _ in said(server, NotLeading)] == [1]
+        and server.leader is not None
+        and server.leader.epoch == 1
+    )
+    server.now += 7_000
+    server.on_message(1, FollowerInfo(0))
+    assert [to for to, _ in said(server, LeaderInfo)] == [1]
+    follower = alone(3, node=1)
+    follower.on_start()
+    follower.elected(0)
+    taken(follower)
+    follower.on_message(0, NotLeading())
+    assert follower.learner is not None
+    assert (SET_TIMER, (follower.learner.register,), 100_000) in taken(follower)
+
+
+def test_a_leader_without_a_quorum_in_step_gives_up_after_init_limit() -> None:
+    """Administrator's Guide, initLimit: "Amount of time, in ticks (see tickTime), to allow
+    followers to connect and sync to a leader." (Three real servers 3.8.0 of which one followed
+    another leader stood still for just those 20 s.)"""
+    server = leading(5)
+    assert server.leader is not None
+    limit = (SET_TIMER, (server.leader.on_init_limit,))
+    assert [effect[2] for effect in taken(server) if effect[:2] == limit][-1] == 10 * 2 * SECOND
+    server.on_message(0, Ack(make_zxid(1)))
+    server.leader.on_init_limit()
+    assert server.state == LOOKING and server.leader is None
+
+
+def test_a_follower_that_is_not_in_step_within_init_limit_looks_for_another_leader() -> None:
+    server = alone(3)
+    server.on_start()
+    server.elected(1)
+    assert server.learner is not None
+    assert (SET_TIMER, (server.learner.on_timer,), 10 * 2 * SECOND) in taken(server)
+    server.on_message(1, LeaderInfo(1))
+    server.now += 20 * SECOND
+    server.learner.on_timer()
+    assert server.state == LOOKING and server.learner is None
+
+
+def test_a_new_leaders_history_is_acknowledged_when_it_is_on_disk() -> None:
+    """Phase 2, follower: where f.p = e' it sets f.a to e' and accepts the leader's history, in one
+    step, and acknowledges NEWLEADER(e', I_e')."""
+    server = alone(3)
+    server.on_start()
+    server.elected(1)
+    server.on_message(1, LeaderInfo(2))
+    server.on_message(1, Diff(2, tuple(history((1, 1), (1, 2)))))
+    taken(server)
+    server.on_message(1, NewLeader(3))  # of another epoch
+    assert taken(server) == [] and server.current == 0
+    server.on_message(1, NewLeader(2))
+    kinds = [(effect[0], effect[1]) for effect in taken(server)]
+    assert server.current == 2 and kinds.index((4, ("current", 2))) < kinds.index((SEND, 1))
+    assert server.db.done == 0 and not server.serving  # committed with UPTODATE
+
+
+def test_a_late_learner_is_sent_what_is_outstanding_before_new_leader() -> None:
+    """LearnerHandler.syncFollower ends with startForwarding, "Queue up any outstanding requests
+    enabling the receipt of new requests"; then NEWLEADER is queued."""
+    server = broadcasting()
+    write(server, 1, "a")
+    taken(server)
+    for message in (FollowerInfo(1), AckEpoch(1, -1, make_zxid(1, 1))):
+        server.on_message(3, message)
+    told = [message for to, message in said(server, (Diff, Proposal, NewLeader)) if to == 3]
+    assert [type(message) for message in told] == [Diff, Proposal, NewLeader] and told[
+        1
+    ].value == "a"
+
+
+def in_step(**settings: Any) -> ZooKeeper:
+    """Node 0, which has acknowledged the NEWLEADER of node 1 with one proposal that was
+    outstanding."""
+    server = alone(3, **settings)
+    server.on_start()
+    server.elected(1)
+    for message in (LeaderInfo(1), Diff(1, tuple(history((1, 1)))), *history((1, 2)), NewLeader(1)):
+        server.on_message(1, message)
+    return server
+
+
+def test_what_is_outstanding_is_logged_with_new_leader_and_committed_later() -> None:
+    """ZOOKEEPER-3911: "make sure sync the uncommitted logs before commit them (ACK NEWLEADER)";
+    from then on the socket times out after syncLimit."""
+    server = in_step()
+    assert [message.zxid for _, message in said(server, Ack)] == [make_zxid(1), make_zxid(1, 2)]
+    assert server.learner is not None and server.learner.socket.limit_us == 5 * 2 * SECOND
+    server.on_message(1, UpToDate(1))
+    assert (server.db.done, len(server.db.log)) == (1, 2)
+    server.on_message(1, Commit(make_zxid(1, 2)))
+    assert server.db.done == 2
+
+
+@pytest.mark.parametrize(
+    ("fails", "next_comes", "joins"),
+    [(True, False, False), (True, True, True), (False, False, True)],
+)
+def test_a_learner_fails_on_a_commit_before_up_to_date(
+    fails: bool, next_comes: bool, joins: bool
+) -> None:
+    """ZOOKEEPER-4394, pull request 2152: "NullPointerException when follower receives COMMIT after
+    replying NEWLEADER ack in syncWithLeader() ... if the corresponding PROPOSAL has been processed
+    and removed from the packetsNotCommitted during the follower process NEWLEADER". (Own runs of
+    3.8.0: 7 of some 60 learners that joined; they were back 20 to 300 ms later.)"""
+    server = in_step(fails_on_early_commit=fails)
+    if next_comes:
+        server.on_message(1, *history((1, 3)))
+    server.on_message(1, Commit(make_zxid(1, 2)))
+    server.on_message(1, UpToDate(1))
+    assert server.serving is joins and server.state == (FOLLOWING if joins else LOOKING)
+    assert server.db.done == (2 if joins else 0)
+
+
+# ---- phase 3: broadcast --------------------------------------------------------------------------
+def test_a_leader_proposes_in_increasing_order_of_zxid_in_its_epoch_to_all_followers() -> None:
+    """Phase 3, leader: it proposes to all its followers in increasing order of zxid, and the epoch
+    of each zxid is its own; Internals: "The zxid has two parts: the epoch and a counter"."""
+    server = broadcasting()
+    for i in range(3):
+        write(server, 1 + i % 2, f"v{i}")
+    proposed = said(server, Proposal)
+    assert [(to, message.zxid, message.value) for to, message in proposed] == [
+        (to, make_zxid(1, 2 + i), f"v{i}") for i in range(3) for to in (1, 2)
+    ]
+    assert {epoch_of(message.zxid) for _, message in proposed} == {1}
+
+
+def test_a_proposal_is_committed_when_a_quorum_has_it_and_all_before_it() -> None:
+    """Phase 3, leader: when a quorum of followers has acknowledged a proposal, it sends COMMIT to
+    all; Leader.tryToCommit: "make sure that ops are committed in order"; Internals: "COMMITs are
+    processed in order"."""
+    server = broadcasting()
+    write(server, 1, "a")
+    write(server, 1, "b")
+    for src, counter in ((0, 2), (0, 3), (1, 3), (2, 3)):
+        server.on_message(src, Ack(make_zxid(1, counter)))
+    for _ in range(3):  # one server's acknowledgements count once
+        server.on_message(1, Ack(make_zxid(1, 2)))
+    assert said(server, Commit) == [] and server.peek("x") is None
+    server.on_message(2, Ack(make_zxid(1, 2)))
+    assert [(to, message.zxid) for to, message in said(server, Commit)] == [
+        (to, make_zxid(1, counter)) for counter in (2, 3) for to in (1, 2)
+    ]
+    assert server.peek("x") == "b"
+
+
+def test_an_acknowledgement_from_no_follower_of_its_own_counts_for_nothing() -> None:
+    server = broadcasting()
+    write(server, 1, "a")
+    for src in (0, 1):
+        server.on_message(src, Ack(make_zxid(1, 2)))
+    server.on_message(3, Ack(make_zxid(1, 2)))  # it has not joined
+    assert said(server, Commit) == []
+
+
+def test_a_follower_acknowledges_what_it_has_logged_and_commits_in_order() -> None:
+    """Phase 3, follower: it accepts proposals in the order in which they come, and commits one when
+    COMMIT has come and all before it are committed. FollowerZooKeeperServer.commit: "Committing
+    zxid 0x" ... " but next pending txn 0x" ends the process; ours looks for a leader anew."""
+    server = following()
+    assert [message.zxid for _, message in said(server, Ack)] == [
+        make_zxid(1),
+        *(make_zxid(1, counter) for counter in (1, 2, 3)),
+    ]
+    server.on_message(1, Commit(make_zxid(1, 1)))
+    assert server.peek("k") == "1.1" and server.state == FOLLOWING
+    server.on_message(1, Commit(make_zxid(1, 3)))
+    assert server.peek("k") == "1.1" and server.state == LOOKING
+
+
+def test_a_follower_takes_proposals_of_its_leader_alone() -> None:
+    """Phase 3, follower: it accepts proposals from its leader: what another server sends is not
+    taken."""
+    server = following()
+    server.on_message(2, history((1, 4))[0])
+    server.on_message(2, Commit(make_zxid(1, 1)))
+    assert server.db.last_zxid() == make_zxid(1, 3) and server.peek("k") is None
+
+
+# ---- guarantees ----------------------------------------------------------------------------------
+def test_updates_of_a_client_are_applied_in_the_order_in_which_they_were_sent() -> None:
+    """Programmer's Guide, Sequential Consistency: "Updates from a client will be applied in the
+    order that they were sent."
+    """
+    link = ensemble(3)
+    asked = [link.request(0, "write", "x", i) for i in range(12)]
+    link.run_for(SECOND)
+    assert all(link.replies[one].outcome == "ok" for one in asked)
+    for node in range(3):
+        assert [version.value for version in link.versions if version.node == node] == list(
+            range(12)
+        )
+
+
+def test_what_was_applied_persists_whoever_leads() -> None:
+    """Programmer's Guide, Reliability: "Once an update has been applied, it will persist from that
+    time forward until a client overwrites the update."
+    """
+    link = ensemble(3)
+    assert link.wait(link.request(0, "write", "x", "a")).outcome == "ok"
+    for _ in range(2):
+        at = next(
+            node for node in range(3) if link.roles.get(node) == "leader" and link.is_up(node)
+        )
+        link.crash(at, host=True)
+        link.run_for(3 * SECOND)
+        assert [link.replica(node).peek("x") for node in range(3) if node != at] == ["a"] * 2
+        link.restart(at)
+        link.run_for(3 * SECOND)
+    assert link.values("x") == ["a"] * 3
+
+
+@pytest.mark.parametrize(("asked_s", "granted_s"), [(1, 4), (10, 10), (60, 40)])
+def test_a_sessions_time_out_is_granted_within_2_and_20_ticks(asked_s: int, granted_s: int) -> None:
+    """Programmer's Guide: "The current implementation requires that the timeout be a minimum of 2
+    times the tickTime ... and a maximum of 20 times the tickTime."
+    """
+    assert (
+        ZooKeeperSettings(session_timeout_us=asked_s * SECOND).granted_session_timeout_us()
+        == granted_s * SECOND
+    )
+
+
+def test_what_a_power_outage_takes_from_all_servers_at_once_is_none_of_what_was_answered() -> None:
+    """Internals: "we must be able to recover from correlated failures such as power outages";
+    "Acknowledgement means the server has recorded the proposal to persistent storage"."""
+    link = ensemble(3, sync_us=2_000)
+    assert link.wait(link.request(0, "write", "x", "a")).outcome == "ok"
+    unanswered = link.request(1, "write", "x", "b")
+    link.run_for(1_000)  # on its way to the disks
+    for node in range(3):
+        link.crash(node, host=True)
+    for node in range(3):
+        link.restart(node)
+    link.run_for(3 * SECOND)
+    assert link.replies[unanswered].outcome == "info" and link.values("x") == ["a"] * 3
+
+
+def test_what_a_new_leader_had_seen_of_an_earlier_epoch_is_committed_before_it_becomes_active() -> (
+    None
+):
+    """Internals, Summary: "any uncommitted proposals from a previous epoch seen by a new leader
+    will be committed by that leader before it becomes active"; so is what the old leader alone had
+    delivered: "If a message m, is delivered by one server, message m will be eventually delivered
+    by all servers"."""
+    link = ensemble(3)
+    old = link.replica(2)
+    write = link.request(2, "write", "x", "a")
+    while old.peek("x") is None:
+        link.run_for(10)
+    link.cut([[2]], mode="drop")  # its COMMITs are on their way
+    link.crash(2, host=True)
+    assert (
+        link.replies[write].outcome == "ok"
+        and [link.replica(node).peek("x") for node in (0, 1)] == [None] * 2
+    )
+    while not any(
+        link.replica(node).state == LEADING and link.replica(node).serving for node in (0, 1)
+    ):
+        link.run_for(100)
+    # the other serves from UPTODATE on
+    assert [link.replica(node).peek("x") for node in (0, 1) if link.replica(node).serving] == ["a"]
+    link.run_for(SECOND)
+    assert [link.replica(node).peek("x") for node in (0, 1)] == ["a"] * 2

@@ -1,0 +1,108 @@
+"""ZooKeeper's members come and go: by a transaction, or by restarts with other configuration files;
+and an empty disk that nobody asks about."""
+
+from __future__ import annotations
+
+from itertools import pairwise
+from typing import Any
+
+import pytest
+
+from capray.checkers.linearizability.check import linearizable_register
+from capray.policies.zookeeper.zab_leader import NO_QUORUM
+from capray.record.record import Record
+from capray.scenario.stories.story import story_from_dict
+from capray.simulation.trial import simulate
+from capray.simulation.windowed import simulate_in_windows
+
+S = 1_000_000
+
+
+def trial(*steps: str, nodes: int = 4, duration: str = "60s", **settings: Any) -> Record:
+    """Clients at every server, and an administrator's steps. With this seed C leads."""
+    load = {"rate": 4, "keys": 3}
+    plain = {"duration": duration, "quiet": "1s", "workload": load, "settings": settings}
+    story = story_from_dict({"policy": "zookeeper", "nodes": nodes, "steps": list(steps), **plain})
+    return simulate(story.scenario(), 1)
+
+
+def last_write(record: Record) -> float:
+    """When the last write was answered, s."""
+    return max(op.complete or 0 for op in record.history if op.f == "write" and op.type == "ok") / S
+
+
+def ensembles(record: Record, node: int) -> list[tuple[float, tuple[int, ...]]]:
+    return [
+        (round(one.at / S, 1), one.voters)
+        for one in record.members
+        if one.what == "counts" and one.node == node
+    ]
+
+
+def test_a_newcomer_follows_first_and_votes_when_it_is_in_step() -> None:
+    """zookeeperReconfig.md: "After connecting to the current leader, joiners become non-voting
+    followers"; Leader.isQuorumSynced."""
+    record = trial("6s add D", reconfig_enabled=True)
+    assert ensembles(record, 3) == [(6.0, (0, 1, 2, 3))]
+    assert record.faults[0].touched == {"taken": 1}
+
+
+@pytest.mark.parametrize(
+    ("steps", "survives"),
+    [
+        (("6s crash A", "20s add D", "40s crash B"), False),
+        (("6s crash A", "20s remove A", "25s add D", "40s crash B"), True),
+        (("6s crash A", "20s replace A by D", "40s crash B"), True),
+    ],
+)
+def test_whether_a_further_loss_is_survived_depends_on_the_order(
+    steps: tuple[str, ...], survives: bool
+) -> None:
+    record = trial(*steps, reconfig_enabled=True)
+    assert (last_write(record) > 59) == survives
+
+
+def test_without_a_quorum_of_the_new_ensemble_it_is_refused() -> None:
+    """PrepRequestProcessor: NewConfigNoQuorum. The newcomer's machine is down, and one of three."""
+    record = trial("1s crash-host D", "6s crash A", "20s add D", reconfig_enabled=True)
+    assert record.faults[-1].note == NO_QUORUM and last_write(record) > 59
+
+
+def test_most_still_restart_all_with_another_configuration() -> None:
+    """reconfigEnabled is false in 3.8. One after another, the leader last."""
+    record = trial("6s add D")
+    assert [ensembles(record, node)[0][0] for node in (0, 1, 2)] == [6.0, 16.0, 36.0]
+    assert ensembles(record, 3)[-1][1] == (0, 1, 2, 3)
+    assert last_write(record) > 59
+
+
+def test_an_empty_disk_is_taken_without_a_question() -> None:
+    """Measured: a server that came back without its data served 2.7 s after its start, like one that
+    kept it."""
+    record = trial("6s wipe A", nodes=3, duration="20s")
+    served = [op.invoke / S for op in record.history if op.node == 0 and op.type == "ok"]
+    assert max(b - a for a, b in pairwise(sorted(served))) < 3
+    assert not any(one.what == "exits" for one in record.members)
+
+
+def test_a_server_that_forgot_votes_for_one_that_never_knew() -> None:
+    """B misses a write that A and C took; C forgets it while A is away: B and C are a quorum."""
+    steps = (
+        *("3s crash B", "8s write x = 1 at A", "12s crash A", "13s wipe C", "14s restart B"),
+        "30s read x at B",
+    )
+    plain = {"policy": "zookeeper", "nodes": 3, "steps": list(steps), "settings": {}}
+    record = simulate(story_from_dict(plain).scenario(), 1)
+    [write, read] = record.history
+    assert write.type == read.type == "ok" and read.result is None
+    assert linearizable_register(record.history).status == "invalid"
+
+
+def test_both_loops_leave_the_same_bytes() -> None:
+    steps = ["2s crash A", "8s replace A by D", "12s wipe D for 1s"]
+    load = {"rate": 10, "keys": 2}
+    plain = {"policy": "zookeeper", "nodes": 4, "duration": "15s", "workload": load}
+    settings = {"reconfig_enabled": True}
+    scenario = story_from_dict({**plain, "steps": steps, "settings": settings}).scenario()
+    one, other = simulate(scenario, 3), simulate_in_windows(scenario, 3)
+    assert one.digest() == other.digest() and one.members == other.members

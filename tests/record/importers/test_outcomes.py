@@ -1,0 +1,180 @@
+"""How an operation ended, whatever a log calls it: nothing that looks like an outcome, a clock or an
+answer is passed over."""
+
+from __future__ import annotations
+
+import io
+from pathlib import Path
+
+import pytest
+
+from capray.commands.check import check
+from capray.record.history import read_history
+from capray.record.importers.outcome_aliases import outcome, outcome_of_error
+
+# A lamp is lit, then told to go off, then seen on. `{}` is how the second write ended: where that is
+# unknown, or a refusal, the lamp may well be on.
+LAMP = "start,end,client,op,value,result,{0}\n5,9,ann,write,on,,{1}\n12,15,bob,write,off,,{2}\n"
+LAMP += "20,25,cleo,read,,on,{1}\n"
+
+
+def told(tmp_path: Path, text: str, name: str = "h.csv", **options: str) -> tuple[int, str]:
+    (tmp_path / name).write_text(text, encoding="utf-8")
+    out = io.StringIO()
+    return check([tmp_path / name], out=out, err=out, **options), out.getvalue()  # type: ignore[arg-type]
+
+
+@pytest.mark.parametrize(
+    ("column", "well", "badly"),
+    [
+        ("error", "", "connection reset"),
+        ("err", "<nil>", "timeout"),
+        ("ok", "true", "false"),
+        ("success", "1", "0"),
+        ("done", "true", "false"),
+        ("status", "OK", "timed out"),
+        ("status", "200", "503"),
+        ("http_status", "201", "409"),
+        ("rc", "0", "110"),
+        ("outcome", "ok", "DEADLINE_EXCEEDED"),
+    ],
+)
+def test_a_log_says_in_its_own_way_that_a_write_failed(
+    tmp_path: Path, column: str, well: str, badly: str
+) -> None:
+    assert told(tmp_path, LAMP.format(column, well, badly))[0] == 0
+    assert told(tmp_path, LAMP.format(column, well, well))[0] == 1
+
+
+def test_what_went_wrong_somehow_may_have_happened() -> None:
+    ends = {"timeout": "info", "rejected": "fail", "out of memory": "info", None: "", "<nil>": ""}
+    assert {error: outcome_of_error(error) for error in ends} == ends
+    assert [outcome(word) for word in ("Timed out", "FAILED", "queued")] == ["info", "fail", ""]
+
+
+@pytest.mark.parametrize(
+    ("column", "well", "badly", "field"),
+    [
+        ("how_it_went", "ok", "timeout", "type"),
+        ("exception", "", "SocketException", "error"),
+        ("server_ms", "7", "3", "invoke"),
+        ("answer", "on", "out", "result"),
+    ],
+)
+def test_a_column_that_might_change_the_verdict_is_taken_or_refused(
+    tmp_path: Path, column: str, well: str, badly: str, field: str
+) -> None:
+    """Beside it stands a column of each usual name, but for its own field's."""
+    text = LAMP.format(column, well, badly)
+    status, said = told(tmp_path, text)
+    assert status == 2 and f"{column}: " in said, said
+    assert f"--columns {field}={column} takes it, other={column} passes it over" in said
+    assert told(tmp_path, text, columns=f"other={column}")[0] == 1
+    same = LAMP.format(column, "" if field == "result" else well, "" if field == "result" else well)
+    assert told(tmp_path, same)[0] == 1, "where it tells nothing new it is passed over"
+
+
+def test_two_columns_may_tell_one_outcome(tmp_path: Path) -> None:
+    """The second may say the same, but not that the first is wrong."""
+    both = LAMP.replace("{0}", "status,ok").replace("{1}", "done,true")
+    assert told(tmp_path, both.replace("{2}", "timeout,false"))[0] == 0
+    status, said = told(tmp_path, both.replace("{2}", "done,false"))
+    assert status == 2 and ":3: ok: False might change the verdict" in said
+
+
+@pytest.mark.parametrize(
+    ("names", "well"), [("type,status", "ok"), ("kind,outcome", "ok"), ("event,ok", "true")]
+)
+def test_a_column_called_type_may_have_the_operations(
+    tmp_path: Path, names: str, well: str
+) -> None:
+    text = f"start,end,client,{names},value,result\n5,9,ann,write,{well},on,\n"
+    text += f"12,15,bob,read,{well},,{{}}\n"
+    assert told(tmp_path, text.format("on"))[0] == 0
+    assert told(tmp_path, text.format("off"), initial="null")[0] == 1
+
+
+@pytest.mark.parametrize(
+    ("names", "first", "second"),
+    [
+        ("start_ms,took_ms", "100,30", "{},5"),
+        ("start_ms,elapsed", "100,30 ms", "{},5 ms"),
+        ("end_ms,latency_us", "130,30000", "{},5000"),
+        ("began,duration", "2026-01-31T08:00:00.100Z,30ms", "2026-01-31T08:00:00.{}Z,5ms"),
+    ],
+)
+def test_an_end_may_be_told_by_how_long_it_took(
+    tmp_path: Path, names: str, first: str, second: str
+) -> None:
+    """The lamp is seen off while it is lit, or after that."""
+    text = f"{names},client,op,value,result\n{first},ann,write,on,\n{second},bob,read,,off\n"
+    assert told(tmp_path, text.format(120), initial="off")[0] == 0
+    assert told(tmp_path, text.format(170), initial="off")[0] == 1
+
+
+def test_a_length_without_a_unit_is_refused_beside_dates(tmp_path: Path) -> None:
+    text = "start,took,client,op,value\n2026-01-31T08:00:00Z,30,ann,write,on\n"
+    status, said = told(tmp_path, text)
+    assert status == 2 and "took: 30 is not accepted; it takes how long" in said
+
+
+@pytest.mark.parametrize("clock", ["t", "when", "at", "wall_ms"])
+def test_events_go_by_their_clock_whatever_it_is_called(tmp_path: Path, clock: str) -> None:
+    """The second write stands last in the file, and came before the read."""
+    text = f"{clock},client,event,op,value\n1000000,ann,invoke,write,on\n2000000,ann,ok,write,on\n"
+    text += "7000000,cleo,invoke,read,\n8000000,cleo,ok,read,on\n"
+    text += "3000000,bob,invoke,write,off\n4000000,bob,ok,write,off\n"
+    status, said = told(tmp_path, text)
+    assert status == (2 if clock == "wall_ms" else 1)
+    assert status == 1 or "--columns time=wall_ms takes it" in said
+
+
+@pytest.mark.parametrize(
+    ("write", "read"), [("PUT", "GET"), ("Put", "Get"), ("SET", "GET"), ("insert", "select")]
+)
+def test_operations_are_called_as_stores_call_them(tmp_path: Path, write: str, read: str) -> None:
+    text = LAMP.format("error", "", "").replace("write", write).replace("read", read)
+    status, said = told(tmp_path, text)
+    assert status == 1 and "on" in said
+    assert told(tmp_path, text.replace(",,on,", ",,off,"))[0] == 0
+
+
+def test_a_lab_s_appends_are_judged(tmp_path: Path) -> None:
+    text = "call,return,client,op,value,output\n1,2,0,Put,a,\n3,4,1,Append,b,\n5,6,2,Get,,{}\n"
+    assert [told(tmp_path, text.format(note))[0] for note in ("ab", "ba")] == [0, 1]
+
+
+def test_a_compare_and_set_may_stand_beside_its_key(tmp_path: Path) -> None:
+    events = [(0, ":write [7 1]"), (1, ":cas [7 1 2]"), (2, ":read [7 {}]")]
+    text = "".join(
+        f"{{:process {process} :type {kind} :f {asked.replace(' ', ' :value ', 1)}}}\n"
+        for process, asked in events
+        for kind in (":invoke", ":ok")
+    )
+    for value, status in ((2, 0), (1, 1)):
+        assert told(tmp_path, text.replace("{}", str(value)), "h.edn")[0] == status
+    assert {op.key for op in read_history(tmp_path / "h.edn")} == {"7"}
+
+
+def test_remarks_between_events_are_said_and_passed_over(tmp_path: Path) -> None:
+    text = '{"time": 1, "type": "info", "note": "warm"}\n'
+    for process, f, value in ((0, "write", 4), (1, "read", 4)):
+        for kind in ("invoke", "ok"):
+            text += f'{{"time": 2, "process": {process}, "type": "{kind}", "f": "{f}", "value": {value}}}\n'
+    with pytest.warns(match="1 lines name no process and no operation: line 1 is the first"):
+        assert told(tmp_path, text, "h.jsonl")[0] == 0
+
+
+def test_jepsen_s_own_log_has_its_time_zone(tmp_path: Path) -> None:
+    head = "2026-02-03 11:12:13,014{GMT}\tINFO\t[jepsen worker 3] jepsen.util: "
+    text = "".join(
+        f"{head}{event}\n"
+        for event in (
+            "3\t:invoke\t:write\t8",
+            "3\t:ok\t:write\t8",
+            "4\t:invoke\t:read\tnil",
+            "4\t:ok\t:read\t{}",
+        )
+    )
+    assert told(tmp_path, text.replace("{}", "8"), "jepsen.log")[0] == 0
+    assert told(tmp_path, text.replace("{}", "9"), "jepsen.log", initial="null")[0] == 1

@@ -1,0 +1,245 @@
+"""Histories as people bring them: printed, wrapped, half written, with columns of their own."""
+
+from __future__ import annotations
+
+import io
+import json
+import re
+import subprocess
+import sys
+import warnings
+from pathlib import Path
+from typing import Any
+
+import pytest
+from hypothesis import given
+from hypothesis import strategies as st
+
+from capray.commands.check import check
+from capray.errors import Note
+from capray.record.history import read_history
+from capray.record.record import Operation
+from capray.text_files import unframed
+
+NAMES = ["who", "start", "end", "op", "key", "value", "result"]
+# A shelf is filled twice, and then read; `{}` is what was found.
+ROWS = [
+    ["ida", 1, 4, "write", "jam", 30, None],
+    ["ida", 6, 8, "write", "jam", 45, None],
+    ["joe", 11, 14, "read", "jam", None, "{}"],
+]
+RECORDS = [dict(zip(NAMES, row)) for row in ROWS]
+
+
+def table(
+    between: str, left: str = "", right: str = "", gap: str = "", width: int = 0
+) -> list[str]:
+    rows = [[gap if cell is None else str(cell) for cell in row] for row in (NAMES, *ROWS)]
+    return [left + between.join(cell.rjust(width) for cell in row) + right for row in rows]
+
+
+def framed(lines: list[str], rule: str, *below: str, above: str = "") -> str:
+    return "\n".join([*filter(None, [above]), lines[0], rule, *lines[1:], *below, ""])
+
+
+def told(tmp_path: Path, text: str | bytes, name: str = "h.txt", **options: Any) -> tuple[int, str]:
+    (tmp_path / name).write_bytes(text.encode() if isinstance(text, str) else text)
+    out = io.StringIO()
+    with warnings.catch_warnings(record=True) as notes:
+        warnings.simplefilter("always", Note)
+        status = check([tmp_path / name], out=out, err=out, **options)
+    return status, "".join(f"note: {one.message}\n" for one in notes) + out.getvalue()
+
+
+CSV = "\n".join([*table(","), ""])
+BY_COLUMN = {name: {str(i): row[name] for i, row in enumerate(RECORDS)} for name in NAMES}
+FORMS = {
+    "psql": framed(table(" | ", " ", width=6), "--------+--------", "(3 rows)"),
+    "mysql": framed(
+        table(" | ", "| ", " |", "NULL"), "+---+", "+---+", "3 rows in set", above="+---+"
+    ),
+    "markdown": framed(table(" | ", "| ", " |"), "|:--|--:|-|"),
+    "box": framed(table("\u2502", "\u2502", "\u2502"), "\u251c\u2500\u2500\u2500\u2524"),
+    "sqlite": framed(table("  ", width=6), "------  ------"),
+    "pandas": "".join(f"{i}{line}\n" for i, line in zip(" 012", table("  ", "  ", "", "NaN", 6))),
+    "columns": json.dumps(BY_COLUMN),
+    "lists": json.dumps({name: [row[name] for row in RECORDS] for name in NAMES}),
+    "index": json.dumps(dict(enumerate(RECORDS))),
+    "split": json.dumps({"columns": NAMES, "index": [0, 1, 2], "data": ROWS}),
+    "within": json.dumps({"nodes": [{"n": 1}], "history": RECORDS}, indent=1),
+    "curly": "".join(re.sub('"(.*?)"', "\u201c\\1\u201d", json.dumps(r)) + "\n" for r in RECORDS),
+    "commas": re.sub(r";(\d+);(\d+);", r";\1,5;\2,125;", CSV.replace(",", ";")),
+    "day": re.sub(r",(\d+),(\d+),", lambda at: f",9:30:{at[1]:0>2},9:30:{at[2]:0>2}.5,", CSV),
+    "midnight": CSV.replace("1,4", "23:59:58,00:00:01")
+    .replace("6,8", "00:00:02,00:00:03")
+    .replace("11,14", "00:00:04,00:00:05"),
+    "first unit": CSV.replace("1,4", "1 ms,4 ms"),
+    "levels": CSV.replace("\n", ",INFO\n").replace("result,INFO", "result,severity"),
+    "levels by words": CSV.replace("\n", ",info\n").replace("result,info", "result,@l"),
+}
+
+
+@pytest.mark.parametrize("form", FORMS)
+def test_each_form_is_judged_as_it_was_meant(tmp_path: Path, form: str) -> None:
+    text = re.sub('["\u201c]{}["\u201d]', "{}", FORMS[form])
+    assert told(tmp_path, text.replace("{}", "45"))[0] == 0
+    status, said = told(tmp_path, text.replace("{}", "30"))
+    assert status == 1 and "out of date: it said 30" in said, said
+
+
+@given(st.lists(st.lists(st.text("ab1.", max_size=5), min_size=3, max_size=3), max_size=5))
+def test_a_framed_table_keeps_its_cells_and_its_lines(rows: list[list[str]]) -> None:
+    lines = ["| " + " | ".join(row) + " |" for row in (["x", "y", "z"], *rows)]
+    found = unframed(framed(lines, "|---|---|---|")).split("\n")
+    assert [[cell.strip() for cell in line.split("\t")] for line in found[2:-1]] == rows
+
+
+ROOMS = """who,start,end,op,{},value,result
+ida,1,2,write,101,ida,
+joe,3,4,write,207,joe,
+kim,5,6,read,101,,ida
+"""
+
+
+@pytest.mark.parametrize("name", ["room", "id", "row", "sku"])
+def test_a_column_that_names_the_object_is_not_passed_over(tmp_path: Path, name: str) -> None:
+    status, said = told(tmp_path, ROOMS.format(name))
+    assert status == 2 and f"--columns key={name} takes it" in said
+    assert told(tmp_path, ROOMS.format(name), columns=f"key={name}")[0] == 0
+    assert told(tmp_path, ROOMS.format(name), columns=f"other={name}")[0] == 1
+
+
+def test_a_column_that_names_no_object_stops_nothing(tmp_path: Path) -> None:
+    """A number for each request; one under which others' values are read."""
+    assert told(tmp_path, ROOMS.format("ticket").replace("read,101", "read,309"))[0] == 1
+    assert (
+        told(tmp_path, ROOMS.format("floor").replace("kim,5,6,read,101", "ida,5,6,read,207"))[0]
+        == 1
+    )
+
+
+def test_a_lock_s_name_is_a_key_too(tmp_path: Path) -> None:
+    text = "who,start,end,op,door\nida,1,2,acquire,a\njoe,3,4,acquire,b\nida,5,6,release,a\n"
+    assert "key=door" in told(tmp_path, text + "ida,7,8,acquire,c\n")[1]
+
+
+def test_a_line_that_is_still_being_written_is_no_answer(tmp_path: Path) -> None:
+    whole = CSV.replace("\n", ",ok\n").replace("result,ok", "result,status")
+    status, said = told(tmp_path, whole[: whole.index("{}")] + "4")
+    assert status == 0 and "h.txt:4: the last line is cut off" in said
+    assert told(tmp_path, whole.format(30).rstrip())[0] == 1, "a whole line needs no end"
+    assert "valid if the last line, which has no end" in told(tmp_path, CSV.format(4).rstrip())[1]
+    lines = "".join(json.dumps(row) + "\n" for row in RECORDS)
+    assert "still being written" in told(tmp_path, lines[:-9])[1]
+
+
+def test_the_ways_out_lead_to_a_verdict(tmp_path: Path) -> None:
+    """Whichever is followed, no refusal comes twice."""
+    text = "who,start,end,op,value,result,ok,state,wall_us\n"
+    text += "ida,10,20,write,1,,true,timeout,19\njoe,30,40,read,,1,false,done,2\n"
+    for which in (0, -1):
+        columns, seen = None, set[str]()
+        while (answer := told(tmp_path, text, columns=columns))[0] == 2:
+            assert answer[1] not in seen and "note:" not in answer[1]
+            seen.add(answer[1])
+            columns = re.findall(r"(\S+=\S+) (?:takes|passes) it", answer[1])[which]
+        assert len(seen) >= 2
+
+
+def test_one_time_a_line_is_said_to_be_what_it_is(tmp_path: Path) -> None:
+    text = "when,who,op,value,result,took\n9:00:02,ida,write,1,,1.5s\n9:00:03,joe,read,,0,2s\n"
+    status, said = told(tmp_path, text, initial="0")
+    assert status == 2 and "complete=when" in said and "invoke=when" in said
+    assert told(tmp_path, text, initial="0", columns="complete=when")[0] == 0
+    text = re.sub(r",[^,]*\n", "\n", text)
+    assert "--columns invoke=when,complete=when says" in told(tmp_path, text)[1]
+    assert told(tmp_path, text, initial="0", columns="invoke=when,complete=when")[0] == 1
+
+
+@pytest.mark.parametrize(
+    ("name", "put", "get"), [("Type", "put", "get"), ("OpType", "Put", "Get"), ("Op", 1, 0)]
+)
+def test_porcupine_s_input_has_many_words(tmp_path: Path, name: str, put: Any, get: Any) -> None:
+    rows = [
+        {"Input": {name: put, "Key": "jam", "Value": "a"}, "Output": {"Value": ""}},
+        {"Input": {name: get, "Key": "jam", "Value": ""}, "Output": {"Value": "{}"}},
+    ]
+    times = [{"ClientId": i, "Call": 9000 * i, "Return": 9000 * i + 50} for i in (0, 1)]
+    text = json.dumps([row | at for row, at in zip(rows, times)])
+    assert [told(tmp_path, text.replace("{}", found))[0] for found in ("a", "")] == [0, 1]
+
+
+def test_an_action_may_be_a_call_or_a_return(tmp_path: Path) -> None:
+    text = "who,action,op,value\nida,call,write,3\nida,return,write,3\n"
+    text += "joe,call,read,\njoe,return,read,{}\n"
+    assert [told(tmp_path, text.format(found))[0] for found in (3, "")] == [0, 1]
+
+
+@pytest.mark.parametrize("names", ["old,new", "expected,value", "from,to"])
+def test_a_cas_may_have_two_columns(tmp_path: Path, names: str) -> None:
+    text = f"who,start,end,op,{names},result\nida,1,2,write,,3,\njoe,3,4,CAS,{{}},9,true\n"
+    assert [told(tmp_path, text.format(old), initial="0")[0] for old in (3, 4)] == [0, 1]
+
+
+def test_an_operation_of_another_name_can_be_told(tmp_path: Path) -> None:
+    text = "who,start,end,op,value,result\nida,1,2,add,5,\njoe,3,4,list-all,,[]\n"
+    assert "--columns read=list-all" in told(tmp_path, text)[1]
+    assert "A read missed 5" in told(tmp_path, text, columns="read=list-all")[1]
+
+
+@pytest.mark.parametrize(
+    ("text", "says"),
+    [
+        (b"\xff\xd8\xff\xe0JFIF", "a picture (JPEG)"),
+        (b"ab\0\0\xf3\xff", "no text"),
+        ("<!DOCTYPE html>\n<p>a, b</p>\n", "a web page"),
+        ('nodes = 5\npolicy = "abd"\n', "`capray run`"),
+        ("{:perf {:valid? true}, :time 3, :valid? true}\n", "history.edn beside"),
+        ('sent hello\nalpha {"alpha":1, "beta":2}\n', "vector clocks"),
+    ],
+)
+def test_what_is_no_history_is_named(tmp_path: Path, text: str | bytes, says: str) -> None:
+    status, said = told(tmp_path, text)
+    assert status == 2 and says in said and said.count("\n") == 1, said
+
+
+def test_no_note_stands_above_a_refusal(tmp_path: Path) -> None:
+    assert told(tmp_path, "who,op,colour\nida,read,red\n")[1].count("\n") == 1
+
+
+def test_the_folder_of_a_run_is_its_history(tmp_path: Path) -> None:
+    (tmp_path / "history.csv").write_text(CSV.format(45))
+    assert len(read_history(tmp_path)) == 3
+
+
+def test_what_is_wrong_is_told_as_it_is(tmp_path: Path) -> None:
+    assert 'found the text "45", where the number 45' in told(tmp_path, CSV.format('"""45"""'))[1]
+    first = told(tmp_path, CSV.format(12), initial="12")[1]
+    assert "out of date: it said 12, which was there at first" in first
+    ends = CSV.replace("start,end", "took_ms,end_ms").replace(",4,", ",4000,")
+    ends = ends.replace(",8,", ",8000,").replace(",14,", ",14000,")
+    assert "14 s  joe reads jam" in told(tmp_path, ends.format(30))[1]
+    twice = 'who,start,end,op,value,result\nida,1,9,append,4,\njoe,11,12,read,,"[4,4]"\n'
+    said = told(tmp_path, twice)[1]
+    assert "found 4 twice" in said and "valid if the append 4 at 1 had happened twice" in said
+
+
+def test_a_figure_is_said_to_be_there(tmp_path: Path) -> None:
+    said = told(tmp_path, CSV.format(30), figure=str(tmp_path / "f.html"))[1]
+    assert said.endswith(f"Page: {tmp_path / 'f.html'}\n") and "--figure" not in said
+
+
+def test_nulls_that_are_left_out_take_the_short_way(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.delattr("capray.record.history.read_table")
+    (tmp_path / "h").write_text('{"process":3,"f":"write","value":2,"invoke":7,"type":"info"}\n')
+    fields = {"key": None, "value": 2, "result": None, "invoke": 7, "complete": None}
+    assert read_history(tmp_path / "h") == [Operation(process=3, f="write", type="info", **fields)]
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="limits are read from /proc")
+def test_a_limit_of_the_shell_is_counted() -> None:
+    code = "import resource as r, capray.text_files as t; r.setrlimit(r.RLIMIT_AS, (1 << 30, 1 << 30));"
+    free = subprocess.check_output([sys.executable, "-c", f"{code} print(t.free_bytes())"])
+    assert 0 < int(free) < 1 << 30

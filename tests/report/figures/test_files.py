@@ -1,0 +1,129 @@
+"""Figures as files: each is what its name says, or one line names what it needs."""
+
+from __future__ import annotations
+
+import csv
+import re
+import sys
+from pathlib import Path
+from typing import Any
+
+import plotly.graph_objects as go
+import pytest
+
+from capray.commands.report import save_figures
+from capray.errors import InputError
+from capray.report.figures.files import Look, ending, set_in, still, write_figure, write_pictures
+from capray.report.figures.for_print import as_csv, printed_figures
+from capray.report.plot_series import tidy
+from capray.sweep.results import Results
+
+RESULTS = Path(__file__).parents[3] / "results" / "ci-partition-sweep"
+SVG = '<svg viewBox="0 0 372 100" width="372" height="100" font-family="{}"></svg>'
+
+
+@pytest.fixture
+def figure() -> go.Figure:
+    menu = {"buttons": [{"label": "a", "method": "update", "args": [{}]}]}
+    return go.Figure([{"y": [1, 2]}], {"updatemenus": [menu], "title": {"text": "A title"}})
+
+
+@pytest.mark.parametrize("name", ["x.html", "x.HTM", "x", "/dev/stdout"])
+def test_a_page_needs_nothing(name: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setitem(sys.modules, "kaleido", None)
+    assert ending(Path(name)) == "html"
+
+
+def test_a_picture_names_the_extra_that_it_needs_and_another_name_what_is_accepted(
+    figure: go.Figure, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setitem(sys.modules, "kaleido", None)
+    with pytest.raises(
+        InputError, match=r"^figure: a \.pdf file needs the extra `png`.*capray\[png\]"
+    ):
+        write_figure(figure, tmp_path / "x.pdf")
+    with pytest.raises(InputError, match=r"x\.gif.*\.html, \.png, \.svg, \.pdf"):
+        ending(Path("x.gif"))
+    said = write_pictures({tmp_path / "a.pdf": figure, tmp_path / "a.png": figure})
+    assert said.startswith("a.pdf and 1 more: needs the extra `png`")
+    assert list(tmp_path.iterdir()) == []
+
+
+def test_a_picture_is_a_still_without_menus_and_fetches_nothing(
+    figure: go.Figure, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    kaleido = pytest.importorskip("kaleido", reason="pictures need the extra `png`")
+    asked: list[Any] = []
+
+    def write(figures, kopts):
+        asked.extend([figures, kopts])
+        figures[0]["path"].write_bytes(b"%PDF")
+
+    monkeypatch.setattr(kaleido, "write_fig_from_object_sync", write)
+    figure.update_layout(height=400, margin={"t": 90})
+    assert write_pictures({tmp_path / "a.pdf": figure}, Look(252, "Palatino")) == ""
+    [[one], options] = asked
+    assert options == {"mathjax": False}
+    layout = one["fig"]["layout"]
+    assert "updatemenus" not in still(figure)["layout"] and layout["font"]["family"] == "Palatino"
+    assert one["opts"]["width"] == 336 and not layout["title"]  # 252 points
+
+
+@pytest.mark.parametrize(
+    ("kind", "begins"), [("png", b"\x89PNG"), ("pdf", b"%PDF"), ("svg", b"<svg")]
+)
+def test_each_file_is_what_its_name_says(
+    figure: go.Figure, tmp_path: Path, kind: str, begins: bytes
+) -> None:
+    pytest.importorskip("kaleido", reason="pictures need the extra `png`")
+    path = tmp_path / f"x.{kind}"
+    try:
+        write_figure(figure, path)
+    except InputError as error:
+        pytest.skip(str(error))  # no browser
+    assert path.read_bytes().startswith(begins)
+
+
+def test_own_svg_is_as_wide_as_a_column_and_in_the_papers_type() -> None:
+    from capray.report.figures.static.canvas import FONT
+
+    made = set_in(SVG.format(FONT), Look(186, 'Mine "One"'))
+    assert 'width="186pt" height="50pt"' in made and "Mine &quot;One&quot;, system-ui" in made
+    assert set_in(SVG, Look()) == SVG
+
+
+def test_each_figure_has_its_numbers_beside_it() -> None:
+    results = Results(RESULTS)
+    drawn, numbers = printed_figures(results.rows(), results.manifest())
+    assert {"headline", "headline-narrow-dark", "signature", "lengths"} <= set(drawn)
+    lines = list(csv.DictReader(numbers["headline"].splitlines()))
+    [found] = [
+        line
+        for line in lines
+        if line["label"] == "cassandra ONE, RF n"
+        and line["measure"] == "stale_share_ordered_during"
+    ]
+    assert found["cut"] == "60s" and found["machines"] == "5" and found["trials"] == "3"
+    percent = round(100 * float(found["mean"]))
+    assert re.search(rf">{percent}%</text><text[^>]*>of reads<", drawn["headline"])
+
+
+def test_an_interval_ends_where_its_measure_does() -> None:
+    """Of three seeds Student's t leaves a wide one: a share stays between 0 and 1, a count from 0."""
+    rows = [
+        {"label": "a", "nodes": 5, "duration": "20s", "duration_us": 1, "seed": seed}
+        | {"availability_during": share, "conflicts": 100 * share, "beside_own": share}
+        for seed, share in enumerate((1.0, 1.0, 0.1))
+    ]
+    numbers = as_csv(tidy(rows), ["availability_during", "conflicts", "beside_own"])
+    share, count, own = csv.DictReader(numbers.splitlines())
+    assert (float(share["low"]), float(share["high"])) == (0, 1)
+    assert float(count["low"]) == 0 and float(count["high"]) > 100
+    assert float(own["low"]) < 0 and float(own["high"]) > 1
+
+
+def test_a_format_or_a_width_that_is_none_is_refused() -> None:
+    with pytest.raises(InputError, match="format: 'gif'"):
+        save_figures(RESULTS, "gif")
+    with pytest.raises(InputError, match="width"):
+        save_figures(RESULTS, "svg", width=3)

@@ -1,0 +1,116 @@
+"""The plane's names beside their points, and the figure of a sweep over time-outs."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import pytest
+
+from capray.report.figures.interactive.cap_plane import NARROW, plane
+from capray.report.figures.interactive.label_placement import (
+    Box,
+    box_around,
+    groups_of,
+    put,
+    side_by_side,
+)
+from capray.report.figures.interactive.outage_vs_timeout import asks_for_times, times_figure
+
+S = 1_000_000
+
+
+def row(label: str, seed: int = 0, us: int = 20 * S, **shares: float | None) -> dict[str, Any]:
+    """A trial under a cut; shares by side and kind, `minority_read=0.5`, others 1."""
+    served = {
+        f"availability_during_{side}{kind}": shares.get(f"{side}{kind}", 1.0)
+        for side in ("minority", "majority")
+        for kind in ("", "_read", "_write")
+    }
+    others = {name: value for name, value in shares.items() if not name.startswith(("min", "maj"))}
+    return {
+        "label": label,
+        "nodes": 5,
+        "duration": f"{us // S}s",
+        "duration_us": us,
+        "seed": seed,
+        "shape": "majority",
+        "record": label,
+        "linearizable": "valid",
+        "availability_worst_node_during": shares.get("minority", 1.0),
+        "stale_share_during": 0.0,
+        **served,
+        **others,
+    }
+
+
+# ---- names beside their points -------------------------------------------------------------------
+def test_marks_that_would_touch_stand_side_by_side_and_names_cover_nothing() -> None:
+    places = [(300.0, 200.0), (301.0, 203.0), (300.0, 199.0), (305.0, 100.0), (20.0, 20.0)]
+    groups = groups_of(places, 20)
+    assert sorted(groups) == [[0, 1, 2], [3], [4]]
+    stands = {i: at for group in groups for i, at in side_by_side(places, group, 20).items()}
+    assert [stands[i][0] for i in (0, 1, 2)] == pytest.approx([280.33, 300.33, 320.33], abs=0.01)
+    plot, taken = Box(0, 0, 330, 300), [box_around(*at, 20) for at in stands.values()]
+    for group in groups:
+        mark = box_around(*stands[group[0]], 20)
+        spot = put(mark, ["a policy's name" for _ in group], plot, taken, [])
+        assert spot.box.shared(plot) == pytest.approx(spot.box.area)
+        assert not any(spot.box.shared(other) for other in taken)
+        taken.append(spot.box)
+
+
+def test_the_narrow_plane_has_numbers_alone() -> None:
+    rows = [row(name, minority=0.0) for name in ("one", "two")]
+    wide, narrow = plane(rows, S), plane(rows, S, NARROW)
+    assert wide is not None and narrow is not None
+    assert [note["text"] for note in wide["layout"]["annotations"]][1:] == ["1 one<br>2 two"]
+    assert len(narrow["layout"]["annotations"]) == 1
+    marks = [trace["text"] for trace in narrow["data"] if trace.get("text")]
+    assert marks == [["<b>1</b>"], ["<b>2</b>"]]
+
+
+# ---- the figures of either question --------------------------------------------------------------
+def variant(policy: str = "etcd", shape: str = "majority", **settings: Any) -> dict[str, Any]:
+    return {"label": str(settings), "policy": policy, "shape": shape, "settings": settings}
+
+
+@pytest.mark.parametrize(
+    ("variants", "asked"),
+    [
+        ([variant(election_timeout="1s"), variant(election_timeout="2s")], True),
+        ([variant(sync_limit=2), variant(sync_limit=5)], True),
+        ([variant(election_timeout="1s"), variant("zookeeper", tick_time="2s")], False),
+        ([variant(read_consistency="ONE"), variant(read_consistency="QUORUM")], False),
+        ([variant(), variant(shape="halves")], False),
+        ([variant(election_timeout="1s")], False),
+    ],
+)
+def test_a_sweep_over_time_outs_is_known_by_its_variants(
+    variants: list[dict[str, Any]], asked: bool
+) -> None:
+    assert asks_for_times({"spec": {"variants": variants}}) is asked
+
+
+def test_times_are_drawn_in_seconds_over_the_longest_cut() -> None:
+    rows = [
+        row(name, seed, us, failover_write_us=wait * S, gap_write_us=None)
+        for name, wait in (("short", 1), ("long", 4))
+        for seed in range(2)
+        for us in (5 * S, 20 * S)
+    ]
+    drawn = times_figure(rows, S)
+    assert drawn is not None
+    [writes] = drawn["data"]
+    assert writes["name"].startswith("first write") and writes["x"] == [1.0, 4.0]
+    assert {one[2] for one in writes["customdata"]} == {"20s"}
+    assert times_figure(rows, 30 * S) is None
+
+
+def test_a_single_runs_page_calls_its_store_as_the_terminal_does() -> None:
+    from capray.report.pages.sweep_page import with_names
+
+    ran = {"policy": "cassandra", "settings": {"read_consistency": "ONE"}}
+    rows = with_names(
+        [{"label": "cassandra", "nodes": 5}], {"kind": "run", "spec": {"scenario": ran}}
+    )
+    assert rows[0]["name"] == "Cassandra, one machine may answer"

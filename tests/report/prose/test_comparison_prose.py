@@ -1,0 +1,113 @@
+"""What changed between two results, in a sentence that holds the numbers of its table."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import pytest
+
+from capray.report.prose.comparison import TOLD, Versus, names_of, tell
+from capray.sweep.compare import compare_rows
+
+WELL = {
+    "availability_during": 0.95,
+    "availability_during_minority": 0.9,
+    "availability_during_majority": 0.98,
+    "stale_share_ordered_during": 0.4,
+    "lost_writes_during": 0,
+    "latency_p99_us": 2000,
+}
+
+
+def rows(label: str = "store", duration: str = "9s", **changes: float) -> list[dict[str, Any]]:
+    """Four trials, a little apart."""
+    own = {"label": label, "nodes": 5, "duration": duration, "duration_us": 9_000_000}
+    own |= {"shape": "majority", "policy": "etcd", "linearizable": "valid"}
+    return [
+        {**own, "seed": seed, "key": f"{label}|{duration}|{seed}"}
+        | {name: value * (1 + seed / 1000) for name, value in {**WELL, **changes}.items()}
+        for seed in range(4)
+    ]
+
+
+def told(first: list[dict[str, Any]], second: list[dict[str, Any]]) -> Versus:
+    table = compare_rows(first, second, list(TOLD))
+    return tell((first, second), ({}, {}), ("old", "new"), table)
+
+
+@pytest.mark.parametrize(
+    ("changes", "said"),
+    [
+        ({}, "old and new: no difference that these runs can show."),
+        (
+            {"stale_share_ordered_during": 0, "availability_during_minority": 0.01},
+            (
+                "new instead of old: no read was out of date any more, but nobody on the side with 2"
+                " machines got an answer."
+            ),
+        ),
+        (
+            {"stale_share_ordered_during": 0.8, "lost_writes_during": 7},
+            (
+                "new instead of old: 80% instead of 40% of reads were out of date and 7 instead of 0"
+                " writes were lost."
+            ),
+        ),
+        (
+            {"latency_p99_us": 9000},
+            "new instead of old: the slowest 1% of answers came after 9 ms instead of 2 ms.",
+        ),
+    ],
+)
+def test_what_changed_is_said_in_a_sentence(changes: dict[str, float], said: str) -> None:
+    assert told(rows(), rows(**changes)).said == said
+
+
+def test_the_table_has_the_sentence_s_numbers_and_their_ranges() -> None:
+    found = told(rows(), rows(availability_during_minority=0.3))
+    assert "30% instead of 90% of requests on the side with 2 machines" in found.said
+    [change] = found.changes
+    assert change[:4] == ("answered, 2 machines", "90%", "30%", "\u221260")
+    assert change.between == "\u221260 to \u221260" and found.same == len(WELL) - 1
+    assert found.cut is not None and [store.name for store in found.cut.stores] == ["old", "new"]
+
+
+def test_of_many_points_the_one_that_changed_is_told() -> None:
+    first = [*rows("a"), *rows("b"), *rows("b", "20s")]
+    second = [*rows("a"), *rows("b", latency_p99_us=4000), *rows("b", "20s")]
+    found = told(first, second)
+    assert found.said.startswith("b: new instead of old: the slowest 1%")
+    assert found.ran.endswith("Nothing changed at the 2 other points.")
+
+
+def test_what_reads_alike_is_no_change() -> None:
+    """Four runs tell 2,001 us from 2,000 apart, and nobody cares."""
+    slower = {"latency_p99_us": 2001, "availability_during_minority": 0.3}
+    found = told(rows(), rows(**slower))
+    assert [change.name for change in found.changes] == ["answered, 2 machines"]
+    found = told(rows(), rows(latency_p99_us=2001))
+    assert found.said == "old and new: what differs is too small to matter."
+    assert (found.cut, found.changes, found.same) == (None, [], len(WELL))
+
+
+@pytest.mark.parametrize(
+    ("settings", "names"),
+    [
+        (({"read": "ONE", "write": "ONE"}, {"read": "ALL", "write": "ALL"}), ("ONE", "ALL")),
+        (({"tick_us": 1000}, {"tick_us": 2_000_000}), ("tick 1ms", "tick 2s")),
+        (({"a": 1, "b": 2}, {"a": 3, "b": 4}), ("old", "new")),
+        (({"a": 1}, {"a": 1}), ("old", "new")),
+    ],
+)
+def test_results_are_called_by_the_setting_in_which_they_differ(
+    settings: tuple[dict[str, Any], dict[str, Any]], names: tuple[str, str]
+) -> None:
+    one, other = ({"spec": {"variants": [{"settings": some}]}} for some in settings)
+    assert names_of((one, other), ("old", "new")) == names
+
+
+def test_two_databases_are_called_by_their_names() -> None:
+    runs = [{"spec": {"scenario": {"policy": policy}}} for policy in ("etcd", "zookeeper")]
+    assert names_of((runs[0], runs[1]), ("old", "new")) == ("etcd", "ZooKeeper")
+    other = [row | {"policy": "zookeeper"} for row in rows(stale_share_ordered_during=0.1)]
+    assert told(rows(), other).ran.startswith("5 machines, cut for 9 s")

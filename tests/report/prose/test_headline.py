@@ -1,0 +1,407 @@
+"""The answer of a sweep: its sentence and the proof, for every kind of sweep; the dots that show it."""
+
+from __future__ import annotations
+
+import re
+from typing import Any
+
+import pytest
+
+from capray.commands.terminal.sweep_table import lines_of
+from capray.report.figures.static.by_duration import by_length
+from capray.report.figures.static.headline_dots import (
+    WIDE,
+    Dots,
+    draw_cut,
+    draw_narrow,
+    outcomes,
+)
+from capray.report.partition_summary import (
+    BOTH,
+    LOST,
+    NONE_DID,
+    ONE,
+    TWO,
+    Cut,
+    Served,
+    cut_at,
+    every_cut,
+)
+from capray.report.plot_series import opened_at, tidy
+from capray.report.prose.headline import headline, in_words
+from capray.report.prose.policy_explanations import LINES
+from capray.theme import LIGHT
+
+S = 1_000_000
+
+
+def row(name: str, small: float, large: float, old: float = 0.0, **more: Any) -> dict[str, Any]:
+    """A store's trial at five machines, cut 2 | 3 for 20 s: so much was answered on each side, and
+    so many of its reads were out of date."""
+    sides = {"minority": small, "majority": large}
+    return {
+        "label": name,
+        "policy": name.split()[0],
+        "nodes": 5,
+        "duration": "20s",
+        "duration_us": 20 * S,
+        "shape": "majority",
+        "seed": 0,
+        "availability_before": 1.0,
+        "availability_during": 0.4 * small + 0.6 * large,
+        **{f"availability_during_{side}": share for side, share in sides.items()},
+        **{
+            f"availability_during_{side}_{kind}": share
+            for side, share in sides.items()
+            for kind in ("read", "write")
+        },
+        "stale_share_ordered_during": old,
+        "linearizable": "invalid" if old else "valid",
+        **more,
+    }
+
+
+def uncut(name: str, served: float, old: float = 0.0) -> dict[str, Any]:
+    """A trial in which nothing was cut."""
+    return {
+        "label": name,
+        "nodes": 5,
+        "duration": "0s",
+        "duration_us": 0,
+        "shape": "none",
+        "availability": served,
+        "stale_share": old,
+        "linearizable": "invalid" if old else "valid",
+    }
+
+
+def cut_of(*rows: dict[str, Any]) -> Cut:
+    tidied = tidy(rows)
+    return cut_at(tidied, 5, tidied[0]["duration"], S)
+
+
+EAGER = row("eager", 0.97, 1.0, 0.47)
+EAGER_QUORUM = row("eager quorum", 0.0, 0.9)
+SERVER = row("server", 0.0, 1.0)
+SLOW = row("slow", 0.5, 0.5)
+NEITHER = row("neither", 0.25, 1.0, 0.22)
+MAGIC = row("magic", 1.0, 1.0)
+CUT = "With 2 of 5 machines cut off for 20 seconds, "
+NONE = CUT + "no database both answered everybody and told one truth."
+
+
+@pytest.mark.parametrize(
+    ("rows", "bold", "proof"),
+    [
+        pytest.param(
+            [EAGER, EAGER_QUORUM, SERVER, SLOW],
+            NONE,
+            "eager: 99% of requests from both sides got an answer, but 47% of reads were out of date.\n"
+            "eager quorum: nothing was out of date, but nobody on the side with 2 machines got an answer.",
+            id="the same policy, set otherwise, proves the other half",
+        ),
+        pytest.param(
+            [NEITHER, SLOW],
+            NONE,
+            "neither: 70% of requests from both sides got an answer, and 22% of reads were out of date.\n"
+            "slow: nothing was out of date, but only 50% of requests got an answer.",
+            id="another policy, where there is no such",
+        ),
+        pytest.param(
+            [SERVER, SLOW],
+            NONE,
+            "All told one truth, and left 40% to 50% of the requests without an answer.",
+            id="all told one truth",
+        ),
+        pytest.param(
+            [EAGER, NEITHER],
+            NONE,
+            "None told one truth.\n"
+            "eager: 99% of requests from both sides got an answer, but 47% of reads were out of date.",
+            id="none did",
+        ),
+        pytest.param(
+            [MAGIC, SLOW, EAGER],
+            CUT + "1 of 3 databases answered everybody and told one truth.",
+            "magic: the cut kept none of its clients from the copies that they need.",
+            id="one did both",
+        ),
+        pytest.param(
+            [MAGIC, row("luck", 0.99, 1.0)],
+            CUT + "every database answered everybody and told one truth.",
+            "magic and luck: the cut kept none of their clients from the copies that they need.",
+            id="all did both",
+        ),
+        pytest.param(
+            [EAGER],
+            "eager, with 2 of 5 machines cut off for 20 seconds: 99% of requests from both sides got an "
+            "answer, but 47% of reads were out of date.",
+            "",
+            id="a single store",
+        ),
+        pytest.param(
+            [row("redis", 1.0, 0.4, 0.1, lost_writes_during=30, operations_during_write=100)],
+            "redis, with 2 of 5 machines cut off for 20 seconds: 30% of confirmed writes were "
+            "lost, 10% of reads were out of date, and 64% of requests from both sides got an answer.",
+            "",
+            id="writes were lost",
+        ),
+        pytest.param(
+            [uncut("a", 1.0), uncut("b", 1.0)],
+            "With 5 machines and nothing cut, every database answered everybody and told one truth.",
+            "",
+            id="no cut",
+        ),
+        pytest.param(
+            [uncut("a", 0.98, 0.02), uncut("b", 1.0)],
+            "With 5 machines and nothing cut, every database answered at least 98% of all requests.",
+            "Not all told one truth.\na: 2% of reads were out of date.",
+            id="no cut, and yet two truths",
+        ),
+        pytest.param(
+            [{**one, "shape": "bridge"} for one in (EAGER, SERVER)],
+            NONE.replace("2 of 5 machines cut off", "some links between 5 machines cut"),
+            "eager: 99% of requests got an answer, but 47% of reads were out of date.\n"
+            "server: nothing was out of date, but only 60% of requests got an answer.",
+            id="a bridge between the sides",
+        ),
+    ],
+)
+def test_a_sweep_says_what_came_out_and_proves_it(
+    rows: list[dict[str, Any]], bold: str, proof: str
+) -> None:
+    assert headline(cut_of(*rows)) == (bold, proof)
+
+
+def test_a_store_goes_by_its_plain_name_and_an_unknown_verdict_is_not_held_against_it() -> None:
+    named = [
+        {**EAGER, "name": "A store that answers at once"},
+        {**SERVER, "linearizable": "unknown"},
+    ]
+    assert headline(cut_of(*named))[1].startswith("A store that answers at once: 99%")
+    assert "server: nothing was seen to be out of date, but nobody" in headline(cut_of(*named))[1]
+    assert headline(cut_of(named[0]))[0].startswith("A store that answers at once, with 2 of 5")
+
+
+@pytest.mark.parametrize(
+    ("length", "words"),
+    [
+        ("20s", "20 seconds"),
+        ("1s", "1 second"),
+        ("60s", "a minute"),
+        ("1.5min", "1.5 minutes"),
+        ("incidents", "times drawn from incidents"),
+    ],
+)
+def test_a_length_is_said_in_words(length: str, words: str) -> None:
+    assert in_words(length) == words
+
+
+# ---- where a side's numbers are ------------------------------------------------------------------
+def test_stored_results_without_staleness_by_side_take_the_historys_where_both_agree() -> None:
+    agreeing = {
+        **EAGER,
+        "stale_share_during": 0.47,
+        "stale_share_during_minority": 0.7,
+        "stale_share_during_majority": 0.3,
+    }
+    small, large = cut_of(agreeing).stores[0].sides
+    assert (small.reads.wrong, large.reads.wrong) == pytest.approx((0.97 * 0.7, 0.3))
+    fooled = {**agreeing, "stale_share_during": 0.01, "stale_share_during_minority": 0.0}
+    small, large = cut_of(fooled).stores[0].sides  # a failing side's reads look fresh in a history
+    assert (small.reads.wrong, large.reads.wrong) == pytest.approx((0.97 * 0.47, 0.47))
+    known = {
+        **fooled,
+        "stale_share_ordered_during_minority": 0.9,
+        "stale_share_ordered_during_majority": 0.2,
+    }
+    small, large = cut_of(known).stores[0].sides
+    assert (small.reads.wrong, large.reads.wrong) == pytest.approx((0.97 * 0.9, 0.2))
+
+
+@pytest.mark.parametrize(
+    ("shape", "columns", "machines"),
+    [
+        ("majority", ("minority", "majority"), [2, 3]),
+        ("isolate", ("minority", "majority"), [1, 4]),
+        ("0,1|2,3|4", ("n0n1", "n2n3", "n4"), [1, 2, 2]),
+        ("bridge", ("n0n1", "n2", "n3n4"), [5]),
+        ("somebody's own", ("minority", "majority"), [2, 3]),
+    ],
+)
+def test_sides_stand_with_their_machines_the_largest_last(
+    shape: str, columns: tuple[str, ...], machines: list[int]
+) -> None:
+    bare = {
+        name: value
+        for name, value in SLOW.items()
+        if "minority" not in name and "majority" not in name
+    }
+    asked = {"operations_during": 100, "operations_during_minority": 41}
+    sided = {f"availability_during_{side}": 0.5 for side in columns}
+    store = cut_of({**bare, **asked, **sided, "shape": shape}).stores[0]
+    assert [side.machines for side in store.sides] == machines
+
+
+def test_a_page_opens_with_the_size_most_was_measured_of_and_a_minute_or_twenty_seconds() -> None:
+    places = [
+        (5, "0s", 0),
+        (5, "10s", 10 * S),
+        (5, "30s", 30 * S),
+        (3, "0s", 0),
+        (3, "20s", 20 * S),
+    ]
+    assert opened_at(places) == (5, "30s")
+    assert opened_at([*places, (5, "60s", 60 * S), (5, "90s", 90 * S)]) == (5, "60s")
+    assert opened_at(places[:1]) == (5, "0s")
+    rows = [{"nodes": n, "duration": text, "duration_us": us} for n, text, us in places]
+    assert every_cut(rows) == {3: ["20s"], 5: ["10s", "30s"]}
+
+
+# ---- the figure ----------------------------------------------------------------------------------
+def test_stores_stand_below_what_they_gave_up_the_most_out_of_date_first() -> None:
+    svg = draw_cut(cut_of(SLOW, NEITHER, SERVER, EAGER))
+    places = [svg.index(f">{word}<") for word in (TWO, "eager", "neither", ONE, "server", "slow")]
+    assert places == sorted(places)
+    assert f"{BOTH}:" in svg and NONE_DID in svg and "cut for 20 seconds" in svg
+
+
+def test_the_theorem_is_named_only_where_it_was_put_to_the_test() -> None:
+    for rows in ([SLOW], [MAGIC, SLOW], [uncut("a", 1.0), uncut("b", 1.0)]):
+        assert NONE_DID not in draw_cut(cut_of(*rows))
+    short = [{**one, "duration": "1s", "duration_us": S} for one in (EAGER, SLOW)]
+    assert NONE_DID not in draw_cut(cut_of(*short))
+    assert NONE_DID in draw_cut(cut_of(EAGER, SLOW))
+
+
+def test_what_is_out_of_date_at_all_has_a_dot() -> None:
+    assert outcomes(Served(0.5), 4) == ["answered", "answered", "missing", "missing"]
+    assert outcomes(Served(1.0, 0.001), 20).count("stale") == 1
+    assert outcomes(Served(0.9, 0.5), 20) == ["stale"] * 10 + ["answered"] * 8 + ["missing"] * 2
+
+
+@pytest.mark.parametrize("wide", [True, False])
+@pytest.mark.parametrize("shape", ["majority", "0,1|2,3|4", "isolate", "bridge"])
+def test_a_hundred_dots_stay_within_the_figure(shape: str, wide: bool) -> None:
+    """Whatever the sides; of thirty stores each has half as many."""
+    bare = {
+        name: value
+        for name, value in SLOW.items()
+        if "minority" not in name and "majority" not in name
+    }
+    sides = ("n0n1", "n2n3", "n4") if "|" in shape else ("minority", "majority")
+    one = {**bare, **{f"availability_during_{side}": 0.5 for side in sides}, "shape": shape}
+    for many in (1, 30):
+        svg = draw_cut(cut_of(*({**one, "label": f"store {i}"} for i in range(many))), wide)
+        width = float(re.findall(r'viewBox="0 0 (\S+)', svg)[0])
+        places = [float(x) for x in re.findall(r"M(\S+) \S+?(?:h0|a)", svg)]
+        assert 0 <= min(places) and max(places) < width
+        dots = 100 if many <= 12 and wide else 50
+        assert len(places) == (many + wide) * dots + 3  # the row before the cut, the legend
+
+
+@pytest.mark.parametrize(
+    ("policy", "more", "says"),
+    [
+        ("cassandra", {"old": 0.4}, "each machine answers with what it has heard"),
+        (
+            "cassandra",
+            {"small": 0.0, "large": 0.9},
+            "some reads still ask machines that are cut off",
+        ),
+        (
+            "patroni",
+            {"no_leader_us": 33_800_000},
+            "no leader for 34 s: the old one's lease runs on",
+        ),
+        ("somebody's own", {}, ""),
+    ],
+)
+def test_below_a_name_stands_why(policy: str, more: dict[str, Any], says: str) -> None:
+    store = cut_of(row(policy, **{"small": 0.5, "large": 1.0, **more}) | {"policy": policy}).stores[
+        0
+    ]
+    assert store.why == says
+    assert says in draw_cut(
+        cut_of(row(policy, **{"small": 0.5, "large": 1.0, **more}) | {"policy": policy})
+    ).replace("&#x27;", "'")
+
+
+def test_every_reason_ends_before_the_dots() -> None:
+    assert max(len(says.format(no_leader="100 min", oldest="100 min")) for *_, says in LINES) <= 52
+
+
+def test_machines_that_are_as_many_have_as_many_dots_in_whole_columns() -> None:
+    two = {**SLOW, "nodes": 2, "shape": "halves"}
+    cut = cut_at(tidy([two]), 2, "20s", S)
+    assert [side.machines for side in cut.stores[0].sides] == [1, 1]
+    assert [block.dots for block in Dots(cut, WIDE, LIGHT).common] == [24, 24]
+
+
+def test_a_name_is_drawn_as_it_was_typed() -> None:
+    svg = draw_cut(cut_of({**EAGER, "label": '<b>"mine" & yours'}))
+    assert "&lt;b&gt;&quot;mine&quot; &amp; yours" in svg and "<b>" not in svg
+
+
+def test_lost_writes_are_orange_dots_above_the_reads_and_the_legend_says_so() -> None:
+    losing = row("redis", 1.0, 0.4, lost_writes_during=30, operations_during_write=100)
+    sides = {"lost_writes_during_minority": 30, "operations_during_minority_write": 40}
+    svg = draw_cut(cut_of({**losing, **sides}))
+    assert "answered, but out of date or lost" in svg and ">30%<" in svg and ">writes lost<" in svg
+    assert cut_of({**losing, **sides}).stores[0].sides[0].writes == Served(1.0, 0.75)
+    assert "or lost" not in draw_cut(cut_of(EAGER))
+
+
+def test_a_telephones_first_screen_has_both_kinds_and_the_answer() -> None:
+    """Of each kind two databases, of different policies before others; the rest follows."""
+    eager = [row(f"eager {i}", 1.0, 1.0, 0.5 - i / 10) for i in range(3)]
+    first, others = draw_narrow(cut_of(*eager, NEITHER, SERVER, SLOW), LIGHT)
+    assert re.findall(r'font-size="14" [^>]*font-weight="600">([^<]+)', first) == [
+        *("eager 0", "neither", "server", "slow")
+    ]
+    assert NONE_DID in first and NONE_DID not in others
+    assert "eager 1" in others and "eager 2" in others and "server" not in others
+    assert draw_narrow(cut_of(EAGER, SERVER), LIGHT)[1] == ""
+
+
+LOSER = row("loser", 1.0, 0.5, 0.1, lost_writes_during=20, operations_during_write=100) | {
+    "availability_during_write": 0.8
+}
+LOG = row("log", 0.5, 0.9, 0.39) | {"linearizable": None}  # of which nobody asks for a verdict
+
+
+def test_the_loss_comes_first_as_a_share_of_what_was_confirmed() -> None:
+    cut = cut_of(SERVER, LOG, EAGER, LOSER)
+    assert [(one.label, one.group) for one in cut.stores] == [
+        *(("loser", LOST), ("eager", TWO), ("log", TWO), ("server", ONE))
+    ]
+    assert headline(cut)[1].startswith("loser: 25% of confirmed writes were lost.\neager: 99%")
+    assert "39% of reads were out of date" in headline(cut_of(LOG))[0]
+
+
+def test_an_unknown_verdict_is_the_same_in_sentence_and_figure() -> None:
+    cut = cut_of(MAGIC | {"linearizable": "unknown"}, SLOW)
+    assert headline(cut)[0].endswith("told one truth, as far as was seen.")
+    assert cut.stores[-1].group == BOTH and NONE_DID not in draw_cut(cut)
+
+
+@pytest.mark.parametrize("width", [80, 60])
+def test_a_terminal_has_the_rows_and_headings_of_the_figure(width: int) -> None:
+    long = SLOW | {"name": "A database whose name leaves no room for numbers"}
+    cut = cut_of(SERVER, long, LOG, EAGER, LOSER)
+    lines = [line.plain for line in lines_of(cut, (), width, " |")]
+    assert max(map(len, lines)) <= width and " ".join(lines).startswith(headline(cut)[0])
+    words = [LOST, "loser", TWO, "eager", "log", ONE, "server", "A database whose", BOTH]
+    for text in ("\n".join(lines), draw_cut(cut, titled=False)):
+        places = [text.index(word) for word in words]
+        assert places == sorted(places)
+    (loser,) = [line for line in lines if "loser" in line]
+    assert re.fullmatch(r"  loser +100% \|  50% +25% (of confirmed writes )?lost", loser)
+    assert len({line.index("|") for line in lines if "|" in line}) == 1
+
+
+def test_a_panel_has_the_loss_and_says_where_there_is_one_length_only() -> None:
+    short = tidy([SLOW | {"duration": "2s", "duration_us": 2 * S}])
+    loser, slow = by_length([cut_at(short, 5, "2s", S), cut_of(LOSER, SLOW)])
+    assert "only measured at 20 seconds" in loser and "25% of confirmed writes lost" in loser
+    assert "only measured" not in slow and "lost" not in slow

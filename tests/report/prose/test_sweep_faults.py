@@ -1,0 +1,84 @@
+"""A sweep with faults of its own says what broke, and of how many machines."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from capray.commands.sweep import sweep_and_report
+from capray.engines.engine import Where
+from capray.report.prose.sweep_faults import own_faults
+from capray.sweep.grid import Sweep, as_plain, sweep_from_dict
+
+WHEN = {"at": "1s", "for": "2s"}
+POWER = {"kind": "crash-host", "nodes": [0, 1], **WHEN}
+
+
+def sweep(faults: list[dict[str, Any]], length: str = "0s", **more: Any) -> Sweep:
+    raw = {
+        "variants": [{"label": "register", "policy": "abd"}],
+        "grids": [{"nodes": [3, 5], "durations": [length]}],
+        "base": {"faults": faults, "workload": {"rate": 10}, "quiet": "0s"},
+        "seeds": 1,
+        "at": "1s",
+        "after": "3s",
+        **more,
+    }
+    return sweep_from_dict(raw, "mine")
+
+
+@pytest.mark.parametrize(
+    ("faults", "said"),
+    [
+        ([POWER], "2 of 5 machines without power for 2 s"),
+        ([{"kind": "pause", **WHEN}], "the leader of 5 machines standing still for 2 s"),
+        ([{"kind": "slow", "nodes": [2], "at": "1s"}], "1 of 5 machines slow"),
+        ([{"shape": "isolate", **WHEN}], "1 of 5 machines cut off for 2 s"),
+        ([{"shape": "bridge", **WHEN}], "some links between 5 machines cut for 2 s"),
+        (
+            [POWER, {**POWER, "nodes": [2], "at": "2s"}],
+            "3 of 5 machines without power for 2 s, one after another",
+        ),
+        ([POWER, {"shape": "halves", **WHEN}], "2 faults among 5 machines"),
+        ([], None),
+    ],
+)
+def test_what_was_asked_is_put_in_words(faults: list[dict[str, Any]], said: str | None) -> None:
+    manifest = {"kind": "sweep", "spec": as_plain(sweep(faults))}
+    assert own_faults(manifest).get(("register", 5, "0s")) == said
+
+
+def test_a_recorded_run_is_told_the_same_way() -> None:
+    crash = {"kind": "crash-process", "at": 0, "until": 4_000_000, "nodes": [1]}
+    runs = [{"label": "real", "nodes": 3, "duration": "0s", "faults": [crash]}]
+    said = own_faults({"kind": "recorded", "spec": {"runs": runs}})
+    assert said == {("real", 3, "0s"): "1 of 3 machines crashed for 4 s"}
+
+
+def told(asked: Sweep, folder: Path, capsys: pytest.CaptureFixture[str]) -> tuple[str, str]:
+    """What the terminal and the page say."""
+    sweep_and_report(asked, folder, Where(engine="local"), False, "")
+    return " ".join(capsys.readouterr().out.split()), (folder / "report.html").read_text()
+
+
+def test_terminal_and_page_name_what_broke_at_every_size(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    for said in told(sweep([POWER]), tmp_path, capsys):
+        assert "register, with 2 of 5 machines without power for 2 s: " in said
+        assert "On 3 machines: nothing was out of date, but " in said
+        assert "nothing cut" not in said
+
+
+def test_a_cut_and_other_faults_are_both_named(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    variants = [
+        {"label": "sound", "policy": "abd", "base": {"faults": []}},
+        {"label": "struck", "policy": "abd"},
+    ]
+    said, page = told(sweep([POWER], "2s", variants=variants), tmp_path, capsys)
+    assert said.startswith("With 2 of 5 machines cut off for 2 seconds, and faults of their own")
+    assert ">with 2 of 5 machines without power for 2 s<" in page

@@ -1,0 +1,220 @@
+"""One trial as its clients saw it: in words, and as strokes."""
+
+from __future__ import annotations
+
+import re
+from functools import cache
+from pathlib import Path
+from typing import Any
+
+import pytest
+from support.operations import operation
+
+from capray.commands.support.narrate_story import tell
+from capray.measures.measure import measure
+from capray.record.record import FaultWindow, Record
+from capray.report.figures.static.request_strips import draw_trial
+from capray.report.pages.trial_section import variety
+from capray.report.prose.story import print_story
+from capray.report.prose.trial import in_words, phases_of, trial_of
+from capray.report.prose.trial_faults import WORDS
+from capray.report.request_tallies import Request
+from capray.scenario.fault_kinds import KINDS
+from capray.scenario.scenario import from_dict
+from capray.scenario.stories.story import story_from_dict
+from capray.scenario.toml_format import read_toml
+from capray.simulation.trial import simulate
+from capray.theme import percent
+
+S = 1_000_000
+INCIDENTS = Path(__file__).parents[3] / "experiments" / "incidents"
+CUT = FaultWindow(kind="partition", at=5 * S, until=25 * S, groups=((0, 1), (2, 3, 4)))
+
+
+def record(faults: list[FaultWindow], **served: tuple[int, int]) -> Record:
+    """Five machines, each asked twice a second for a read and a write. Those at 0 and 1 are answered
+    between the two seconds given for `read` and `write`, all others always."""
+    history = [
+        operation(
+            node,
+            f,
+            at,
+            at + 1,
+            node=node,
+            key=f"{f}s",
+            value=at if f == "write" else None,
+            type="ok" if node > 1 or served[f][0] * S <= at < served[f][1] * S else "fail",
+        )
+        for at in range(0, 30 * S, S // 2)
+        for node in range(5)
+        for f in ("read", "write")
+    ]
+    nothing: dict[str, Any] = {"versions": None, "placement": {}, "counters": {}}
+    return Record(
+        policy="toy",
+        nodes=5,
+        seed=0,
+        scenario="",
+        history=history,
+        faults=faults,
+        end=30 * S,
+        **nothing,
+    )
+
+
+ALL = (0, 30)
+FIRST = "2 of 5 machines were cut off for 20 s: "
+
+
+def down(kind: str, *nodes: int, until: int = 25) -> FaultWindow:
+    return FaultWindow(kind=kind, at=5 * S, until=until * S, nodes=nodes)
+
+
+@pytest.mark.parametrize(
+    ("faults", "served", "said"),
+    [
+        (
+            [CUT],
+            {"read": ALL, "write": ALL},
+            FIRST + "everybody got an answer, and nothing was out of date.",
+        ),
+        (
+            [CUT],
+            {"read": (0, 5), "write": (0, 5)},
+            FIRST
+            + "nothing was out of date, but nobody on the side with 2 machines got an answer.",
+        ),
+        (
+            [CUT],
+            {"read": ALL, "write": (0, 5)},
+            FIRST + "nothing was out of date, but only 80% of requests got an answer.",
+        ),
+        (
+            [down("crash-host", 0)],
+            {"read": (0, 5), "write": (0, 5)},
+            (
+                "1 of 5 machines lost power for 20 s: the 4 others answered 75% of requests, "
+                "and nothing was out of date."
+            ),
+        ),
+        (
+            [down("crash-process", 0, until=8), down("crash-process", 1, until=9)],
+            {"read": ALL, "write": ALL},
+            (
+                "2 of 5 machines crashed, one after another, within 4 s: "
+                "everybody got an answer, and nothing was out of date."
+            ),
+        ),
+        (
+            [CUT, down("pause", 3, until=35)],
+            {"read": ALL, "write": ALL},
+            "2 things broke within 30 s: everybody got an answer, and nothing was out of date.",
+        ),
+        (
+            [],
+            {"read": ALL, "write": ALL},
+            "5 machines, nothing broke: everybody got an answer, and nothing was out of date.",
+        ),
+    ],
+)
+def test_a_trial_says_what_broke_and_what_people_met(
+    faults: list[FaultWindow], served: dict[str, tuple[int, int]], said: str
+) -> None:
+    assert in_words(trial_of(record(faults, **served))) == said
+
+
+def test_every_kind_of_fault_has_its_words_and_one_of_ones_own_its_name() -> None:
+    assert set(WORDS) == set(KINDS)
+    mine = down("storms:Storm", 0, until=9)
+    said = in_words(trial_of(record([mine], read=ALL, write=ALL)))
+    assert said.startswith("Storm struck 1 of 5 machines for 4 s: ")
+
+
+@cache
+def of_policy(policy: str, **settings: Any) -> Record:
+    """A trial whose leader is cut off for 40 s."""
+    cut = {"shape": "leader-minority", "at": "5s", "for": "40s"}
+    scenario = {
+        "policy": policy,
+        "settings": settings,
+        "faults": [cut],
+        "duration": "65s",
+        "workload": {"rate": 5.0, "keys": 5},
+    }
+    return simulate(scenario, 2)
+
+
+def test_writes_that_were_answered_and_lost_are_counted_and_orange() -> None:
+    """The old primary of Redis goes on until the cut has healed, and then forgets all of it."""
+    trial = trial_of(of_policy("redis"))
+    said, svg = in_words(trial), draw_trial(trial, "a store")
+    assert said.startswith("2 of 5 machines, the leader among them, were cut off for 40 s: ")
+    assert f"{trial.rows.main.lost} writes were lost" in said and "ok, but lost" in svg
+
+
+def test_every_fault_is_shown_and_said_above_the_requests() -> None:
+    faults = [
+        {"shape": "majority", "at": "2s", "for": "2s"},
+        {"kind": "pause", "nodes": [0], "at": "6s", "for": "4s"},
+    ]
+    raw = {"policy": "etcd", "nodes": 3, "duration": "12s", "faults": faults}
+    svg = draw_trial(trial_of(simulate(from_dict(raw), 1)), "etcd")
+    assert svg.count('opacity=".07"') == 2
+    assert re.findall(r">(the network is cut|healed|while paused|over)<", svg) == [
+        *("the network is cut", "healed", "while paused", "over")
+    ]
+
+
+@pytest.mark.parametrize(
+    ("policy", "settings"),
+    [("cassandra", {"replication_factor": 5}), ("zookeeper", {}), ("redis", {})],
+)
+def test_sentence_and_rows_have_the_numbers_of_the_measures(
+    policy: str, settings: dict[str, Any]
+) -> None:
+    found = of_policy(policy, **settings)
+    row, rows = measure(found), trial_of(found).rows
+    for side, own in zip(("", "_minority", "_majority"), (rows.main, *rows.sides), strict=True):
+        assert own.share == row[f"availability_during{side}"]
+        assert own.old == row[f"stale_share_ordered_during{side}"]
+        assert own.lost == row[f"lost_writes_during{side}"]
+    waits = (row["latency_p50_during_us"], row["latency_p99_during_us"])
+    assert rows.main.waits_us == waits and rows.after.share == row["availability_after"]
+    assert f"{percent(row['availability_during'])} of requests" in in_words(trial_of(found))
+
+
+def test_a_strip_says_the_share_of_the_rows() -> None:
+    """Of ten reads four have no answer, and four of the other six are out of date."""
+    marks = ["stale", "answered", "missing", "stale", "missing"]
+    marks += ["stale", "answered", "missing", "stale", "missing"]
+    reads = [Request(i, 0, "read", mark) for i, mark in enumerate(marks * 8)]
+    [met] = phases_of(reads, (0, 80))
+    assert met.mark == "stale" and met.share == 4 / 6
+
+
+def test_updates_that_others_wrote_over_are_in_the_sentence() -> None:
+    """Each client reads, adds, and writes back without a condition."""
+    workload = {"rate": 4, "keys": 1, "read_share": 0, "update_share": 1, "updates": "blind"}
+    scenario = {"policy": "zookeeper", "nodes": 3, "duration": "9s", "workload": workload}
+    found = simulate({**scenario, "clients": [{"count": 6}]}, 1)
+    lost = measure(found)["lost_updates"]
+    assert lost > 1 and f"{lost} updates were lost to others" in in_words(trial_of(found))
+
+
+def test_the_trial_in_which_most_happens_tells_most() -> None:
+    half, whole = (trial_of(record([CUT], read=read, write=ALL)) for read in ((0, 15), ALL))
+    assert variety(half) > variety(whole) == 0
+
+
+def test_a_story_says_what_became_of_an_answer(
+    capsys: pytest.CaptureFixture[str],
+) -> None:
+    """The old primary of Redis says ok, and then forgets."""
+    raw = read_toml(INCIDENTS / "redis-short-outage.toml")
+    raw.pop("variants")
+    story = story_from_dict(raw)
+    found = simulate(story.scenario(), 0)
+    told_story = tell(story, found, measure(found))
+    print_story("", told_story, "")
+    printed = capsys.readouterr().out
+    assert "ok, but lost" in printed and re.search(r"1 in [\d.]+ms, out of date", printed)

@@ -1,0 +1,193 @@
+"""An invalid history in words: what a user lost, what one copy would have said, who is to blame."""
+
+from __future__ import annotations
+
+import io
+from pathlib import Path
+from typing import Any
+
+import pytest
+from support.operations import operation
+
+from capray.commands.check import check
+from capray.record.history import write_history
+from capray.record.record import Operation
+from capray.report.prose.violation import shown
+
+Row = tuple[str, Any, Any]  # f, value, result
+
+
+def history(*rows: Row, key: str | None = "door") -> list[Operation]:
+    """One after another, each a second long, by a client each."""
+    return [
+        operation(
+            number,
+            f,
+            2_000_000 * number,
+            2_000_000 * number + 1_000_000,
+            key=key,
+            value=value,
+            result=result,
+            type="ok",
+        )
+        for number, (f, value, result) in enumerate(rows)
+    ]
+
+
+def told(tmp_path: Path, ops: list[Operation], **options: Any) -> str:
+    write_history(tmp_path / "h.jsonl", ops)
+    out = io.StringIO()
+    assert check([tmp_path / "h.jsonl"], out=out, err=out, **options) == 1
+    return out.getvalue().replace(str(tmp_path / "h.jsonl"), "h")
+
+
+@pytest.mark.parametrize(
+    ("rows", "problem", "one_copy", "marked"),
+    [
+        (
+            [("write", "open", None), ("write", "shut", None), ("read", None, "open")],
+            "A read was out of date: it said open.",
+            "One copy would have said shut.",
+            "4 s  client 2 reads door           open, out of date",
+        ),
+        (
+            [("write", 5, None), ("write", 6, None), ("read", None, 5), ("read", None, 5)],
+            "A write was lost: no read found 6.",
+            "One copy would have said 6.",
+            "2 s  client 1 writes door = 6   ok, but lost",
+        ),
+        (
+            [("write", 5, None), ("read", None, 9)],
+            "A read found 9, which nobody wrote.",
+            "One copy would have said 5.",
+            "2 s  client 1 reads door       9",
+        ),
+        (
+            [("write", 5, None), ("read", None, 9), ("write", 9, None)],
+            "A read found 9 before it was written.",
+            "One copy would have said 5.",
+            "2 s  client 1 reads door       9",
+        ),
+        (
+            [("acquire", None, None), ("acquire", None, None)],
+            "Two had the lock door at once.",
+            "One copy would have kept client 1 waiting.",
+            "2 s  client 1 takes the lock door   ok, too",
+        ),
+        (
+            [
+                ("enqueue", "a", None),
+                ("enqueue", "b", None),
+                ("dequeue", None, "a"),
+                ("dequeue", None, "a"),
+            ],
+            '"a" was given out twice.',
+            "One copy would have given b.",
+            "6 s  client 3 takes one out of door   a, again",
+        ),
+        (
+            [("enqueue", "a", None), ("enqueue", "b", None), ("dequeue", None, "b")],
+            '"b" was given out before its turn.',
+            "One copy would have given a.",
+            "4 s  client 2 takes one out of door   b",
+        ),
+        (
+            [("add", "milk", None), ("add", "eggs", None), ("read", None, ["eggs"])],
+            "A read missed milk.",
+            "One copy would have said milk, eggs.",
+            "4 s  client 2 reads door          eggs; milk is missing",
+        ),
+        (
+            [("increment", 2, None), ("increment", 3, None), ("read", None, 3)],
+            "A read was wrong: it said 3.",
+            "One copy would have said 5.",
+            "4 s  client 2 reads door       3",
+        ),
+        (
+            [("put", "ab", None), ("append", "cd", None), ("get", None, "ab")],
+            "A read missed cd.",
+            "One copy would have had it.",
+            "4 s  client 2 reads door           ab",
+        ),
+        (
+            [("read", None, {"a": 5, "b": 0}), ("read", None, {"a": 6, "b": -1})],
+            "An account was below 0: b had -1.",
+            "One copy would have refused a transfer.",
+            "2 s  client 1 reads door   a 6, b -1",
+        ),
+        (
+            [("generate", None, 4), ("generate", None, 4)],
+            "4 was given out twice.",
+            "",
+            "2 s  client 1 asks for a number   4",
+        ),
+        (
+            [("write", 1, None), ("cas", [2, 3], None)],
+            "A write that needed 2 went through, though door was 1.",
+            "One copy would have refused it.",
+            "2 s  client 1 writes door = 3 if 2   ok",
+        ),
+    ],
+    ids=lambda one: one.partition(" ")[0] if isinstance(one, str) else "",
+)
+def test_what_went_wrong_is_said_first(
+    tmp_path: Path, rows: list[Row], problem: str, one_copy: str, marked: str
+) -> None:
+    said = told(tmp_path, history(*rows), initial=None if rows[0][0] != "write" else "null")
+    first, second, *others = said.splitlines()
+    assert first == f"h: invalid (not linearizable). {problem}"
+    assert second == one_copy
+    lines = [" ".join(line.split()) for line in others if line.startswith("\u25b6")]
+    assert lines == [f"\u25b6 {' '.join(marked.split())}"], said
+
+
+def test_any_other_history_is_one_that_has_no_order(tmp_path: Path) -> None:
+    said = told(
+        tmp_path, history(("acquire", None, None), ("release", None, None), ("release", None, None))
+    )
+    assert "No order of " in said and "Without the marked one there is an order." in said
+
+
+def test_a_value_that_was_found_once_is_not_lost(tmp_path: Path) -> None:
+    rows = [
+        ("write", 5, None),
+        ("write", 6, None),
+        ("read", None, 6),
+        ("read", None, 5),
+        ("read", None, 5),
+    ]
+    assert "A read was out of date: it said 5." in told(tmp_path, history(*rows))
+
+
+def test_one_copy_may_have_had_a_choice(tmp_path: Path) -> None:
+    """Two writes at one time came before the read: either may be the later one."""
+    ops = history(("write", 4, None), ("write", 5, None), ("write", 6, None), ("read", None, 4))
+    ops[2].invoke = ops[1].invoke
+    assert "One copy would have said 6 or 5." in told(tmp_path, ops)
+
+
+def test_the_formal_proof_is_there_for_who_asks(tmp_path: Path) -> None:
+    ops = history(("write", 1, None), ("write", 2, None), ("read", None, 1))
+    assert "longest linearizable prefix" not in told(tmp_path, ops)
+    said = told(tmp_path, ops, proof=True)
+    assert "longest linearizable prefix" in said and "model 'register' inferred" in said
+    weaker = told(
+        tmp_path,
+        history(("write", 1, None), ("read", None, 7)),
+        consistency="causal",
+        initial="null",
+    )
+    assert weaker.startswith("h: invalid (not causal). ") and "One copy" not in weaker
+
+
+def test_values_are_said_as_people_say_them() -> None:
+    values = [None, "", ":open", [1, 2], {":rent": 5}, "x" * 60, list(range(9))]
+    assert [shown(value) for value in values] == [
+        "nothing",
+        '""',
+        "open",
+        "1, 2",
+        "rent 5",
+        "x" * 39 + "\u2026",
+        "0, 1, 2, 3, 4, 5 and 3 more",
+    ]

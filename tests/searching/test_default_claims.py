@@ -1,0 +1,82 @@
+"""What a store is held to follows from its settings, and from the faults of a schedule."""
+
+from __future__ import annotations
+
+import pytest
+
+from capray.policies import load
+from capray.scenario.stories.story import story_from_dict
+from capray.searching.default_claims import Promises
+from capray.searching.evaluate import complaint_of
+from capray.searching.generate import read
+
+FAULTS = {
+    "cut": {"shape": "isolate", "at": "1s", "for": "1s"},
+    "crash": {"kind": "crash-process", "nodes": [1], "at": "1s", "for": "1s"},
+    "power": {"kind": "crash-host", "nodes": [1], "at": "30s", "for": "1s"},
+}
+# policy and settings | a fault | claims that are made, and with ! those that are not
+CASES = """
+kafka | crash | linearizable no-lost-writes
+kafka acks=1 | crash | !linearizable !keeps-acknowledged
+kafka unclean_leader_election_enable=true | cut | !linearizable !keeps-acknowledged
+kafka enable_idempotence=false | cut | !linearizable keeps-acknowledged
+postgres | crash | linearizable no-lost-writes
+postgres synchronous_commit=off | crash | !linearizable !no-lost-writes
+postgres synchronous_commit=off | cut | linearizable
+patroni | cut | !keeps-acknowledged !converges
+patroni synchronous_mode=true use_pg_rewind=true | power | keeps-acknowledged converges
+patroni synchronous_mode=true | cut | !keeps-acknowledged
+patroni synchronous_mode=true synchronous_commit=local | power | !keeps-acknowledged
+cassandra write_consistency=LOCAL_QUORUM read_consistency=TWO | cut | linearizable
+cassandra write_consistency=ALL | cut | regular !linearizable
+cassandra write_consistency=TWO | cut | eventual !regular
+cassandra write_consistency=TWO read_consistency=TWO replication_factor=5 | cut | eventual
+cassandra write_consistency=QUORUM read_consistency=QUORUM | power | !linearizable
+cassandra write_consistency=ALL read_consistency=QUORUM | power | linearizable
+cassandra write_consistency=TWO read_consistency=TWO commitlog_sync=batch | power | linearizable
+cassandra hinted_handoff=false | cut | no-lost-writes !eventual !converges
+dynamo anti_entropy_interval=0 | cut | no-lost-writes !converges
+mongodb | crash | keeps-acknowledged !linearizable
+mongodb version=4 | crash | !keeps-acknowledged
+mongodb read_concern=linearizable | cut | linearizable
+"""
+
+
+@pytest.mark.parametrize("case", CASES.strip().splitlines())
+def test_claims_go_by_the_settings(case: str) -> None:
+    (policy, *pairs), (fault,), claims = map(str.split, case.split("|"))
+    settings = dict(pair.split("=") for pair in pairs)
+    scenario = read({"policy": policy, "settings": settings, "faults": [FAULTS[fault]]})
+    made = Promises(load(policy), settings).of(scenario)
+    assert [
+        one if one in made else f"!{one}" for one in (it.lstrip("!") for it in claims)
+    ] == claims
+
+
+def patroni_says(steps: str, rewinds: bool) -> tuple[str, str]:
+    """Two servers that write apart: what `converges` says if it is named, and if it is promised."""
+    times = {"ttl": "20s", "loop_wait": "2s", "retry_timeout": "3s"}
+    settings = {**times, "use_pg_rewind": rewinds, "standbys": [1], "etcd": [2, 3, 4]}
+    steps += """
+        1.5s  cut A-B for 60s
+        10s   write x = 1 at A
+        11s   crash A for 60s
+        50s   write y = 2 at B
+        100s  read x at A"""
+    story = story_from_dict({"policy": "patroni", "nodes": 5, "settings": settings, "steps": steps})
+    asked = story.scenario(), 0, "converges"
+    return complaint_of(*asked), complaint_of(*asked, Promises(load("patroni"), settings))
+
+
+def test_patroni_is_excused_where_two_promotions_get_one_timelines_number() -> None:
+    """rewind.py, _check_timeline_and_lsn: `local_timeline == primary_timeline` needs no rewind. After
+    its restart A is promoted to timeline 2, and so is B, which has not heard of that."""
+    named, promised = patroni_says("1s crash A for 1s", rewinds=True)
+    assert "of x there is 1 on node 0, nothing on node 1" in named and not promised
+
+
+def test_patroni_is_excused_from_nothing_else() -> None:
+    assert patroni_says("", rewinds=True) == ("", "")
+    named, promised = patroni_says("", rewinds=False)
+    assert "replicas never agree" in named and promised == named

@@ -1,0 +1,166 @@
+"""A search finds what breaks a store, makes it small, and writes it as a story."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from pathlib import Path
+from types import SimpleNamespace
+from typing import Any
+
+import pytest
+
+import capray
+from capray.errors import InputError
+from capray.measures.measure import measure
+from capray.policies import load
+from capray.policies.abd.replica import Abd
+from capray.record.record import Record
+from capray.replica.random_streams import Stream
+from capray.replica.testing import withstands
+from capray.scenario.stories.story import read_story, story_from_dict
+from capray.searching.counterexample import earlier
+from capray.searching.generate import draw, plan_for, read
+from capray.searching.story_conversion import given_by, story_of
+from capray.simulation.trial import simulate
+
+Typed = Callable[..., tuple[int, str]]
+
+
+class AnswersAlone(Abd):
+    """A read is what its own node holds."""
+
+    def on_request(self, request: Any) -> None:
+        if request.f == "read":
+            self.reply(request.id, "ok", self.peek(request.key))
+        else:
+            super().on_request(request)
+
+
+class Stumbles(Abd):
+    """It does not know what to do with an old connection that ends."""
+
+    def on_disconnected(self, peer: int) -> None:
+        raise KeyError(peer)
+
+    transport = "tcp"
+
+
+def test_a_find_is_a_story_of_a_few_lines_that_shows_it_again(tmp_path: Path) -> None:
+    [find] = capray.search(AnswersAlone, ["linearizable"], schedules=40, out=tmp_path)
+    assert find.complaint.startswith("not linearizable: ") and " node " in find.complaint
+    story = read_story(find.story)
+    assert len(story.steps) <= 6 and story.claim == "linearizable"
+    record = simulate(story.scenario(), story.seed)
+    assert measure(record)["linearizable"] == "invalid"
+    page = Path(find.figure).read_text()
+    assert story.story[1:40] in page and " n0 " not in page.split('"data"')[-1]
+
+
+class CountsTwice(Abd):
+    """Two writes may get one tag."""
+
+    def on_start(self) -> None:
+        super().on_start()
+        self.signature = (0, 0)
+
+
+def test_a_find_fails_its_run_whatever_its_claim(typed: Typed, tmp_path: Path) -> None:
+    [find] = capray.search(CountsTwice, ["one-order"], schedules=20, out=tmp_path, nodes=3)
+    status, err = typed(tmp_path, "run", find.story)
+    assert status == 1 and read_story(find.story).story in err
+    assert typed(tmp_path, "run", find.story, "--policy", "abd")[0] == 0
+
+
+def test_a_find_is_written_first_and_made_small_while_there_is_time(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """The clock runs out as soon as there is a file."""
+    clock = SimpleNamespace(monotonic=lambda: 99.0 * any(tmp_path.iterdir()))
+    monkeypatch.setattr("capray.searching.api.time", clock)
+    [find] = capray.search(AnswersAlone, ["linearizable"], "60s", out=tmp_path)
+    assert not find.small and "requests" not in find.scenario
+    assert list(earlier(tmp_path)) == [(Path(find.story), "still breaks")]
+
+
+def test_a_given_story_keeps_its_requests() -> None:
+    steps = ["1s ann locks door at B", "2s write y = 7 at leader", "3s ann writes y = 8 if 7"]
+    story = story_from_dict({"policy": "etcd", "nodes": 3, "steps": steps})
+    plan = plan_for(load("etcd"), given_by(story), ["cut"])
+    drawn = draw(Stream(1, "test"), plan, 48)
+    assert drawn.raw["faults"] and read(drawn.raw).requests == story.scenario().requests
+    again = story_of(drawn, "", ()).scenario()
+    assert (again.requests, again.load_us) == (story.scenario().requests, 4_000_000)
+
+
+def test_a_claim_whose_measure_no_trial_has_is_refused() -> None:
+    with pytest.raises(InputError, match="claim: 'lost_wrytes' is not accepted; it takes a meas"):
+        capray.search("abd", ["lost_wrytes = 0"], schedules=1, duration="1s")
+    with pytest.raises(InputError, match="'leader_changes < 2' is not accepted"):
+        capray.search("abd", ["leader_changes < 2"], schedules=1, duration="1s")
+
+
+def test_earlier_finds_still_break_or_are_mended(tmp_path: Path) -> None:
+    [find] = capray.search(AnswersAlone, ["linearizable"], schedules=40, out=tmp_path)
+    file = Path(find.story)
+    assert list(earlier(tmp_path)) == [(file, "still breaks")]
+    file.write_text(file.read_text().replace(find.policy, "abd"))
+    assert list(earlier(tmp_path)) == [(file, "is mended")]
+
+
+def test_the_same_seed_makes_the_same_finds() -> None:
+    first, second = (capray.search(AnswersAlone, ["regular"], schedules=20) for _ in "ab")
+    assert first == second and first
+
+
+def test_an_error_of_the_policy_is_a_find(tmp_path: Path) -> None:
+    finds = capray.search(Stumbles, faults=["crash"], schedules=10, out=tmp_path)
+    assert [find.claim for find in finds] == ["runs"]
+    assert finds[0].complaint.startswith("KeyError: ")
+    with pytest.raises(KeyError):
+        simulate(read_story(finds[0].story).scenario(), finds[0].seed)
+
+
+def test_what_another_version_breaks_too_is_no_find() -> None:
+    other = f"{__name__}:AnswersAlone"
+    assert not capray.search(AnswersAlone, ["linearizable"], against=other, schedules=8)
+
+
+def test_a_test_fails_with_the_smallest_schedule() -> None:
+    withstands("abd", schedules=3, duration="5s", quiet="1s")
+    with pytest.raises(AssertionError, match="not linearizable: .*\n.*\nThe smallest schedule"):
+        withstands(AnswersAlone, ["linearizable"], schedules=20)
+
+
+def no_operations(record: Record) -> str:
+    return f"{len(record.history)} operations" if record.history else ""
+
+
+def somebody_holds_x(replicas: Sequence[Any]) -> str:
+    return "x is there" if any(one and one.peek("k0") for one in replicas) else ""
+
+
+def test_claims_may_be_functions_of_ones_own_and_what_stories_expect() -> None:
+    names = [f"{__name__}:no_operations", f"{__name__}:somebody_holds_x", "messages < 10"]
+    finds = capray.search("abd", names, schedules=40, duration="3s", quiet="1s")
+    assert [find.claim for find in finds] == names
+    assert finds[0].complaint == "1 operations" and finds[1].complaint.startswith("x is there, at ")
+
+
+@pytest.mark.parametrize(
+    ("words", "said"),
+    [
+        (["--claim", "linear"], "claim: 'linear' is not accepted; it takes linearizable, "),
+        (["--claim", "search_typo:x"], "claim: 'search_typo:x' is not accepted"),
+        (["--claim", "lock_two_holders = 0s"], "claim: 'lock_two_holders = 0s' is not accepted"),
+        (["--fault", "fire"], "fault: 'fire' is not accepted; it takes one of cut, crash"),
+        (["--for", "long"], "for: 'long' is not accepted"),
+        (["--nodes", "0"], "nodes: 0 is not accepted"),
+        (["--set", "colour=red"], "setting: 'colour' is not accepted"),
+        (["--against", "abc"], "policy: 'abc' is not accepted"),
+        (["--schedules", "-1"], "schedules: -1 is not accepted"),
+    ],
+)
+def test_bad_input_is_one_line(typed: Typed, tmp_path: Path, words: list[str], said: str) -> None:
+    status, err = typed(tmp_path, "search", "--policy", "abd", *words)
+    assert status == 2 and err.startswith(f"capray: {said}") and err.count("\n") == 1
+    assert not list(tmp_path.iterdir())

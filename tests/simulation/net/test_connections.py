@@ -1,0 +1,251 @@
+"""Connections with names: each is dialled, cut, closed and lost by itself."""
+
+from __future__ import annotations
+
+import os
+from typing import Any
+
+import pytest
+
+from capray import simulate
+from capray.policies.rdbms.replica import Rdbms
+from capray.replica import Message, Replica, Request
+from capray.replica.testing import FakeLink
+from capray.scenario.scenario import from_dict
+from capray.simulation.trial import Trial
+from capray.simulation.windowed import simulate_in_windows
+
+MS, S = 1_000, 1_000_000
+
+
+class Word(Message, frozen=True):
+    text: str
+
+
+class Caller(Replica):
+    """Does what requests say: key = the peer, value = an effect and what it takes."""
+
+    name = "caller"
+    MESSAGES = (Word,)
+
+    def __init__(self, *given: Any) -> None:
+        super().__init__(*given)
+        self.heard: list[tuple[Any, ...]] = []
+
+    def on_request(self, request: Request) -> None:
+        effect, *about = request.value
+        getattr(self, effect)(int(request.key), *about)
+
+    def on_message(self, src: int, message: Any) -> None:
+        self.heard.append((self.now, message.text))
+
+    def on_connected(self, peer: int, name: str = "") -> None:
+        self.heard.append((self.now, "connected", peer, name))
+
+    def on_disconnected(self, peer: int, name: str = "") -> None:
+        self.heard.append((self.now, "disconnected", peer, name))
+
+
+def act(link: FakeLink, node: int, peer: int, *effect: Any) -> None:
+    link.request(node, "do", str(peer), effect)
+
+
+@pytest.fixture
+def link() -> FakeLink:
+    """Two nodes, 1 ms apart, with a connection "feed" beside the usual one, since 2 ms."""
+    link = FakeLink(Caller, nodes=2, latency_us=MS)
+    act(link, 0, 1, "connect_named", "feed")
+    link.run(5 * MS)
+    assert link.replica(1).heard == [(MS, "connected", 0, "feed")]
+    assert link.replica(0).heard == [(2 * MS, "connected", 1, "feed")]
+    for node in (0, 1):
+        link.replica(node).heard.clear()
+    return link
+
+
+def test_it_is_closed_until_somebody_sends_on_it() -> None:
+    link = FakeLink(Caller, nodes=2, latency_us=MS)
+    act(link, 1, 0, "send_named", "bus", Word("hello"))
+    act(link, 1, 0, "send", Word("on the usual one"))
+    link.run(9 * MS)
+    assert link.replica(0).heard == [
+        (MS, "connected", 1, "bus"),
+        (MS, "on the usual one"),
+        (3 * MS, "hello"),
+    ]
+
+
+def test_a_dial_whose_answer_a_cut_has_stopped_goes_on() -> None:
+    link = FakeLink(Caller, nodes=2, latency_us=MS)
+    act(link, 0, 1, "connect_named", "feed")
+    link.run(MS + MS // 2)  # node 1 has answered
+    link.cut([[0], [1]])
+    link.run(5 * MS)
+    link.crash(1)
+    link.run(9 * MS)
+    link.heal()
+    link.run(S)
+    assert [about for _, *about in link.replica(0).heard if about[-1]] == [
+        ["disconnected", 1, "feed"]
+    ]
+
+
+def test_closing_one_leaves_the_others(link: FakeLink) -> None:
+    act(link, 1, 0, "close_named", "feed")
+    act(link, 1, 0, "send", Word("still here"))
+    link.run(9 * MS)
+    assert sorted(link.replica(0).heard) == [
+        (6 * MS, "disconnected", 1, "feed"),
+        (6 * MS, "still here"),
+    ]
+
+
+def test_what_one_holds_back_does_not_hold_up_the_other(link: FakeLink) -> None:
+    link.cut([[0], [1]])
+    act(link, 0, 1, "send_named", "feed", Word("held"))
+    link.run(S)
+    act(link, 0, 1, "close_named", "feed")  # what it held is lost with it
+    act(link, 0, 1, "send", Word("held too"))
+    link.heal()
+    link.run(2 * S)
+    texts = [one[1:] for one in link.replica(1).heard]
+    assert sorted(texts, key=str) == [("disconnected", 0, "feed"), ("held too",)]
+
+
+def test_a_crashed_process_ends_all_and_refuses_each(link: FakeLink) -> None:
+    link.crash(1)
+    link.run(10 * MS)
+    act(link, 0, 1, "connect_named", "feed")
+    link.run(20 * MS)
+    assert sorted(link.replica(0).heard) == [
+        (6 * MS, "disconnected", 1, ""),
+        (6 * MS, "disconnected", 1, "feed"),
+        (12 * MS, "disconnected", 1, "feed"),
+    ]
+
+
+class Feeder(Caller):
+    """Sends a word a second on a connection of its own, and dials it again when it is lost."""
+
+    def on_start(self) -> None:
+        self.tick()
+
+    def on_restart(self, journal: list[Any]) -> None:
+        self.tick()
+
+    def tick(self) -> None:
+        for peer in range(self.nodes):
+            if peer != self.node:
+                self.send_named(peer, f"feed of {self.node}", Word(str(self.now)))
+        self.later(300 * MS, self.tick)
+
+    def on_request(self, request: Request) -> None:
+        self.reply(request.id, "ok")
+
+    def on_message(self, src: int, message: Any) -> None:
+        self.applied(f"k{src}", message.text, (self.now,))
+
+
+@pytest.mark.parametrize("link", ["lan", "wan-3dc"])
+@pytest.mark.parametrize("placement", ["beside", "outside"])
+def test_both_loops_leave_the_same_bytes(link: str, placement: str) -> None:
+    scenario = from_dict(
+        {
+            "policy": f"{__name__}:Feeder",
+            "nodes": 4,
+            "duration": "30s",
+            "link": link,
+            "workload": {"rate": 0, "client_placement": placement},
+            "trace": ["0s", "30s"],
+            "faults": [
+                {"shape": "0|1,2,3", "at": "3s", "for": "4s"},
+                {"kind": "crash-process", "nodes": [1], "at": "9s", "for": "2s"},
+                {"kind": "crash-host", "nodes": [2], "at": "13s", "for": "5s"},
+                {"shape": "one-way", "at": "15s", "for": "6s"},
+            ],
+        }
+    )
+    record = simulate(scenario, 4)
+    assert record.digest() == simulate_in_windows(scenario, 4).digest()
+    assert all(fault.touched for fault in record.faults)
+
+
+def test_nobody_hears_of_a_dial_that_was_given_up() -> None:
+    link = FakeLink(Caller, nodes=2, latency_us=MS)
+    for effect in ("close", "connect", "close", "connect"):
+        act(link, 0, 1, effect)
+    link.run(S)
+    assert [one[1] for one in link.replica(0).heard] == ["connected"]
+
+
+def test_two_requests_at_once_reach_a_server_that_has_come_back() -> None:
+    link = FakeLink(Rdbms, 3)
+    link.run(S)
+    link.crash(0)
+    link.run(2 * S)
+    link.restart(0)
+    link.run(5 * S)
+    asked = [link.request(1, "read", key) for key in ("a", "b", "c")]
+    assert [link.wait(one).outcome for one in asked] == ["ok"] * 3
+
+
+class Source(Replica):
+    """Node 0 feeds node 1 once a second on a connection that node 1 dials; a new one begins with all."""
+
+    name = "source"
+    MESSAGES = (Word,)
+
+    def on_start(self) -> None:
+        self.got: list[str] = []
+        if self.node:
+            self.connect_named(0, "feed")
+        else:
+            self.later(S, self.feed)
+
+    def on_restart(self, journal: list[Any]) -> None:
+        self.on_start()
+
+    def feed(self) -> None:
+        self.send_named(1, "feed", Word("more"))
+        self.later(S, self.feed)
+
+    def on_connected(self, peer: int, name: str = "") -> None:
+        if not self.node:
+            self.send_named(1, "feed", Word("all"))
+
+    def on_disconnected(self, peer: int, name: str = "") -> None:
+        """The new connection says so, too."""
+
+    def on_message(self, src: int, message: Any) -> None:
+        self.got.append(message.text)
+
+
+def test_what_a_resumed_process_sends_on_a_replaced_connection_is_lost() -> None:
+    """Its peer's host died and came back meanwhile: the old socket is answered with a reset."""
+    faults = [
+        {"kind": "pause", "nodes": [0], "at": "2500ms", "for": "3s"},
+        {"kind": "crash-host", "nodes": [1], "at": "3s", "for": "1s"},
+    ]
+    load = {"rate": 0}
+    raw = {"policy": f"{__name__}:Source", "nodes": 2, "duration": "8s", "workload": load}
+    trial = Trial(from_dict({**raw, "faults": faults}), 1)
+    trial.advance(8 * S)
+    assert trial.nodes[1].replica.got[:2] == ["all", "more"]
+
+
+@pytest.mark.parametrize("seed", [0, 3, 7] if os.environ.get("CAPRAY_FULL") else [3])
+def test_what_the_network_does_within_a_window_comes_in_its_turn(seed: int) -> None:
+    """A client's closed socket sends again at once where the path is open: before what others send
+    later in that window."""
+    cut = {"shape": "leader|rest", "at": "609ms", "for": "6s", "period": "939ms"}
+    raw = {
+        "policy": "patroni",
+        "nodes": 3,
+        "duration": "8s",
+        "quiet": "1s",
+        "workload": {"rate": 80},
+        "link": {"floor": "60ms", "latency": {"shape": "exponential", "mean": "9ms"}},
+        "faults": [cut],
+    }
+    scenario = from_dict(raw)
+    assert simulate(scenario, seed).digest() == simulate_in_windows(scenario, seed).digest()

@@ -1,0 +1,109 @@
+"""What is drawn ahead is what is drawn one by one."""
+
+from __future__ import annotations
+
+from itertools import islice
+from random import Random
+
+import pytest
+
+from capray.replica.random_streams import COMPILED, Stream
+from capray.scenario.latency.distributions import Constant, Exponential, Pareto, table
+from capray.scenario.links import Link
+from capray.scenario.scenario import Scenario
+from capray.scenario.workload import Workload
+from capray.simulation import batched_random as draws
+from capray.simulation.batched_random import drawer_of
+from capray.simulation.net.network import Network
+from capray.simulation.nodes.client import Client, script_of
+from capray.simulation.nodes.machine import sync_times
+
+
+def drawn(
+    link: Link, seed: int, ahead: bool, interruptions: float, count: int = 3000
+) -> list[tuple[int, int]]:
+    """So many latencies of three lanes that leave one node, one of them seldom used; now and then
+    something else (a dial, a reset) draws from a lane's stream in between."""
+    network = Network(Scenario(policy="abd", nodes=40, link=link).resolved(), seed, [])
+    network.drawn_ahead.drawer = drawer_of(network.tables[0]) if ahead else None
+    lanes, chance, out, blocks = (
+        [network._lane(0, peer) for peer in (1, 2, 3)],
+        Random(seed),
+        [],
+        0,
+    )
+    for _ in range(count):
+        lane = lanes[chance.choice((0, 0, 0, 1, 1, 2))]
+        if chance.random() < interruptions:
+            out.append((lane.dst, -lane.delay()))
+        out.append(
+            (lane.dst, lane.ahead.pop() if lane.ahead else network.drawn_ahead.draw(lane, 0))
+        )
+        blocks = max(blocks, lane.block)
+    assert bool(blocks) == ahead
+    return out
+
+
+@pytest.mark.skipif(COMPILED, reason="compiled, latencies are drawn one by one")
+@pytest.mark.parametrize(
+    "link",
+    [
+        Link(floor_us=200, latency=Exponential(75)),
+        Link(latency=Pareto(1, 1.1)),
+        Link(latency=Constant(0)),
+        Link(floor_us=200, latency=Exponential(500_000)),  # a bin is wider than a microsecond
+    ],
+    ids=["lan", "no floor", "nothing", "slow"],
+)
+def test_drawn_ahead_or_one_by_one_a_lane_has_the_same_latencies(link: Link) -> None:
+    # blocks of these end in every way: some with a draw whose tail would lie outside
+    for seed in range(12):
+        for interruptions in (0.0, 0.004):
+            assert drawn(link, seed, True, interruptions) == drawn(link, seed, False, interruptions)
+
+
+@pytest.mark.parametrize(
+    "workload",
+    [
+        Workload(rate=20),
+        Workload(rate=2e6, keys=1000, read_share=0.9),  # gaps that round to nothing
+        Workload(rate=1e-6, read_share=0),  # gaps whose products overflow 64 bits
+        Workload(rate=20, key_distribution="zipfian"),
+        Workload(rate=20, update_share=0.5),
+        Workload(rate=20, increments=True),
+        Workload(rate=20, ttl_us=5),
+    ],
+)
+def test_drawn_ahead_or_one_by_one_a_client_asks_the_same(workload: Workload) -> None:
+    first, requests = script_of(Client(workload, 2, 5, 7), 7)
+    singly = Client(workload, 2, 5, 7)
+    assert first == singly.first()
+    assert list(islice(requests, 20_000)) == list(islice(singly.requests(), 20_000))
+
+
+def test_drawn_ahead_or_one_by_one_a_disk_takes_the_same_times() -> None:
+    times, stream = table(Pareto(300, 1.1)), Stream(7, "disk", 2)
+    singly = [times.draw(stream.bits()) for _ in range(3000)]
+    assert list(islice(sync_times(times, 7, 2), 3000)) == singly
+
+
+def test_links_with_a_latency_for_each_class_of_message_draw_one_by_one() -> None:
+    link = Link(latency=Constant(5), by_class={"write": Constant(9)})
+    assert (
+        Network(Scenario(policy="abd", nodes=3, link=link).resolved(), 1, []).drawn_ahead.drawer
+        is None
+    )
+
+
+@pytest.mark.skipif(COMPILED, reason="compiled, nothing is drawn ahead")
+def test_what_is_kept_for_other_trials_is_bounded_and_can_be_forgotten(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    link = Link(floor_us=200, latency=Exponential(75))
+    drawer = drawer_of(
+        Network(Scenario(policy="abd", nodes=3, link=link).resolved(), 1, []).tables[0]
+    )
+    honest = drawn(link, 1, True, 0.0)
+    monkeypatch.setattr(draws, "KEPT", 2)
+    drawer.drawn.clear()
+    assert drawn(link, 1, True, 0.0) == honest and len(drawer.drawn) <= 2 + 3

@@ -1,0 +1,138 @@
+"""What every study shares: its answers, and its page."""
+
+from __future__ import annotations
+
+import json
+from pathlib import Path
+
+import plotly.graph_objects as go
+import pytest
+from msgspec.structs import replace
+
+from capray._compat.manifests import as_of_today, deciding
+from capray._compat.variant_labels import with_coordinates
+from capray.commands.experiment import parse_request
+from capray.report.figures.interactive.style import style
+from capray.report.pages.html import unpacked
+from capray.studies.framework.answers import Answer, answer_from, as_csv, say
+from capray.studies.framework.page import Page, untitled, write_study
+from capray.studies.framework.study import STUDIES, study_named
+from capray.sweep.grid import Grid, Sweep, Variant, sweep_of, without_news
+from capray.sweep.run import manifest_of
+
+
+def test_a_figure_says_what_its_marks_are_above_them() -> None:
+    """The page says its title; a long legend stays below."""
+    for names, above in ((["reads", "writes"], True), (["a long name"] * 12, False)):
+        figure = go.Figure([{"y": [1], "name": name} for name in names])
+        made, *said = untitled(style(figure, "Its title", "two seeds;<br>a cut<br>of 60 s", 500))
+        assert said == ["Its title", "two seeds; a cut; of 60 s"] and "title" not in made["layout"]
+        assert (made["layout"]["legend"]["y"] == 1) is above and made["layout"]["height"] < 500
+
+
+@pytest.mark.parametrize("deadline", [{"deadline_us": 5_000_000}, {"deadline": "5s"}])
+def test_the_table_of_all_trials_knows_the_clients_deadline(
+    tmp_path: Path, deadline: dict[str, object]
+) -> None:
+    """By it a reader picks the trials whose cut was longer."""
+    path, asked = tmp_path / "page.html", {"base": {"workload": deadline}}
+    row = {"key": "a", "seed": 0, "policy": "abd", "duration_us": 0}
+    write_study(path, {"spec": asked}, [row], "Who answers?", Page(answer="All."))
+    assert unpacked(path.read_text())["meta"]["deadline_us"] == 5_000_000
+
+
+def test_an_answer_agrees_where_its_mean_lies_in_the_range_that_is_accepted() -> None:
+    """Nothing measured does not agree; nothing published is left open."""
+    for values, accepted, within in (
+        ([3, 4, 5], (4, 9), True),
+        ([3, 4, 5], (4.1, 9), False),
+        ([None, None], (0, 9), False),
+        ([3, 4, 5], None, None),
+    ):
+        assert answer_from("lost", values, published=5, accepted=accepted).within is within
+    assert answer_from("lost", [0, 0, 1]).low == 0  # a t interval reaches below
+
+
+def test_people_are_told_of_many_answers_what_is_not_as_published(
+    capsys: pytest.CaptureFixture[str],
+) -> None:
+    """And of few all; programs get every one, as CSV too."""
+    few = [Answer(measure="served", simulated=i, published=3, within=i == 3) for i in range(4)]
+    say(few, (), False)
+    assert capsys.readouterr().out.count("NOT as published: 3") == 3
+    many = few + [Answer(measure="served", simulated=3, published=3, within=True)] * 100
+    say(many, (), False)
+    told = capsys.readouterr().out.splitlines()
+    assert len(told) == 4 and told[-1].startswith("104 answers. 101 of 104 published values")
+    say(many, ("simulated", "within"), True)
+    lines = [json.loads(line) for line in capsys.readouterr().out.splitlines()]
+    assert lines[:1] == [{"simulated": 0, "within": False}] and len(lines) == 104
+    assert len(as_csv(many).splitlines()) == 105
+
+
+@pytest.mark.parametrize(
+    ("kind", "command", "spec", "study"),
+    [
+        ("sweep", "partial_partitions.py", {"study": "partial"}, "partial_partitions"),
+        ("sweep", "redis_failover.py --cut 30s", {}, "redis_failover"),
+        ("elections", "raft_elections.py", {"seeds": 1000}, "raft_elections"),
+        ("sweep", "ladder.py", {"study": "ladder"}, "ladder"),
+        ("sweep", "capray sweep", {}, None),
+    ],
+)
+def test_a_directory_of_an_earlier_version_is_of_todays_study(
+    kind: str, command: str, spec: dict[str, object], study: str | None
+) -> None:
+    found = as_of_today({"kind": kind, "command": command, "spec": spec})
+    assert found["kind"] == "sweep" and found["spec"].get("study") == study
+
+
+@pytest.mark.parametrize("name", STUDIES)
+def test_every_study_of_the_table_is_there(name: str) -> None:
+    assert study_named(name).question.endswith("?")
+
+
+PLACED = {  # study, its options -> a label that released versions stored, and its coordinates
+    ("locks", ""): (
+        "etcd: the leader is cut off",
+        {"store": "etcd", "event": "the leader is cut off"},
+    ),
+    ("members", "--store etcd"): (
+        "etcd | 5 servers, two dead | add first",
+        {"store": "etcd", "case": "5 servers, two dead", "order": "add first"},
+    ),
+    ("postgres_failover", "--real alone"): None,
+    ("raft_elections", "--splits 0.05"): ("split 0.05", {"split": "0.05"}),
+    ("real_servers", "--system etcd"): (
+        "etcd leader_cut",
+        {"system": "etcd", "variant": "leader_cut"},
+    ),
+    ("repair_ablation", "--window 10s"): ("hint window 10s", {"window": "10s"}),
+}
+
+
+@pytest.mark.parametrize(("study", "options"), PLACED)
+def test_stored_labels_have_the_coordinates_that_variants_have_today(
+    study: str, options: str
+) -> None:
+    """Of every variant of the study, not of the one that the table shows alone."""
+    sweep = replace(parse_request(study, options.split())[1], study=study)
+    bare = replace(sweep, variants=tuple(replace(one, about={}) for one in sweep.variants))
+    assert with_coordinates(bare) == with_coordinates(sweep) == sweep
+    if shown := PLACED[study, options]:
+        assert dict([shown]).items() <= {one.label: one.about for one in sweep.variants}.items()
+
+
+def test_coordinates_stand_in_a_manifest_only_where_there_are_any() -> None:
+    """And name no directory: results that are there are found again."""
+    plain = Sweep(
+        name="mine",
+        variants=(Variant(label="register", policy="abd"),),
+        grids=(Grid(nodes=(3,), durations=("0s",)),),
+    )
+    placed = replace(plain, variants=(replace(plain.variants[0], about={"store": "abd"}),))
+    assert "about" not in manifest_of(plain, "local", "")["spec"]["variants"][0]
+    spec = manifest_of(placed, "local", "")["spec"]
+    assert spec["variants"][0]["about"] == {"store": "abd"} and sweep_of({"spec": spec}) == placed
+    assert without_news(placed) == without_news(plain)
+    assert deciding(spec) == deciding(manifest_of(plain, "local", "")["spec"])

@@ -1,0 +1,100 @@
+"""A study in a file of one's own: the one of docs/python.md, run as it stands there."""
+
+from __future__ import annotations
+
+import json
+import os
+import subprocess
+import sys
+from collections.abc import Callable
+from pathlib import Path
+
+import pytest
+from support.doc_pages import ROOT, blocks
+
+PAGE = ROOT / "docs" / "python.md"
+Typed = Callable[..., tuple[int, str]]
+(STUDY,) = [one.text for one in blocks(PAGE) if one.file == "mine.py"]
+
+
+def capray(folder: Path, *words: str, path: str = "") -> subprocess.CompletedProcess[str]:
+    """What capray answers in a folder."""
+    return subprocess.run(
+        [sys.executable, "-P", "-m", "capray", *words],
+        cwd=folder,
+        env={**os.environ, "PYTHONPATH": f"{path}{os.pathsep}{ROOT}".strip(os.pathsep)},
+        capture_output=True,
+        text=True,
+        check=False,
+    )
+
+
+def test_the_study_of_the_page_runs_and_a_colleague_gets_the_same(
+    tmp_path: Path, typed: Typed
+) -> None:
+    (tmp_path / "mine.py").write_text(STUDY)
+    asked = ("--seeds", "1", "--engine", "local", "--json", "--out", "results/mine")
+    done = capray(tmp_path, "experiment", "./mine.py", *asked)
+    assert done.returncode == 0, done.stderr
+    found = {one["simulated"] for one in map(json.loads, done.stdout.splitlines())}
+    assert len(found) == 4 and all(2 < slowest < 100 for slowest in found)
+    results = tmp_path / "results" / "mine"
+    assert "every node of 7" in (results / "report.html").read_text()
+    # elsewhere, with what the results carry; with CAPRAY_FULL=1 as a Ray task
+    (tmp_path / "mine.py").unlink()
+    engine = "tasks" if os.environ.get("CAPRAY_FULL") else "local"
+    again = ("reproduce", str(results), "--engine", engine)
+    assert "PYTHONPATH" in typed(tmp_path, *again)[1]
+    done = capray(tmp_path, *again, path=str(results / "sources"))
+    assert done.returncode == 0 and "equal" in done.stdout, done.stderr
+
+
+@pytest.mark.parametrize(
+    ("there", "wrong", "said"),
+    [
+        ("import capray", "import capray, 3", "SyntaxError: "),
+        ("capray.Variant(", "capray.Variante(", "AttributeError: "),
+        ('row["slowest_us"] for', 'row["slowest"] for', "KeyError: 'slowest'"),
+        ("op.complete - op.invoke", "op.complete - op.asked", "AttributeError: "),
+        ("scale=0.001", "scale=capray.json.loads('{')", "AttributeError: "),
+    ],
+)
+def test_a_mistake_is_named_with_its_file_and_line(
+    there: str, wrong: str, said: str, tmp_path: Path, typed: Typed
+) -> None:
+    text = STUDY.replace(there, wrong, 1)
+    (tmp_path / "mine.py").write_text(text)
+    line = 1 + text[: text.index(wrong)].count("\n")
+    asked = ("experiment", "./mine.py", "--seeds", "1", "--engine", "local")
+    status, answer = typed(tmp_path, *asked)
+    last = answer.splitlines()[-1]
+    assert status and said in last and f"mine.py:{line}" in last, answer
+
+
+def test_a_file_that_is_no_study_is_refused_in_one_line(tmp_path: Path, typed: Typed) -> None:
+    (tmp_path / "json.py").write_text(STUDY)
+    (tmp_path / "other.py").write_text("")
+    for name, said in (
+        ("json", "a name that no other module has"),
+        ("other", "a value STUDY"),
+        ("nowhere", "'./nowhere.py' is not accepted; it takes a file that is there"),
+    ):
+        status, answer = typed(tmp_path, "experiment", f"./{name}.py")
+        assert status == 2 and said in answer, answer
+
+
+def test_rows_of_ones_own_need_no_answers(tmp_path: Path, typed: Typed) -> None:
+    text = STUDY.replace(", answers=answers", "")
+    (tmp_path / "mine.py").write_text(text.replace('name="mine",', 'name="mine", seeds=1,'))
+    status, answer = typed(tmp_path, "experiment", "./mine.py", "--engine", "local")
+    assert not status, answer
+    rows = (tmp_path / "results" / "mine" / "trials.jsonl").read_text().splitlines()
+    assert all("slowest_us" in row and "latency" not in row for row in rows)
+
+
+def test_what_a_page_is_not_is_one_line(tmp_path: Path, typed: Typed) -> None:
+    page = "page=lambda sweep, rows, answers: 'a page'"
+    (tmp_path / "mine.py").write_text(STUDY.replace("answers=answers", f"answers=answers, {page}"))
+    asked = ("experiment", "./mine.py", "--seeds", "1", "--engine", "local")
+    status, answer = typed(tmp_path, *asked)
+    assert status == 2 and "page gave 'a page'; it takes a Page" in answer.splitlines()[-1]

@@ -1,0 +1,21 @@
+"""Who holds the lock: what the study says, from a trial of each store and event."""
+
+from capray.commands.experiment import parse_request
+from capray.studies.framework.study import read
+from capray.sweep.run import run_sweep
+
+
+def test_two_work_at_once_where_the_holder_stands_still(tmp_path):
+    _, sweep, _ = parse_request("locks", ["--scale", "ci", "--seeds", "1"])
+    run_sweep(sweep, tmp_path, "local")
+    found = read(tmp_path)
+    still = {
+        one["store"].partition(";")[0]: one.simulated
+        for one in found.answers
+        if one["event"] == "the holder stands still" and one.measure == "both_s"
+    }
+    for lock in ("an advisory lock", "SELECT ... FOR UPDATE"):
+        assert still.pop(f"PostgreSQL, {lock}") == 0  # and nobody else has it either
+    assert all(15 < seconds < 23 for seconds in still.values())
+    assert all(one.within is not False for one in found.answers)
+    assert "two clients worked at once" in found.page.answer and "locks" in found.page.figures

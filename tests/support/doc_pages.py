@@ -1,0 +1,29 @@
+"""README and docs: their blocks of code, as a reader pastes them, and the form of their tables."""
+
+import re
+from collections.abc import Iterable, Sequence
+from pathlib import Path
+from typing import NamedTuple
+
+ROOT = Path(__file__).parents[2]
+PAGES = [ROOT / "README.md", *sorted((ROOT / "docs").glob("*.md"))]
+_BLOCK = re.compile(r"^```(\w+)(?: file=(\S+))?\n(.*?)^```$", re.MULTILINE | re.DOTALL)
+
+
+class Block(NamedTuple):
+    """A block of a page: its language, the file that it is saved as ("": none), its text."""
+
+    language: str
+    file: str
+    text: str
+
+
+def blocks(page: Path) -> list[Block]:
+    """A page's blocks, in order."""
+    return [Block(*found) for found in _BLOCK.findall(page.read_text())]
+
+
+def rows(heading: Sequence[str], body: Iterable[Sequence[str]]) -> str:
+    """A table in Markdown."""
+    first, *others = ["| " + " | ".join(line) + " |\n" for line in (heading, *body)]
+    return "".join((first, "|---" * len(heading) + "|\n", *others))

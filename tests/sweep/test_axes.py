@@ -1,0 +1,120 @@
+"""A grid over anything: where each name leads, and what says where a trial stands."""
+
+import msgspec
+import pytest
+
+from capray.errors import InputError
+from capray.sweep.axes import parse_over
+from capray.sweep.grid import (
+    Grid,
+    Sweep,
+    Variant,
+    coordinates,
+    plain_names,
+    points,
+    scenario_of,
+    sweep_from_dict,
+    with_more,
+)
+from capray.sweep.replay import scenario_toml
+from capray.sweep.run import manifest_of, run_sweep
+
+ETCD = Variant(label="etcd", policy="etcd", name="{nodes} servers of etcd")
+SWEEP = Sweep(
+    name="grid",
+    variants=(ETCD, Variant(label="abd", policy="abd")),
+    grids=(Grid(nodes=(3,), durations=("1s",)),),
+    seeds=1,
+    at_us=1_000_000,
+    after_us=1_000_000,
+    base={"link": "wan-3dc", "workload": {"rate": 5, "keys": 2}},
+)
+
+
+def over(*texts):
+    return with_more(SWEEP, (), parse_over(list(texts)))
+
+
+def test_every_combination_is_a_line_of_its_own_and_says_where_it_stands():
+    sweep = over("election_timeout=1s,3s", "rate=10,100")
+    found = points(sweep)
+    assert [point.variant.label for point in found] == [
+        *(
+            f"etcd, election_timeout {one}, rate {rate}"
+            for one in ("1s", "3s")
+            for rate in (10, 100)
+        ),
+        *("abd, rate 10", "abd, rate 100"),  # it has no elections
+    ]
+    scenario = scenario_of(sweep, found[3], 0)
+    assert scenario.policy_settings.election_timeout_us == 3_000_000
+    assert (scenario.workload.rate, scenario.workload.keys) == (100, 2)
+    row = coordinates(sweep, found[3], scenario, 0)
+    assert {name: row[name] for name in row if name.startswith("grid_")} == {
+        "grid_label": "etcd",
+        "grid_election_timeout": "3s",
+        "grid_election_timeout_us": 3_000_000,
+        "grid_rate": 100,
+    }
+    names = plain_names(manifest_of(sweep, "local", ""), 3)
+    assert names["etcd, election_timeout 3s, rate 100"] == (
+        "3 servers of etcd, election_timeout 3s, rate 100"
+    )
+
+
+@pytest.mark.parametrize(
+    ("text", "of"),
+    [
+        ("read_share=0.25", lambda one: one.workload.read_share == 0.25),
+        ("deadline=2s", lambda one: one.workload.deadline_us == 2_000_000),
+        ("workload.keys=7", lambda one: one.workload.keys == 7),
+        ("quiet=3s", lambda one: one.quiet_us == 3_000_000),
+        ("link=lan", lambda one: not one.link_used.regions),
+        (
+            "loss=0.1",
+            lambda one: one.link_used.loss == 0.1 and one.link_used.regions,
+        ),  # the rest stays
+        (
+            "settings.election_timeout=2s",
+            lambda one: one.policy_settings.election_timeout_us == 2 * 10**6,
+        ),
+    ],
+)
+def test_a_name_leads_to_settings_workload_links_and_scenario(text, of):
+    sweep = over(text)
+    assert of(scenario_of(sweep, points(sweep)[0], 0))
+
+
+def test_it_reads_from_toml_and_its_trials_are_replayed():
+    raw = msgspec.json.decode(msgspec.json.encode(SWEEP))
+    raw["grids"][0]["over"] = {"rate": [10, 20]}
+    sweep = sweep_from_dict(raw, "grid")
+    assert sweep.grids[0].over == {"rate": (10, 20)}
+    point = points(sweep)[1]
+    scenario = scenario_of(sweep, point, 0)
+    text = scenario_toml(manifest_of(sweep, "local", ""), coordinates(sweep, point, scenario, 0))
+    assert text is not None and "rate = 20" in text
+
+
+def test_a_frame_goes_up_the_grid(tmp_path):
+    sweep = msgspec.structs.replace(over("rate=100,9"), variants=SWEEP.variants[1:])
+    _, rows = run_sweep(sweep, tmp_path, "local")
+    frame = rows.frame("availability")
+    assert frame.columns[5:] == ["grid_label", "grid_rate", "availability"]
+    assert frame["grid_rate"].to_list() == [9, 100]
+
+
+@pytest.mark.parametrize(
+    ("text", "said"),
+    [
+        ("election_timeut=1s", "such as election_timeout"),
+        ("nodes=3,5", "each grid says its nodes"),
+        ("rate=", "NAME=VALUE"),
+        ("rate", "NAME=VALUE"),
+        ("rate=10,5,10", "over.rate: 10 is not accepted; it takes each value once"),
+        ("election_timeout=1s,1000ms", "over.election_timeout: '1000ms' is not accepted"),
+    ],
+)
+def test_what_leads_nowhere_is_refused(text, said):
+    with pytest.raises(InputError, match=said):
+        over(text)

@@ -1,0 +1,118 @@
+"""A sweep that is there takes more seeds, and a row tells of its own cut."""
+
+import json
+import tomllib
+
+import msgspec
+import pytest
+
+from capray.errors import InputError
+from capray.scenario.scenario import from_dict
+from capray.simulation.trial import simulate
+from capray.sweep.adaptive_seeds import Until
+from capray.sweep.extend_seeds import as_begun, begin_with_fewer
+from capray.sweep.grid import Grid, Sweep, Variant, plain_names, points
+from capray.sweep.replay import scenario_of_row, scenario_toml
+from capray.sweep.results import Results
+from capray.sweep.run import manifest_of, run_sweep
+
+OWN_CUT = {"kind": "partition", "shape": "isolate", "at_us": 600_000, "for_us": 700_000}
+SWEEP = Sweep(
+    name="more",
+    seeds=1,
+    at_us=1_500_000,
+    after_us=500_000,
+    base={"quiet_us": 300_000, "workload": {"rate": 5.0}, "faults": [OWN_CUT]},
+    variants=(Variant(label="register", policy="abd", shape="halves"),),
+    grids=(Grid(nodes=(4,), durations=("0s", "400ms")),),
+)
+
+
+def of_seeds(seeds):
+    return msgspec.structs.replace(SWEEP, seeds=seeds)
+
+
+def counted(directory, seeds):
+    """The digest of a sweep, and how many trials were run for it."""
+    told = []
+    digest, _ = run_sweep(
+        of_seeds(seeds), directory, "local", progress=lambda *now: told.append(now)
+    )
+    return digest, len(told) - 1
+
+
+def test_a_finished_sweep_runs_only_the_new_seeds(tmp_path):
+    whole, _ = counted(tmp_path / "whole", 3)
+    assert counted(tmp_path / "grown", 1)[1] == 2
+    assert counted(tmp_path / "grown", 3) == (whole, 4)
+    assert Results(tmp_path / "grown").manifest()["spec"]["seeds"] == 3
+    with pytest.raises(InputError, match="spec.seeds there is 3, not 2"):
+        counted(tmp_path / "grown", 2)
+
+
+def test_a_new_directory_begins_with_the_trials_of_the_same_request_with_fewer_seeds(tmp_path):
+    whole, _ = counted(tmp_path / "elsewhere" / "whole", 3)
+    counted(tmp_path / "a", 1)
+    counted(tmp_path / "b", 2)
+    wanted = manifest_of(of_seeds(3), "local", "")
+    other = manifest_of(msgspec.structs.replace(of_seeds(3), after_us=600_000), "local", "")
+    assert begin_with_fewer(other, tmp_path / "c") is None and not (tmp_path / "c").exists()
+    assert begin_with_fewer(wanted, tmp_path / "c") == tmp_path / "b"
+    assert counted(tmp_path / "c", 3) == (whole, 2)
+    assert begin_with_fewer(wanted, tmp_path / "c") is None  # it is there
+
+
+AS_NEEDED = msgspec.structs.replace(
+    SWEEP, seeds=3, until=Until(measure="availability_during", width=1.0, max_seeds=4)
+)
+
+
+def test_a_sweep_that_adds_seeds_goes_on_as_its_directory_was_begun(tmp_path):
+    """With as many seeds for every point as it could add: so did earlier versions."""
+    counted(tmp_path / "a", 4)
+    counted(tmp_path / "b", 3)
+    assert as_begun(AS_NEEDED, tmp_path / "a") == of_seeds(4)
+    assert as_begun(AS_NEEDED, tmp_path / "b") == as_begun(AS_NEEDED, tmp_path / "c") == AS_NEEDED
+
+
+def test_every_seed_for_every_point_begins_with_those_that_were_needed(tmp_path):
+    whole, _ = counted(tmp_path / "elsewhere" / "whole", 4)
+    _, rows = run_sweep(AS_NEEDED, tmp_path / "a", "local")
+    assert len(rows) == 6  # they were narrow enough
+    assert begin_with_fewer(manifest_of(of_seeds(3), "local", ""), tmp_path / "b") is None
+    assert begin_with_fewer(manifest_of(of_seeds(4), "local", ""), tmp_path / "b") == tmp_path / "a"
+    assert counted(tmp_path / "b", 4) == (whole, 2)
+
+
+def test_a_row_tells_of_its_own_cut_and_replays_its_own_trial(tmp_path):
+    _, rows = run_sweep(SWEEP, tmp_path / "a", "local")
+    cuts = {row["duration"]: (row["shape"], row["duration_us"]) for row in rows}
+    assert cuts == {"0s": ("none", 0), "400ms": ("halves", 400_000)}
+    manifest = Results(tmp_path / "a").manifest()
+    for row in rows:
+        scenario = from_dict(tomllib.loads(scenario_toml(manifest, row)))
+        assert simulate(scenario, row["seed"]).digest() == row["record"]
+
+
+def test_trials_are_found_again_whatever_the_order_of_the_names_in_over(tmp_path):
+    grid = Grid(nodes=(3,), durations=("0s",), over={"rate": (3, 6), "keys": (1, 2)})
+    sweep = msgspec.structs.replace(SWEEP, grids=(grid,))
+    _, rows = run_sweep(sweep, tmp_path / "a", "local")
+    results = Results(tmp_path / "a")
+    as_once = json.dumps(json.loads(results.manifest_path.read_text()), sort_keys=True)
+    for text in (results.manifest_path.read_text(), as_once):  # earlier versions sorted the names
+        results.manifest_path.write_text(text)
+        manifest = results.manifest()
+        assert plain_names(manifest, 3).keys() == {point.variant.label for point in points(sweep)}
+        assert {scenario_of_row(manifest, row).digest() for row in rows} == {
+            row["scenario"] for row in rows
+        }
+
+
+def test_a_sweep_that_has_all_of_its_trials_changes_no_file(tmp_path):
+    first, _ = counted(tmp_path / "a", 1)
+    (tmp_path / "a/table.csv").unlink()  # git does not keep it
+    before = {path: path.stat().st_mtime_ns for path in (tmp_path / "a").iterdir()}
+    digest, _ = run_sweep(of_seeds(1), tmp_path / "a", "local", command="another")
+    assert digest == first and (tmp_path / "a/table.csv").exists()
+    assert {path: path.stat().st_mtime_ns for path in before} == before

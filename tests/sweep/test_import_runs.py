@@ -1,0 +1,266 @@
+"""Runs of a real store become a results directory that can be reported, reproduced and compared."""
+
+from __future__ import annotations
+
+import json
+import re
+import shutil
+from pathlib import Path
+
+import pytest
+
+from capray.commands.compare import compare_directories
+from capray.commands.report import draw
+from capray.commands.reproduce import reproduce_directory
+from capray.errors import InputError
+from capray.record.history import write_history
+from capray.record.record import Operation
+from capray.report.pages.html import unpacked
+from capray.scenario.scenario import from_dict
+from capray.simulation.trial import simulate
+from capray.sweep.import_runs import import_runs, measured_again
+from capray.sweep.results import Results
+
+REAL = Path(__file__).parents[3] / "shared" / "reference" / "real_servers"
+RUNS = """
+[[runs]]
+history = "one.jsonl.gz"
+label = "my store"
+duration = "3s"
+[[runs.faults]]
+shape = "0,1|2,3,4"
+at = "2s"
+for = "3.01s"
+[[runs]]
+history = "two.edn"
+label = "my store"
+duration = "3s"
+[[runs.faults]]
+shape = "0,1|2,3,4"
+at = "2s"
+for = "3s"
+"""
+
+
+@pytest.fixture(scope="module")
+def recorded(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    """Two recorded runs of a store of five nodes, cut for three seconds."""
+    folder = tmp_path_factory.mktemp("recorded")
+    cut = {"shape": "0,1|2,3,4", "at": "2s", "for": "3s"}
+    load = {"duration": "7s", "workload": {"rate": 10.0}, "faults": [cut]}
+    scenario = from_dict({"policy": "abd", "nodes": 5, **load})
+    for seed, name in enumerate(("one.jsonl.gz", "two.edn")):
+        write_history(folder / name, simulate(scenario, seed).history)
+    (folder / "runs.toml").write_text(RUNS)
+    return folder
+
+
+@pytest.fixture
+def folder(recorded: Path, tmp_path: Path) -> Path:
+    """A copy of them."""
+    return Path(shutil.copytree(recorded, tmp_path / "recorded"))
+
+
+def test_histories_and_their_faults_become_a_directory(
+    folder: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    out = folder / "out"
+    digest, trials = import_runs([folder / "runs.toml"], out, "capray import runs.toml")
+    rows = Results(out).rows()
+    places = [(row["label"], row["nodes"], row["duration"], row["seed"]) for row in rows]
+    assert trials == 2 and places == [("my store", 5, "3s", 0), ("my store", 5, "3s", 1)]
+    assert rows[0]["duration_us"] == 3_010_000
+    assert rows[0]["availability_during_minority"] < 0.5 < rows[0]["availability_during_majority"]
+    # what needs the replicas' versions is not known
+    assert rows[0]["linearizable"] == "valid" and rows[0]["lost_writes"] is None
+    for name in ("one.jsonl.gz", "two.edn", "runs.toml"):
+        (folder / name).unlink()  # the directory stands alone
+    assert reproduce_directory(out, "", None, True) == 0
+    assert json.loads(capsys.readouterr().out)["digest_now"] == digest
+    page = draw(out).read_text()
+    assert "my store, 5 nodes, cut 3s, recorded" in page and "timeline-0" in unpacked(page)
+    assert compare_directories(out, out, [], [], [], False, None, False) == 0
+
+
+def test_a_changed_history_is_found_out(folder: Path, capsys: pytest.CaptureFixture[str]) -> None:
+    import_runs([folder / "runs.toml"], folder / "out", "")
+    file = folder / "out" / "histories" / "0000-one.jsonl.gz"
+    times = {"invoke": 0, "complete": 1, "type": "ok"}
+    read = Operation(process=0, node=0, f="read", key="k0", value=None, result=None, **times)
+    write_history(file, [read])
+    assert reproduce_directory(folder / "out", "", None, False) == 1
+    assert "DIFFERS" in capsys.readouterr().out
+
+
+@pytest.mark.parametrize(
+    ("old", "new", "said"),
+    [
+        ('"0,1|2,3,4"', '"majority"', "groups written out"),
+        ('"0,1|2,3,4"', '"0,1|1,2"', "0,1|1,2"),
+        ('at = "2s"', 'at = "2 parsecs"', "parsecs"),
+        ('for = "3s"', 'fro = "3s"', "fro"),
+        ('"one.jsonl.gz"', '"gone.jsonl"', "gone.jsonl"),
+        ('label = "my store"', "label = 3", "label"),
+        ('duration = "3s"', 'duration = "long"', "long"),
+        ('duration = "3s"', "nodes = 3", "nodes"),
+        ("[[runs]]", "[[trials]]", "runs"),
+        (RUNS, "", "runs"),
+        (RUNS, "runs = 1", "runs"),
+        (
+            RUNS,
+            '[[runs]]\nhistory = "one.jsonl.gz"\nlabel = "my store"\nfaults = 3\n',
+            "run 1: faults: 3 is not accepted",
+        ),
+    ],
+)
+def test_a_wrong_description_is_one_line_and_writes_nothing(
+    folder: Path, old: str, new: str, said: str
+) -> None:
+    (folder / "runs.toml").write_text(RUNS.replace(old, new))
+    with pytest.raises(InputError) as error:
+        import_runs([folder / "runs.toml"], folder / "out", "")
+    assert said in str(error.value) and "\n" not in str(error.value)
+    assert not (folder / "out").exists()
+
+
+@pytest.mark.skipif(not REAL.exists(), reason="no recorded runs of real servers beside the project")
+def test_real_servers_are_measured_as_their_index_says(tmp_path: Path) -> None:
+    known = json.loads((REAL / "index.json").read_text())
+    name = "redis_leader_cut_D10"
+    (tmp_path / "index.json").write_text(json.dumps({name: known[name]}))
+    shutil.copy(REAL / f"{name}.jsonl.gz", tmp_path)
+    import_runs([tmp_path], tmp_path / "out", "")
+    [row] = Results(tmp_path / "out").rows()
+    assert (row["label"], row["duration"], row["stale_reads"]) == ("redis leader_cut", "10s", 89)
+    assert measured_again(Results(tmp_path / "out").manifest(), tmp_path / "out") == [row]
+
+
+def test_a_trial_that_another_version_made_is_left_out_of_the_drawing(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    from capray.commands.sweep import run_shown
+    from capray.engines.engine import Where
+    from capray.sweep.grid import sweep_from_dict
+
+    spec = {
+        "seeds": 1,
+        "at": "1s",
+        "after": "2s",
+        "variants": [{"label": name, "policy": "abd"} for name in ("kept", "changed")],
+        "grids": [{"nodes": [3], "durations": ["0s", "1s"]}],
+    }
+    run_shown(sweep_from_dict(spec, "tiny"), tmp_path / "out", Where(engine="local"), "")
+    trials = tmp_path / "out" / "trials.jsonl"
+    lines = trials.read_text().splitlines(True)
+    trials.write_text(
+        "".join(
+            line if '"kept|' in line else re.sub(r'"record": "\w+"', '"record": "0000"', line)
+            for line in lines
+        )
+    )
+    page = draw(tmp_path / "out").read_text()
+    assert "not drawn: trial changed|3|1s|000000" in capsys.readouterr().err
+    assert "<option value=0 selected>kept</option></select>" in page and "value=1" not in page
+
+
+def one_run(folder: Path, history: str, more: str = "") -> dict[str, object]:
+    """The row of one imported run, of a history given as EDN or JSON Lines."""
+    (folder / "h").write_text(history)
+    (folder / "runs.toml").write_text(f'[[runs]]\nhistory = "h"\nlabel = "store"\n{more}')
+    shutil.rmtree(folder / "out", ignore_errors=True)
+    import_runs([folder / "runs.toml"], folder / "out", "")
+    [row] = Results(folder / "out").rows()
+    assert measured_again(Results(folder / "out").manifest(), folder / "out") == [row]
+    return row
+
+
+@pytest.mark.parametrize(
+    ("error", "availability"),
+    [
+        ("", 1.0),
+        (":error :did-not-succeed", 1.0),
+        (':error [:precondition-failed "3"]', 1.0),
+        (":error :timeout", 0.5),
+        (":error :connection-refused", 0.5),
+    ],
+)
+def test_a_compare_and_set_that_did_not_match_was_answered(
+    tmp_path: Path, error: str, availability: float
+) -> None:
+    history = (
+        "{:time 1000000 :type :invoke :process 0 :f :write :value 1}\n"
+        "{:time 2000000 :type :ok :process 0 :f :write :value 1}\n"
+        "{:time 3000000 :type :invoke :process 0 :f :cas :value [5 6]}\n"
+        f"{{:time 4000000 :type :fail :process 0 :f :cas :value [5 6] {error}}}\n"
+    )
+    assert one_run(tmp_path, history, "nodes = 3")["availability"] == availability
+    with pytest.raises(InputError, match="nodes: is missing"):
+        one_run(tmp_path, history)
+
+
+def test_faults_are_given_by_the_clock_of_the_history(tmp_path: Path) -> None:
+    """Some recorders write the time of day."""
+    start = 1_734_529_000_000_000
+    history = "".join(
+        json.dumps(
+            {"process": i, "node": f"n{i + 1}", "f": "write", "key": "x", "value": i}
+            | {"invoke": start + at, "complete": start + at + 1000, "type": kind}
+        )
+        + "\n"
+        for i, (at, kind) in enumerate([(0, "ok"), (2_500_000, "fail"), (6_000_000, "ok")])
+    )
+    cut = '[[runs.faults]]\nshape = "0|1,2"\nfor = "3s"\nat = '
+    with pytest.raises(InputError, match=r"runs from 1734529000 s to 1734529006.001 s, the fault"):
+        one_run(tmp_path, history, cut + '"2s"')
+    row = one_run(tmp_path, history, cut + '"1734529002s"')
+    assert (row["availability_during"], row["availability_before"], row["nodes"]) == (0.0, 1.0, 3)
+
+
+VERSIONED = """{:time 1000000 :type :invoke :process 0 :f :write :value [0 [nil 3]]}
+{:time 2000000 :type :ok :process 0 :f :write :value [0 [1 3]]}
+{:time 3000000 :type :invoke :process 1 :f :read :value [0 [nil nil]]}
+{:time 4000000 :type :ok :process 1 :f :read :value [0 [1 3]]}
+"""
+
+
+@pytest.mark.parametrize(
+    ("history", "linearizable"),
+    [
+        (VERSIONED, "valid"),
+        (
+            VERSIONED.replace(
+                ":ok :process 1 :f :read :value [0 [1 3]]",
+                ":ok :process 1 :f :read :value [0 [1 4]]",
+            ),
+            "invalid",
+        ),
+        (VERSIONED.replace("[0 [nil 3]]", "[[:w 0 1]]").replace("[0 [1 3]]", "[[:w 0 1]]"), None),
+        (VERSIONED.replace(":read", ":get").replace(":write", ":put"), None),
+    ],
+)
+def test_only_registers_are_measured_as_registers(
+    tmp_path: Path, history: str, linearizable: str | None
+) -> None:
+    row = one_run(tmp_path, history, "nodes = 3")
+    assert (row["linearizable"], row["availability"]) == (linearizable, 1.0)
+    assert "timeline-0" in unpacked(draw(tmp_path / "out").read_text())
+
+
+def test_registers_may_begin_with_a_value(tmp_path: Path) -> None:
+    """Many tests write 0 first, before they record."""
+    history = (
+        "{:time 1000000 :type :invoke :process 0 :f :read :value nil}\n"
+        "{:time 2000000 :type :ok :process 0 :f :read :value 0}\n"
+    )
+    assert one_run(tmp_path, history, "nodes = 3")["linearizable"] == "valid"
+
+
+def test_a_number_beyond_64_bits_is_named(tmp_path: Path) -> None:
+    rows = "process,node,f,value,invoke,complete\n0,0,write,1,0,9\n0,0,write,[3, 18446744073709551616],10,19\n"
+    (tmp_path / "h.csv").write_text(
+        rows.replace("[3, 18446744073709551616]", '"[3, 18446744073709551616]"')
+    )
+    (tmp_path / "r.toml").write_text("[[runs]]\nhistory = 'h.csv'\nlabel = 's'\n")
+    with pytest.raises(InputError, match="h.csv:3: value: .* it takes whole numbers of at most 64"):
+        import_runs([tmp_path / "r.toml"], tmp_path / "out", "")
+    assert not (tmp_path / "out").exists()

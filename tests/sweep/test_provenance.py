@@ -1,0 +1,194 @@
+"""Rows that are there are taken where what they were made of is the same; results carry it along."""
+
+import json
+
+import pytest
+
+from capray.commands.reproduce import reproduce_directory
+from capray.errors import InputError
+from capray.scenario.toml_format import read_toml
+from capray.sweep import provenance as made_of
+from capray.sweep.grid import sweep_from_dict
+from capray.sweep.provenance import changed_sources, code_digest, sources_of
+from capray.sweep.results import Results
+from capray.sweep.run import run_sweep
+
+POLICY = """
+from capray.replica import Replica
+from rules import ANSWER
+
+class Mine(Replica):
+    name = "mine"
+
+    def on_request(self, request):
+        self.reply(request.id, ANSWER, None)
+"""
+GATE = """
+name = "gate"
+seeds = 2
+[base.workload]
+rate = 2
+[[variants]]
+label = "mine"
+policy = "mine:Mine"
+[[grids]]
+nodes = [2]
+durations = ["0s"]
+"""
+QUANTILES = """
+name = "measured"
+seeds = 1
+after = "2s"
+[base.workload]
+rate = 5
+[base.link.latency]
+shape = "empirical"
+file = "cdf.csv"
+[[variants]]
+label = "abd"
+policy = "abd"
+[[grids]]
+nodes = [3]
+durations = ["0s"]
+"""
+
+
+def test_a_gate_does_not_judge_a_changed_policy_by_its_old_trials(tmp_path, typed):
+    (tmp_path / "mine.py").write_text(POLICY)
+    (tmp_path / "rules.py").write_text('ANSWER = "ok"\n')
+    (tmp_path / "gate.toml").write_text(GATE)
+    sweep = ("sweep", "gate.toml", "--engine", "local", "--out")
+    assert typed(tmp_path, *sweep, "before")[0] == typed(tmp_path, *sweep, "after")[0] == 0
+    (tmp_path / "rules.py").write_text('ANSWER = "fail"  # of what mine.py imports beside it\n')
+    status, said = typed(tmp_path, *sweep, "after")
+    assert status == 2 and "rules.py has changed since" in said and "--fresh" in said
+    assert typed(tmp_path, *sweep, "after", "--fresh")[0] == 0
+    assert typed(tmp_path, "compare", "before", "after", "--worse")[0] == 1
+    assert (tmp_path / "after/sources/rules.py").read_text().startswith('ANSWER = "fail"')
+
+
+def test_results_carry_a_policys_source_to_who_does_not_have_it(tmp_path, typed):
+    (tmp_path / "mine.py").write_text(POLICY)
+    (tmp_path / "rules.py").write_text('ANSWER = "ok"\n')
+    (tmp_path / "gate.toml").write_text(GATE)
+    assert typed(tmp_path, "sweep", "gate.toml", "--engine", "local", "--out", "out")[0] == 0
+    elsewhere = tmp_path / "elsewhere"
+    (tmp_path / "out").rename(elsewhere)
+    (tmp_path / "rules.py").write_text('ANSWER = "fail"\n')
+    status, said = typed(tmp_path, "reproduce", "elsewhere")
+    assert status == 1 and "rules.py: not as it was" in said
+    for name in ("mine.py", "rules.py"):
+        (tmp_path / name).unlink()
+    status, said = typed(tmp_path, "reproduce", "elsewhere")
+    assert status == 2 and "PYTHONPATH=elsewhere/sources" in said
+    assert typed(elsewhere / "sources", "reproduce", "..")[0] == 0
+
+
+def test_a_policys_sources_are_its_module_and_what_it_imports_beside_it(tmp_path, monkeypatch):
+    package = tmp_path / "store_of_mine"
+    package.mkdir()
+    (package / "__init__.py").write_text("")
+    (package / "parts.py").write_text("import json, shared_rules\n")
+    (package / "replica.py").write_text(
+        "from capray.replica import Replica\nfrom . import parts\nclass A(Replica): pass\n"
+    )
+    (tmp_path / "shared_rules.py").write_text("")
+    (tmp_path / "unrelated.py").write_text("")
+    monkeypatch.syspath_prepend(tmp_path)
+    files = ["__init__.py", "parts.py", "replica.py"]
+    assert list(sources_of("store_of_mine.replica:A")) == [
+        "shared_rules.py",
+        *(f"store_of_mine/{name}" for name in files),
+    ]
+    assert sources_of("etcd") == {}
+
+
+def test_comments_and_layout_are_no_change():
+    one = "def f(x):\n    return x + 1\n"
+    assert code_digest(one) == code_digest("# why\n\ndef f( x ):\n  return x+1  # because\n")
+    assert code_digest(one) != code_digest("def f(x):\n    return x + 2\n")
+    assert code_digest("if a:\n    b\n    c\n") != code_digest("if a:\n    b\nc\n")
+    assert changed_sources({"a": "1", "b": "1"}, {"a": "1", "b": "2", "c": "1"}) == ["b", "c"]
+    # an earlier version kept nothing of a script
+    assert changed_sources({"a": "1"}, {"a": "2", "capray_main.py": "1", "c": "1"}) == ["a"]
+
+
+@pytest.fixture
+def measured(tmp_path):
+    """A sweep whose latency is a table beside it."""
+    (tmp_path / "cdf.csv").write_text("probability,time_ms\n0,1\n0.5,4\n1,90\n")
+    (tmp_path / "measured.toml").write_text(QUANTILES)
+    return tmp_path
+
+
+def run(folder, **more):
+    sweep = sweep_from_dict(read_toml(folder / "measured.toml"), "measured")
+    return run_sweep(sweep, folder / "out", "local", **more)
+
+
+def test_results_hold_the_tables_that_they_were_made_of(measured):
+    digest, _ = run(measured)
+    (measured / "cdf.csv").unlink()  # as on a colleague's machine
+    assert reproduce_directory(measured / "out", "local", None, True) == 0
+    latency = Results(measured / "out").manifest()["spec"]["base"]["link"]["latency"]
+    assert latency["points"] == [[0, 1000], [0.5, 4000], [1, 90_000]]
+    assert len(digest) == 32
+
+
+def test_a_table_that_has_changed_is_another_sweep(measured):
+    first, _ = run(measured)
+    assert run(measured)[0] == first
+    (measured / "cdf.csv").write_text("probability,time_ms\n0,1\n0.5,5\n1,90\n")
+    with pytest.raises(InputError, match=r"--fresh.*points\[1\]\[1\] there is 4000"):
+        run(measured)
+    assert run(measured, fresh=True)[0] != first
+
+
+def as_released(directory):
+    """The manifest as commit 06f9115 wrote it."""
+    path = directory / "manifest.json"
+    manifest = json.loads(path.read_text())
+    manifest["spec"]["base"]["link"]["latency"] = {"shape": "empirical", "file": "cdf.csv"}
+    del manifest["capray"]
+    path.write_text(json.dumps(manifest))
+
+
+def test_an_older_directory_goes_on_where_nothing_has_changed(measured, monkeypatch):
+    monkeypatch.chdir(measured)
+    digest, _ = run(measured)
+    as_released(measured / "out")
+    assert run(measured)[0] == digest
+    as_released(measured / "out")
+    (measured / "cdf.csv").write_text("probability,time_ms\n0,1\n0.5,5\n1,90\n")
+    with pytest.raises(InputError, match="--fresh.*come out otherwise now"):
+        run(measured)
+
+
+def test_where_capray_has_changed_a_trial_is_run_again_and_compared(measured, monkeypatch):
+    digest, _ = run(measured)
+    monkeypatch.setattr(made_of, "capray_digest", lambda: "another")
+    assert run(measured)[0] == digest
+    trials = measured / "out/trials.jsonl"
+    trials.write_text(trials.read_text().replace('"availability": 1.0', '"availability": 0.5'))
+    monkeypatch.setattr(made_of, "capray_digest", lambda: "a third")
+    with pytest.raises(InputError, match="availability of trial .* was 0.5 and is 1.0"):
+        run(measured)
+
+
+def test_a_directory_may_be_called_anything(measured):
+    sweep = sweep_from_dict(read_toml(measured / "measured.toml"), "measured")
+    for name in ("a [b]", "c*?", "%41"):
+        run_sweep(sweep, measured / name, "local")
+        assert (measured / name / "table.parquet").exists()
+
+
+def test_anew_touches_nothing_that_is_not_caprays(measured):
+    run(measured)
+    (measured / "out/notes.txt").write_text("mine")
+    run(measured, fresh=True)
+    assert (measured / "out/notes.txt").read_text() == "mine"
+    (measured / "other").mkdir()
+    (measured / "other/notes.txt").write_text("mine")
+    with pytest.raises(InputError, match="empty or new directory"):
+        sweep = sweep_from_dict(read_toml(measured / "measured.toml"), "measured")
+        run_sweep(sweep, measured / "other", "local", fresh=True)

@@ -1,0 +1,126 @@
+"""Measures of the user's own: columns like any other, and their mistakes are told where they are."""
+
+import os
+
+import msgspec
+import pytest
+from test_sweep import TINY
+
+from capray.errors import Failed, InputError
+from capray.report.pages.labels_and_captions import numbers_of
+from capray.sweep.compare import default_measures
+from capray.sweep.results import Results
+from capray.sweep.run import run_sweep
+from capray.sweep.user_measures import function_named
+
+MINE = """
+from helper import median
+
+def slow(record):
+    took = [op.complete - op.invoke for op in record.history if op.type == "ok"]
+    return {"slow_us": median(took), "asked": len(record.history)}
+
+def sometimes(record):
+    return {"fine": 1 if record.seed == 0 else 1 / 0}
+"""
+SWEEP = """
+seeds = 2
+after = "1s"
+measures = ["mine:slow"]
+[base.workload]
+rate = 5
+[[variants]]
+label = "abd"
+policy = "abd"
+[[grids]]
+nodes = [3]
+durations = ["0s"]
+"""
+
+
+@pytest.fixture
+def mine(tmp_path, monkeypatch):
+    """A folder with measures in it, on Python's path."""
+    (tmp_path / "mine.py").write_text(MINE)
+    (tmp_path / "helper.py").write_text("def median(times):\n    return sorted(times)[0]\n")
+    monkeypatch.syspath_prepend(str(tmp_path))
+    return tmp_path
+
+
+def test_a_measure_becomes_columns_that_pages_and_compare_take_up(tmp_path):
+    def reads(record):
+        return {"reads": sum(op.f == "read" for op in record.history), "age": float("nan")}
+
+    _, rows = run_sweep(TINY, tmp_path, "local", measures=[reads])
+    assert all(row["reads"] > 0 and row["age"] is None for row in rows)
+    assert rows.frame("reads")["reads"].sum() == sum(row["reads"] for row in rows)
+    assert ("reads", "reads", "count") in numbers_of(rows)
+    assert default_measures(rows, rows)[-1] == "reads"
+
+
+def test_its_source_travels_and_a_colleague_runs_it_again(mine, typed):
+    (mine / "sweep.toml").write_text(SWEEP)
+    assert typed(mine, "sweep", "sweep.toml", "--engine", "local", "--out", "a")[0] == 0
+    assert {"mine.py", "helper.py"} == {path.name for path in (mine / "a/sources").iterdir()}
+    for name in ("mine.py", "helper.py"):
+        (mine / name).rename(mine / f"{name}.away")
+    status, said = typed(mine, "reproduce", "a", "--engine", "local")
+    assert status == 2 and "the results carry its source: PYTHONPATH=" in said
+    (mine / "a/sources/mine.py").rename(mine / "mine.py")
+    (mine / "a/sources/helper.py").rename(mine / "helper.py")
+    assert typed(mine, "reproduce", "a", "--engine", "local")[0] == 0
+    # what it says now is another sweep's
+    (mine / "mine.py").write_text(MINE.replace("len(record.history)", "1"))
+    status, said = typed(mine, "sweep", "sweep.toml", "--engine", "local", "--out", "a")
+    assert status == 2 and "mine.py has changed" in said
+
+
+long = pytest.mark.skipif(
+    not os.environ.get("CAPRAY_FULL"), reason="starts actors for it alone: CAPRAY_FULL=1"
+)
+
+
+@pytest.mark.parametrize(
+    "engine",
+    [
+        "local",
+        pytest.param("tasks", marks=pytest.mark.ray),
+        pytest.param("mixed", marks=[pytest.mark.ray, long]),
+    ],
+)
+def test_a_mistake_names_its_line_and_ends_its_own_trial_alone(mine, tmp_path, engine, request):
+    if engine != "local":
+        request.getfixturevalue("one_ray")
+    line = MINE.splitlines().index('    return {"fine": 1 if record.seed == 0 else 1 / 0}') + 1
+    with pytest.raises(Failed, match=rf"mine.py, line {line}: ZeroDivisionError") as caught:
+        run_sweep(TINY, tmp_path / "out", engine=engine, measures=["mine:sometimes"])
+    assert "4 of 8 trials failed" in str(caught.value)
+    assert [row["fine"] for row in Results(tmp_path / "out").ordered()] == [1] * 4
+
+
+@pytest.mark.parametrize(
+    ("answer", "said"),
+    [
+        ({"availability": 1}, "'availability', which is another column's name"),
+        ({"x": "many"}, "x: 'many' is no number"),
+        ({"x": float("inf")}, "x: inf is no number"),
+        ([1], "and not named numbers"),
+    ],
+)
+def test_what_is_no_measure_is_said(tmp_path, answer, said):
+    sweep = msgspec.structs.replace(TINY, seeds=1, variants=TINY.variants[:1])
+    with pytest.raises(Failed, match=said):
+        run_sweep(sweep, tmp_path, "local", measures=[lambda record: answer])
+
+
+@pytest.mark.parametrize("name", ["mine", "mine:nothing", "no_such_module:f", ":slow"])
+def test_a_name_that_leads_nowhere_is_refused_before_anything_runs(mine, tmp_path, name):
+    with pytest.raises(InputError, match=f"measure: '{name}'"):
+        run_sweep(TINY, tmp_path / "out", "local", measures=[name])
+    assert not (tmp_path / "out").exists()
+
+
+def test_a_module_that_cannot_be_read_names_its_line(mine):
+    (mine / "unreadable.py").write_text("x = 1\ny = x / 0\n")
+    with pytest.raises(InputError, match="division by zero, .*unreadable.py:2"):
+        function_named("unreadable:f")

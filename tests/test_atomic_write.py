@@ -1,0 +1,83 @@
+"""A file is written whole or not at all, by one function."""
+
+import ast
+import os
+import resource
+import stat
+import subprocess
+import sys
+from contextlib import contextmanager
+
+import pytest
+from test_layers import FILES, PACKAGE
+
+import capray
+from capray.atomic_write import replace_file, write_file
+from capray.errors import InputError
+
+
+@contextmanager
+def room_for(size):
+    """No file grows past `size` bytes: to a writer that is a disk which fills up."""
+    before = resource.getrlimit(resource.RLIMIT_FSIZE)
+    resource.setrlimit(resource.RLIMIT_FSIZE, (size, before[1]))
+    try:
+        yield
+    finally:
+        resource.setrlimit(resource.RLIMIT_FSIZE, before)
+
+
+@pytest.mark.parametrize("name", ["kept.jsonl", "kept.edn", "kept.jsonl.gz"])
+def test_a_history_outlives_a_disk_that_fills_up(tmp_path, name):
+    history = capray.simulate({"policy": "abd", "nodes": 3, "duration": "2s"}).history
+    path = tmp_path / name
+    capray.write_history(path, history[:3])
+    before = path.read_bytes()
+    with pytest.raises(OSError, match=name), room_for(len(before) + 20):
+        capray.write_history(path, history)
+    assert path.read_bytes() == before and list(tmp_path.iterdir()) == [path]
+
+
+def test_the_complaint_names_the_file_and_none_is_left_empty(tmp_path):
+    with pytest.raises(InputError, match=r"figure: '.*new\.svg' cannot be written"), room_for(4):
+        write_file("figure", tmp_path / "new.svg", "longer than four")
+    assert not list(tmp_path.iterdir())
+    with pytest.raises(InputError, match="it takes a file that can be written"):
+        write_file("figure", tmp_path / "nowhere" / "new.svg", "")
+
+
+def test_a_link_stays_a_link_and_a_file_keeps_its_mode(tmp_path):
+    real, link = tmp_path / ("long" * 63), tmp_path / "link"
+    real.write_text("old")
+    real.chmod(0o600)
+    link.symlink_to(real)
+    replace_file(link, "né")
+    assert link.is_symlink() and real.read_bytes() == "né".encode()
+    assert stat.S_IMODE(real.stat().st_mode) == 0o600
+
+
+def test_a_pipe_is_written_into(tmp_path):
+    os.mkfifo(pipe := tmp_path / "pipe")
+    reader = os.open(pipe, os.O_RDONLY | os.O_NONBLOCK)
+    replace_file(pipe, b"through")
+    assert os.read(reader, 99) == b"through" and pipe.is_fifo()
+    os.close(reader)
+
+
+def test_standard_output_stays_the_file_that_the_shell_opened(tmp_path):
+    code = "from capray.atomic_write import replace_file; replace_file('/dev/stdout', 'told')"
+    with (tmp_path / "out").open("w+") as out:
+        subprocess.run([sys.executable, "-c", code], stdout=out, check=True)
+        assert (tmp_path / "out").stat().st_ino == os.fstat(out.fileno()).st_ino
+        assert out.read() == "told"
+
+
+def test_nothing_else_writes_a_file_in_place():
+    writers = {
+        str(path.relative_to(PACKAGE))
+        for path in FILES
+        if ".write_" in (text := path.read_text())
+        for node in ast.walk(ast.parse(text))
+        if isinstance(node, ast.Attribute) and node.attr in ("write_text", "write_bytes")
+    }
+    assert writers == {"atomic_write.py"}

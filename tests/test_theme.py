@@ -1,0 +1,45 @@
+"""look.toml is the one table of colours and words, and what it holds can be read."""
+
+import doctest
+from pathlib import Path
+
+import pytest
+
+from capray import theme as look
+
+PACKAGE = Path(look.__file__).parent
+
+
+def luminance(colour: str) -> float:
+    """WCAG 2.2, relative luminance."""
+    parts = [int(colour[i : i + 2], 16) / 255 for i in (1, 3, 5)]
+    linear = [one / 12.92 if one <= 0.04045 else ((one + 0.055) / 1.055) ** 2.4 for one in parts]
+    return 0.2126 * linear[0] + 0.7152 * linear[1] + 0.0722 * linear[2]
+
+
+def contrast(one: str, other: str) -> float:
+    """WCAG 2.2, contrast ratio."""
+    light, dark = sorted((luminance(one), luminance(other)), reverse=True)
+    return (light + 0.05) / (dark + 0.05)
+
+
+def test_its_examples_hold():
+    assert doctest.testmod(look).failed == 0
+
+
+@pytest.mark.parametrize("colours", [look.LIGHT, look.DARK], ids=["light", "dark"])
+def test_text_can_be_read_on_every_ground(colours):
+    for text in ("ink", "faint", "answered", "said", "cut"):
+        for ground in ("paper", "card"):
+            assert contrast(colours[text], colours[ground]) >= 4.5, (text, ground)
+    assert contrast(colours["said"], colours["warn"]) >= 4.5
+
+
+def test_what_a_machine_holds_can_be_read_and_its_edge_seen():
+    for name, one in look.LOOK.people.items():
+        for ink, paper, ground, edge in (
+            (look.LIGHT["ink"], look.LIGHT["paper"], one.ground, one.edge),
+            (look.DARK["ink"], look.DARK["paper"], one.dark_ground, one.dark_edge),
+        ):
+            assert contrast(ink, ground) >= 4.5, name
+            assert contrast(edge, paper) >= 3, name
