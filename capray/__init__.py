@@ -19,7 +19,7 @@ report, studies, play, commands.
 
 from typing import TYPE_CHECKING, Any
 
-from capray._compat import imports as _imports  # noqa: F401 (installs the old import paths)
+from capray._compat.imports import install as _install_old_names
 
 # for editors and type checkers; when a program runs, a name is fetched as it is asked for
 if TYPE_CHECKING:
@@ -93,3 +93,6 @@ def __getattr__(name: str) -> Any:
 
 def __dir__() -> list[str]:
     return sorted({*globals(), *_FACE})
+
+
+_install_old_names()

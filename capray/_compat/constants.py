@@ -1,6 +1,6 @@
-"""Constants that released versions had and nothing uses any more, by module (_old_names.py).
+"""Constants that released versions had and that capray no longer uses, by module.
 
-Decides: nothing. A program that imports one gets the value that it last had.
+A program that imports such a constant gets the value that the constant last had.
 """
 
 _POSTGRES: dict[str, object] = {
@@ -27,6 +27,7 @@ _PACELC: dict[str, object] = {
     )
 }
 VALUES: dict[str, dict[str, object]] = {
+    "capray.benchmarks.bench": {"PARTS": ("main_job", "curves", "checking")},
     "capray.choose.recommendation": {
         "CUT_WISH": "Everybody answered, and one truth: no setting.",
         "CUT_WHY": "Who is cut off cannot ask the others. It answers alone and may be wrong, or it does not answer. That is the CAP theorem.",

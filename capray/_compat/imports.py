@@ -1,216 +1,159 @@
-"""Names of earlier versions, in three tables; and what a folder offers.
+"""Make the module paths and names of released versions importable.
 
-    MOVED       a module that is gone -> where its definitions are
-    RENAMED     what a module's definitions were called -> what they are called
-    GIVEN_AWAY  a module -> the modules that have some of its definitions now
+`capray/__init__.py` calls `install`, which puts one finder at the front of `sys.meta_path`. The
+finder ignores every module outside capray, and it does two things:
 
-Constants that are gone stand in _old_values.py.
+- For an old module path, such as `capray.look`, it returns the module that has taken its place
+  (`moved_modules.py`).
+- For a current module, it lets Python load the module as usual and then adds the old names of
+  renamed definitions (`renamed/`), moved definitions (`moved_definitions.py`) and removed constants
+  (`constants.py`). It also applies the patches in `patches.py`.
 
-Decides: nothing that a trial could see. No other file needs to know of an old name. Costs one entry
-at either end of sys.meta_path: a look into a table for each module, once.
+The rest of capray therefore never has to mention an old name.
 """
 
 from __future__ import annotations
 
 import sys
 from importlib import import_module
-from importlib.machinery import ModuleSpec
+from importlib.machinery import ExtensionFileLoader, ModuleSpec
 
 from capray._compat.constants import VALUES
-from capray._compat.moved_modules import MOVED
+from capray._compat.moved_definitions import GIVEN_AWAY
+from capray._compat.moved_modules import MOVED, SPLIT
+from capray._compat.patches import PATCHES
+from capray._compat.renamed import RENAMED
 
-TYPE_CHECKING = False  # so that `import capray` need not load typing
+TYPE_CHECKING = False  # `import capray` is faster if it does not load the typing module.
 if TYPE_CHECKING:
-    from collections.abc import Callable
-    from types import ModuleType
+    from collections.abc import Sequence
+    from types import CodeType, ModuleType
     from typing import Any
 
-RENAMED = {
-    "capray.checkers.verdict": {"NEVER": "NEVER_US"},
-    "capray.commands.support.live_page_process": {"told": "status_words"},
-    "capray.engines.actors.channels": {"Sockets": "UnixSockets"},
-    "capray.engines.interactive_cluster": {"InProcess": "ByHand"},
-    "capray.engines.trial_jobs": {"judged": "apply_then"},
-    "capray.errors": {"told": "error_text"},
-    "capray.measures.inputs.history_columns": {"Asked": "HistoryColumns", "asked": "with_columns"},
-    "capray.measures.inputs.phases": {"FOREVER": "NEVER_US"},
-    "capray.policies.common.sql_driver": {"Asked": "PendingQuery", "Pools": "Pool"},
-    "capray.policies.redis.sentinel": {"Known": "Sentinel"},
-    "capray.policies.zookeeper.replica": {"QuorumPeer": "ZooKeeper"},
-    "capray.record.importers.jepsen_events": {"told": "request_and_answer"},
-    "capray.record.importers.read_table": {"text_of": "read_text"},
-    "capray.record.record": {"Leavings": "NodeRecord"},
-    "capray.replica.random_streams": {"later": "advanced"},
-    "capray.simulation.net.active_fault": {"World": "ActiveFault"},
-    "capray.simulation.net.lane": {"later": "arriving"},
-    "capray.simulation.nodes.machine": {"costs_of": "sync_times"},
-    "capray.simulation.net.transport": {"Lanes": "Transport"},
-    "capray.simulation.trial": {"leavings": "node_record"},
-    "capray.simulation.windowed": {"Outbox": "Wire", "Arrival": "Entry"},
-    "capray.studies.ladder.study": {"kept": "promises_kept", "page_of": "page"},
-    "capray.studies.pacelc.study": {"page_of": "page"},
-    "capray.studies.pacelc.trials": {"answer_rows": "answers"},
-    "capray.studies.partial_partitions": {"page_of": "page"},
-    "capray.studies.raft_elections": {"answer_rows": "answers", "page_of": "page"},
-    "capray.studies.real_servers": {"page_of": "page"},
-    "capray.benchmarks.checkers": {"checker_figures": "bench"},
-    "capray.sweep.compare": {"COORDINATES": "PLACES"},
-    "capray.sweep.grid": {"asked": "with_interval"},
-}
-GIVEN_AWAY = {
-    "capray.record.importers.jepsen_events": "capray.record.importers.transactions",
-    "capray.play.site.gallery": "capray.play.site.incident_page",
-    "capray.play.server": "capray.play.player_requests",
-    "capray.checkers.linearizability.counters": "capray.checkers.verdict",
-    "capray.checkers.linearizability.evidence": "capray.report.figures.violation",
-    "capray.checkers.specs.builtin": "capray.checkers.specs.base",
-    "capray.checkers.linearizability.zones": "capray.checkers.linearizability.check",
-    "capray.commands.check": "capray._compat.commands",
-    "capray.commands.cli": "capray.commands.support.options capray.commands.support.trial_options",
-    "capray.commands.report": "capray._compat.commands",
-    "capray.commands.run": "capray.commands.terminal.trial_summary",
-    "capray.commands.sweep": "capray.commands.support.options",
-    "capray.engines.engine": "capray._compat.engines",
-    "capray.engines.actors.fleets": "capray.engines.tasks",
-    "capray.engines.mixed": "capray.engines.trial_jobs",
-    "capray.engines.actors.node_actor": "capray.engines.actors.channels capray.simulation.windowed_batch",
-    "capray.measures.service.availability": "capray.measures.inputs.phases",
-    "capray.measures.measure": "capray.measures.service.cost",
-    "capray.measures.consistency.staleness": "capray.measures.consistency.stale_by_version",
-    "capray.policies.crdt.replica": "capray.policies.crdt.lattices",
-    "capray.policies.postgres.replica": "capray.policies.postgres.senders"
-    " capray.policies.postgres.server",
-    "capray.record.importers.column_roles": "capray.record.importers.outcome_aliases capray.record.importers.unused_columns",
-    "capray.record.importers.read_table": "capray.text_files",
-    "capray.record.history": "capray.record.importers.read_table",
-    "capray.replica.tcp": "capray.simulation.net.connection",
-    "capray.searching.claims": "capray.searching.finished_trial",
-    "capray.searching.generate": "capray.searching.workloads",
-    "capray.report.figures.interactive.style": "capray._compat.figures",
-    "capray.report.figures.interactive.sweep_figures": "capray._compat.figures",
-    "capray.report.figures.interactive.timeline": "capray.report.figures.violation",
-    "capray.report.pages.first_screen": "capray.report.pages.figure_html",
-    "capray.report.pages.html": "capray.report.pages.figure_html",
-    "capray.report.pages.sections": "capray.report.pages.theory_section",
-    "capray.scenario.latency.distributions": "capray.scenario.latency.inverse_cdf",
-    "capray.scenario.faults": "capray.scenario.partition_shapes",
-    "capray.scenario.scenario": "capray.scenario.toml_format",
-    "capray.simulation.events": "capray.replica.clocks",
-    "capray.simulation.net.lane": "capray.simulation.events",
-    "capray.sweep.results": "capray.sweep.export_tables",
-    "capray.studies.real_servers": "capray.studies.real_servers_data",
-}
-CHANGED = {*RENAMED, *GIVEN_AWAY, *VALUES}  # the modules that answer to more than they define
+OLD_PATHS = MOVED.keys() | SPLIT.keys()
+# The packages, old or current, that have lost a submodule.
+PARENTS = {path.rpartition(".")[0] for path in OLD_PATHS}
+# The modules that need a `__getattr__`, because they offer names that they do not hold.
+FORWARDING = PARENTS | SPLIT.keys() | GIVEN_AWAY.keys() | VALUES.keys()
+CURRENT_NAMES = {name for renamed in RENAMED.values() for name in renamed.values()}
 
 
-def offers(folder: str, *files: str) -> Callable[[str], Any]:
-    """A folder's `__getattr__`: a name is looked for in these of its files, in this order, and
-    remembered."""
-
-    def find(name: str) -> Any:
-        if name in VALUES.get(folder, ()):
-            return VALUES[folder][name]
-        for file in () if name.startswith("__") else files:
-            found = import_module(file if file.startswith("capray.") else f"{folder}.{file}")
-            if hasattr(found, name):
-                setattr(sys.modules[folder], name, getattr(found, name))
-                return getattr(found, name)
-        raise AttributeError(f"module {folder!r} has no attribute {name!r}")
-
-    return find
+def install() -> None:
+    """Make the old names importable in this process."""
+    sys.meta_path.insert(0, CompatFinder)
+    add_old_names(sys.modules["capray"])
 
 
-class OldNames:
-    """Finds a module by the name that it had."""
+class CompatFinder:
+    """The finder of capray's modules, under their old and their current paths."""
 
     @staticmethod
-    def find_spec(name: str, path: object = None, target: object = None) -> ModuleSpec | None:
-        if name not in MOVED and name not in FOLDERS:
+    def find_spec(
+        name: str, path: Sequence[str] | None = None, target: ModuleType | None = None
+    ) -> ModuleSpec | None:
+        if not name.startswith("capray."):
             return None
-        return ModuleSpec(name, OldNames, is_package=name in FOLDERS)  # type: ignore[arg-type]
-
-    @staticmethod
-    def create_module(spec: ModuleSpec) -> None:
-        """An ordinary one, for now."""
-
-    @staticmethod
-    def exec_module(module: ModuleType) -> None:
-        places = MOVED.get(module.__name__, "").split()
-        if (
-            len(places) == 1 and module.__name__ not in FOLDERS
-        ):  # the module itself: what is patched under its old name is patched
-            sys.modules[module.__name__] = import_module(places[0])
-        else:
-            module.__getattr__ = offers(module.__name__, *places)  # type: ignore[method-assign]
-
-
-FOLDERS = {
-    "capray.browser.stand_in",
-    "capray.figures",
-    "capray.policies.transactions",
-    "capray.record.foreign",
-    "capray.reporting",
-    "capray.studies.elections",
-    "capray.studies.partial",
-    "capray.studies.speed",
-}
-sys.meta_path.append(OldNames)
-
-
-class Renamed:
-    """Finds the modules whose definitions had other names, as Python does, and has them answer to
-    these too."""
-
-    @staticmethod
-    def find_spec(name: str, path: Any = None, target: Any = None) -> ModuleSpec | None:
-        if name not in CHANGED:
-            return None
-        others = (finder for finder in sys.meta_path if finder not in (Renamed, OldNames))
-        found = (finder.find_spec(name, path, target) for finder in others)
-        spec = next((one for one in found if one is not None), None)
+        if name in OLD_PATHS:
+            return ModuleSpec(name, OldPathLoader, is_package=name in PARENTS)  # type: ignore[arg-type]
+        # The test is for the class's name, because a program that imports capray a second time
+        # installs a second class, and the two classes would call each other without end.
+        others = (f for f in sys.meta_path if getattr(f, "__name__", "") != "CompatFinder")
+        specs = (finder.find_spec(name, path, target) for finder in others)
+        spec = next((spec for spec in specs if spec is not None), None)
         if spec is not None and spec.loader is not None:
-            spec.loader = Loader(spec.loader)  # type: ignore[assignment]
+            spec.loader = OldNamesLoader(spec.loader)  # type: ignore[assignment]
         return spec
 
 
-class Loader:
-    """A module's own loader, which then adds the old names."""
+class OldPathLoader:
+    """The loader of a module path that no longer exists as a file."""
 
-    def __init__(self, own: Any) -> None:
-        self.own = own
+    @staticmethod
+    def create_module(spec: ModuleSpec) -> None:
+        """Let Python create an ordinary empty module."""
+
+    @staticmethod
+    def exec_module(module: ModuleType) -> None:
+        if module.__name__ in MOVED:
+            # Both paths give one module object, so a patch under the old path takes effect.
+            sys.modules[module.__name__] = import_module(MOVED[module.__name__])
+        else:
+            add_old_names(module)
+
+    @staticmethod
+    def get_code(name: str) -> CodeType | None:
+        """Return the code that `python -m` runs for an old path, which starts the current module."""
+        if name not in MOVED:
+            return None
+        source = f"import runpy; runpy.run_module({MOVED[name]!r}, None, '__main__', True)"
+        return compile(source, name, "exec")
+
+
+class OldNamesLoader:
+    """A wrapper around a module's ordinary loader, which adds the old names after loading."""
+
+    def __init__(self, loader: Any) -> None:
+        self.loader = loader
 
     def __getattr__(self, name: str) -> Any:
-        return getattr(self.own, name)
+        return getattr(self.loader, name)
 
     def exec_module(self, module: ModuleType) -> None:
-        """Run the module, and leave it as if it had been loaded by its own loader alone."""
-        self.own.exec_module(module)
-        module.__loader__ = self.own
+        """Run the module, restore its ordinary loader, and add its old names."""
+        self.loader.exec_module(module)
+        module.__loader__ = self.loader
         if module.__spec__ is not None:
-            module.__spec__.loader = self.own
+            module.__spec__.loader = self.loader
         add_old_names(module)
-        for name in CHANGED:  # compiled modules load one another without a loader
-            other = sys.modules.get(name)
-            is_loading = getattr(getattr(other, "__spec__", None), "_initializing", False)
-            if other is not None and not is_loading and "__getattr__" not in vars(other):
-                add_old_names(other)
+        if module.__name__ in PATCHES:
+            PATCHES[module.__name__](module)
+        if isinstance(self.loader, ExtensionFileLoader):
+            add_old_names_to_compiled_modules()
+
+
+def add_old_names_to_compiled_modules() -> None:
+    """Add the old names to every loaded module of capray that was compiled.
+
+    Modules that mypyc has compiled import one another directly, so the finder never sees them.
+    """
+    for name, module in list(sys.modules.items()):
+        if name.startswith("capray.") and not (vars(module).get("__file__") or "").endswith(".py"):
+            add_old_names(module)
 
 
 def add_old_names(module: ModuleType) -> None:
-    """Have a module answer to the old names of its definitions."""
-    renamed = RENAMED.get(module.__name__, {})
-    elsewhere = offers(module.__name__, *GIVEN_AWAY.get(module.__name__, "").split())
-    own = module.__dict__.get("__getattr__", elsewhere)
+    """Give `module` the names that it had in released versions. A second call does no harm."""
+    namespace = vars(module)
+    for old, current in RENAMED.get(module.__name__, {}).items():
+        if current in namespace:  # A compiled module may still be loading.
+            namespace.setdefault(old, namespace[current])
+    # A program may also have imported a definition from a module that only imports it.
+    for name in sorted(CURRENT_NAMES.intersection(namespace)):
+        home = getattr(namespace[name], "__module__", "")
+        for old, current in RENAMED.get(home, {}).items():
+            if current == name:
+                namespace.setdefault(old, namespace[name])
+    own_getattr = namespace.get("__getattr__")
+    if module.__name__ in FORWARDING and not isinstance(own_getattr, NameForwarder):
+        namespace["__getattr__"] = NameForwarder(module.__name__, own_getattr)
 
-    def find(name: str) -> Any:
-        if name in renamed:
-            return getattr(module, renamed[name])
-        try:
-            return own(name)
-        except AttributeError:
-            return elsewhere(name)
 
-    module.__getattr__ = find  # type: ignore[method-assign]
+class NameForwarder:
+    """A module's `__getattr__`, which finds the names that the module no longer holds."""
 
+    def __init__(self, module_name: str, own_getattr: Any) -> None:
+        self.module_name = module_name
+        self.own_getattr = own_getattr
 
-sys.meta_path.insert(0, Renamed)
+    def __call__(self, name: str) -> Any:
+        if name in VALUES.get(self.module_name, ()):
+            return VALUES[self.module_name][name]
+        if f"{self.module_name}.{name}" in OLD_PATHS:
+            return import_module(f"{self.module_name}.{name}")
+        if not name.startswith("__"):
+            for path in SPLIT.get(self.module_name) or GIVEN_AWAY.get(self.module_name, ()):
+                if hasattr(holder := import_module(path), name):
+                    return getattr(holder, name)
+        if self.own_getattr is not None:
+            return self.own_getattr(name)
+        raise AttributeError(f"module {self.module_name!r} has no attribute {name!r}")

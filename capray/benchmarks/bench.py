@@ -18,7 +18,6 @@ from importlib import import_module
 from itertools import chain
 from pathlib import Path
 
-from capray._compat.imports import offers
 from capray.benchmarks.baselines import (
     RATE,
     Figure,
@@ -201,7 +200,3 @@ def show(one: Figure, as_json: bool) -> None:
         else ""
     )
     print(f"{one['name']:44s} {one['value']:>14,} {one['unit']:12s}{against}", flush=True)
-
-
-PARTS = ("partition_sweep", "scaling", "checkers")
-__getattr__ = offers("capray.benchmarks", *PARTS)  # their figures stood here

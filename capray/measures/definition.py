@@ -24,9 +24,6 @@ class Definition(NamedTuple):
     # The day from which on results have it; empty: all have it. A digest leaves out what came
     # later, so that older results keep theirs.
     since: str = ""
-    # Its earlier names, the first one first. They go on working in results, scripts, stories and
-    # options, and digests have the first.
-    was: tuple[str, ...] = ()
     # its columns that results from before `since` have too
     always: tuple[str, ...] = ()
     # What `capray run` calls its columns. A column with `*` stands in the table by phase: the
@@ -37,6 +34,9 @@ class Definition(NamedTuple):
     # In place of `lines`, where the column has the measure's own name; with `{kind}` one each for
     # reads and one for writes.
     line: str = ""
+    # Its earlier names, the first one first. They go on working in results, scripts, stories and
+    # options, and digests have the first.
+    was: tuple[str, ...] = ()
 
 
 def defined(words: str | None, *definitions: Definition, since: str = "") -> tuple[Definition, ...]:

@@ -54,7 +54,6 @@ from typing import Any, NamedTuple
 
 import plotly.graph_objects as go
 
-from capray._compat.imports import offers
 from capray.checkers.verdict import NEVER_US
 from capray.errors import duration_us, show_us, wrong
 from capray.measures.inputs.phases import is_ok, kind_of
@@ -565,4 +564,3 @@ STUDY = Study(
     # Cassandra's reads scatter by 6 to 10 points a trial
     seeds={"ci": 3, "default": 16, "full": 40},
 )
-__getattr__ = offers(__name__, "capray.studies.real_servers_data")  # these numbers stood here

@@ -34,7 +34,6 @@ from collections import deque
 from itertools import islice
 from typing import Any
 
-from capray._compat.imports import offers
 from capray.policies.common import vector_clock
 from capray.policies.common.lww_cells import value_bytes
 from capray.policies.crdt import types
@@ -287,6 +286,3 @@ class Crdt(Replica):
             least = min(self.acked[peer] for peer in self.peers)
             while self.deltas and self.sequence - len(self.deltas) < least:
                 self.deltas.popleft()
-
-
-__getattr__ = offers(__name__, "capray.policies.crdt.lattices")  # the messages stood here

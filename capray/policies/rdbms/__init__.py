@@ -1,5 +1,1 @@
-"""policies/rdbms"""
-
-from capray._compat.imports import offers
-
-__getattr__ = offers("capray.policies.rdbms", "replica")
+"""A database on a single server, without replication. `replica.py` holds the policy."""

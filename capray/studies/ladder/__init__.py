@@ -1,5 +1,1 @@
-"""studies/ladder"""
-
-from capray._compat.imports import offers
-
-__getattr__ = offers("capray.studies.ladder", "trial")
+"""The study of which consistency level each policy reaches under each fault. Start with `study.py`."""

@@ -1,5 +1,1 @@
-"""studies/pacelc"""
-
-from capray._compat.imports import offers
-
-__getattr__ = offers("capray.studies.pacelc", "trials")
+"""The study of latency against consistency (PACELC). Start with `study.py`."""

@@ -1,5 +1,1 @@
-"""studies/pbs"""
-
-from capray._compat.imports import offers
-
-__getattr__ = offers("capray.studies.pbs", "batch")
+"""The study of probabilistically bounded staleness (PBS). Start with `study.py`."""

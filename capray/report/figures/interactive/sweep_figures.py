@@ -47,18 +47,11 @@ def figures(
 
 
 class Drawn(dict[str, go.Figure]):
-    """Figures by name. One that earlier versions drew is drawn when it is asked for."""
+    """A sweep's figures by name, with the rows and the client deadline that they were drawn from."""
 
     def __init__(self, drawn: dict[str, go.Figure], rows: Sequence[Row], deadline_us: int) -> None:
         super().__init__(drawn)
         self.rows, self.deadline_us = rows, deadline_us
-
-    def __missing__(self, name: str) -> go.Figure:
-        from capray._compat import figures as earlier
-
-        if name not in ("availability", "inconsistency", "heatmap", "allowed", "triangle"):
-            raise KeyError(name)
-        return getattr(earlier, name)(self.rows, self.deadline_us)
 
 
 def further_figures(

@@ -1,0 +1,68 @@
+"""Released behaviour that a table of names cannot restore.
+
+`imports.py` calls each function of `PATCHES` once, when the module of that name has been loaded.
+"""
+
+from __future__ import annotations
+
+from importlib import import_module
+
+TYPE_CHECKING = False  # `import capray` is faster if it does not load the typing module.
+if TYPE_CHECKING:
+    from types import ModuleType
+    from typing import Any
+
+REMOVED_FIGURES = ("availability", "inconsistency", "heatmap", "allowed", "triangle")
+
+
+def draw_removed_figures_on_demand(module: ModuleType) -> None:
+    """Let a program index a sweep's figures with the name of a figure that only a release drew."""
+
+    def draw_missing(figures: Any, name: str) -> Any:
+        if name not in REMOVED_FIGURES:
+            raise KeyError(name)
+        draw = getattr(import_module("capray._compat.figures"), name)
+        return draw(figures.rows, figures.deadline_us)
+
+    module.Drawn.__missing__ = draw_missing
+
+
+def accept_both_definition_orders(module: ModuleType) -> None:
+    """Let `Definition` take its positional arguments in the order of any release.
+
+    The first six fields never changed. In release c73122d `always` followed them, as it does now.
+    Releases 56f84b6 and e2e06731 had `was` in front of `always`.
+    """
+    construct = module.Definition.__new__
+
+    def new(
+        cls: type,
+        measure: str,
+        of: str,
+        text: str = "",
+        source: str = "",
+        how: str = "share",
+        since: str = "",
+        *later: Any,
+        **named: Any,
+    ) -> Any:
+        if len(later) > 1:  # The second value is either the tuple `always` or the mapping `lines`.
+            starts_with_was = not hasattr(later[1], "items")
+        elif later and "was" not in named:  # `always` lists columns, which begin with `measure`.
+            are_columns = all(name.startswith(measure) for name in later[0])
+            starts_with_was = "always" in named or not (since and are_columns)
+        else:
+            starts_with_was = False
+        if starts_with_was:
+            return construct(
+                cls, measure, of, text, source, how, since, *later[1:], was=later[0], **named
+            )
+        return construct(cls, measure, of, text, source, how, since, *later, **named)
+
+    module.Definition.__new__ = staticmethod(new)
+
+
+PATCHES = {
+    "capray.measures.definition": accept_both_definition_orders,
+    "capray.report.figures.interactive.sweep_figures": draw_removed_figures_on_demand,
+}

@@ -1,0 +1,3 @@
+"""Renamed definitions of reports and figures."""
+
+RENAMED: dict[str, dict[str, str]] = {}
