@@ -12,7 +12,7 @@ import shutil
 from contextlib import suppress
 from pathlib import Path
 
-from capray.errors import InputError, wrong
+from capray.errors import InputError, invalid_value
 
 DISK_FAILED = {errno.ENOSPC, errno.EDQUOT, errno.EFBIG, errno.EIO}  # no fault of the file's name
 
@@ -34,15 +34,15 @@ def write_file(field: str, path: str | Path, text: str | bytes) -> None:
     try:
         replace_file(path, text)
     except OSError as error:
-        raise not_written(field, error) from None
+        raise make_write_error(field, error) from None
 
 
-def not_written(field: str, error: OSError) -> InputError:
+def make_write_error(field: str, error: OSError) -> InputError:
     """The complaint for what `replace_file` raised."""
     name, why = str(error.filename), error.strerror
     if error.errno in DISK_FAILED:
         return InputError(f"{field}: {name!r} cannot be written ({why}); what was there is kept")
-    return wrong(field, name, f"a file that can be written ({why})")
+    return invalid_value(field, name, f"a file that can be written ({why})")
 
 
 def _is_a_stream(path: Path) -> bool:

@@ -38,12 +38,12 @@ class InputError(ValueError):
     """
 
 
-class Failed(Exception):
+class TrialsFailed(Exception):
     """What was asked was done as far as it could be, and trials failed by themselves. The command
     line exits with status 1: the answer is "no"."""
 
 
-class Failure(str):
+class TrialFailure(str):
     """What a trial that failed by itself ended with, in place of its record: a complaint of ours in
     its one line, or the traceback of what its policy raised. In a row or a file it is plain text."""
 
@@ -52,16 +52,16 @@ class Failure(str):
     @property
     def reason(self) -> str:
         """Its last line, with the place in the user's own code where there is one."""
-        return reason_of(self)
+        return summarize_traceback(self)
 
     @property
     def refuses(self) -> bool:
         """Whether the request was wrong, which shows only as the trial runs: a complaint in the one
-        form that `wrong` has."""
+        form that `invalid_value` has."""
         return "is not accepted" in self and "\n" not in self
 
 
-class Note(UserWarning):
+class InputWarning(UserWarning):
     """How something that a user wrote is read, where it may have been meant otherwise."""
 
 
@@ -69,27 +69,27 @@ Check = tuple[str, Any, bool, str]  # a field, its value, whether it is fine, wh
 NOTED: list[str] = []  # what this command has said so far; its results say it again
 
 
-def note(text: str) -> None:
+def warn_input(text: str) -> None:
     """Say how something is read: a warning to who calls capray, one line to who types a command."""
-    warnings.warn(text, Note, stacklevel=3)
+    warnings.warn(text, InputWarning, stacklevel=3)
 
 
-def say_notes() -> None:
+def install_warning_printer() -> None:
     """From now on a note is one line on standard error, each said once."""
     plain = warnings.showwarning
 
     def show(message: Warning | str, category: type[Warning], *place: Any, **more: Any) -> None:
-        if not issubclass(category, Note):
+        if not issubclass(category, InputWarning):
             plain(message, category, *place, **more)
         elif str(message) not in NOTED:
             NOTED.append(str(message))
             print(f"capray: note: {message}", file=sys.stderr)
 
-    warnings.simplefilter("always", Note)
+    warnings.simplefilter("always", InputWarning)
     warnings.showwarning = show
 
 
-def note_bare(field: str, value: int) -> None:
+def warn_unitless_duration(field: str, value: int) -> None:
     """Say how a duration without a unit is read; 0 needs none."""
     if not value:
         return
@@ -98,10 +98,10 @@ def note_bare(field: str, value: int) -> None:
     if bare < 1_000_000:
         meant = show_us(bare * 1000)
         said += f"; {bare}ms is {'a thousand times that' if meant == f'{bare}ms' else meant}"
-    note(said)
+    warn_input(said)
 
 
-def unwritable(error: OSError) -> str:
+def describe_write_error(error: OSError) -> str:
     """One line for a file that cannot be written; empty where the error is another."""
     if error.errno not in UNWRITABLE:
         return ""
@@ -111,7 +111,7 @@ def unwritable(error: OSError) -> str:
     )
 
 
-def wrong(field: str, value: object, accepts: str) -> InputError:
+def invalid_value(field: str, value: object, accepts: str) -> InputError:
     """The one form of complaint: field, value, what it takes. A time in microseconds (`at_us`) is
     said as it is written: `at`, with a unit."""
     if field.endswith("_us") and isinstance(value, int):
@@ -119,17 +119,17 @@ def wrong(field: str, value: object, accepts: str) -> InputError:
     return InputError(f"{field}: {value!r} is not accepted; it takes {accepts}")
 
 
-def complaints(checks: Iterable[Check], place: str = "") -> list[str]:
+def describe_failed_checks(checks: Iterable[Check], place: str = "") -> list[str]:
     """What is wrong with the fields of `place` (`link.`): of each its name, its value, whether that
     is fine, and what it takes."""
     return [
-        str(wrong(place + name, value, accepts))
+        str(invalid_value(place + name, value, accepts))
         for name, value, fine, accepts in checks
         if not fine
     ]
 
 
-def refuse_unwritable(**files: Path | str | None) -> None:
+def require_writable(**files: Path | str | None) -> None:
     """Raise InputError for a file (its option's name is the field) that could not be written,
     before work is done for it."""
     for field, name in files.items():
@@ -137,11 +137,13 @@ def refuse_unwritable(**files: Path | str | None) -> None:
             continue
         path, there = Path(name), Path(name).parent
         if path.is_dir():
-            raise wrong(field, str(name), "a file, and this is a directory")
+            raise invalid_value(field, str(name), "a file, and this is a directory")
         if not there.is_dir():
-            raise wrong(field, str(name), f"a file in a directory that exists ({there} does not)")
+            raise invalid_value(
+                field, str(name), f"a file in a directory that exists ({there} does not)"
+            )
         if not os.access(path if path.exists() else there, os.W_OK):
-            raise wrong(field, str(name), "a file that can be written")
+            raise invalid_value(field, str(name), "a file that can be written")
 
 
 _TYPES = {
@@ -155,7 +157,7 @@ _TYPES = {
 }
 
 
-def complaint(
+def translate_msgspec_error(
     what: str,
     plain: object,
     error: str,
@@ -182,7 +184,7 @@ def complaint(
     accepts = (
         "one of " + ", ".join(listed) if listed and said.startswith("Invalid") else _plainly(said)
     )
-    return wrong(where, sorted(value) if isinstance(value, dict) else value, accepts)
+    return invalid_value(where, sorted(value) if isinstance(value, dict) else value, accepts)
 
 
 def _plainly(said: str) -> str:
@@ -199,13 +201,13 @@ def _plainly(said: str) -> str:
     )
 
 
-def bounds_of(error: Exception) -> str:
+def extract_violated_bound(error: Exception) -> str:
     """msgspec's complaint about a number that is too small or too large."""
     found = re.search(r"([<>]=?) ?(-?[0-9.]+)", str(error))
     return f" {found[1]} {found[2]}" if found else ""
 
 
-def with_place(error: BaseException) -> str:
+def describe_user_exception(error: BaseException) -> str:
     """What a user's own code raised, in one line with its file and line."""
     frames = traceback.extract_tb(error.__traceback__)
     places = [(frame.filename, frame.lineno) for frame in frames]
@@ -216,7 +218,7 @@ def with_place(error: BaseException) -> str:
     return f"{type(error).__name__}: {said}, {place}:{line}"
 
 
-def reason_of(text: str) -> str:
+def summarize_traceback(text: str) -> str:
     """The last line of a traceback, with the place in the user's own code where there is one."""
     places: list[tuple[str, str]] = re.findall(r'File "([^"]+)", line (\d+)', text)
     own = [f", {file}:{line}" for file, line in _own(places)]
@@ -251,12 +253,12 @@ def duration_us(text: object, field: str = "duration") -> int:
             return 0
         least = "from 0 up, " if str(text).startswith("-") else ""
         units = "200ms, 10s, 5min, 1h (units: us, ms, s, min, h, d)"
-        raise wrong(field, text, f"a duration {least}with a unit: {units}")
+        raise invalid_value(field, text, f"a duration {least}with a unit: {units}")
     whole, _, fraction = match[1].partition(".")
     scale = UNITS_US[match[2]]
     micros, rest = divmod(int(whole + fraction) * scale, int(10 ** len(fraction)))
     if rest:
-        raise wrong(field, text, "a duration that is a whole number of microseconds")
+        raise invalid_value(field, text, "a duration that is a whole number of microseconds")
     return micros
 
 

@@ -18,10 +18,10 @@ def table_lines(text: str) -> list[list[str]]:
     return [line.split(" | ") for line in text.strip().splitlines()]
 
 
-def entries(text: str) -> Iterator[tuple[str, str]]:
+def parse_named_entries(text: str) -> Iterator[tuple[str, str]]:
     """Names with their texts, `name: text`; a text goes on in lines that are indented.
 
-    >>> dict(entries("etcd: Reads confirm the leader\\n  with a quorum."))
+    >>> dict(parse_named_entries("etcd: Reads confirm the leader\\n  with a quorum."))
     {'etcd': 'Reads confirm the leader with a quorum.'}
     """
     for entry in re.split(r"\n(?! )", text.strip()):

@@ -59,7 +59,7 @@ _MARKS = (
 )
 
 
-class Unreadable(InputError):
+class UnreadableFile(InputError):
     """A file that holds no text for us. `problem` says why, without the file's name."""
 
     def __init__(self, path: str | Path, problem: str, line: int = 0) -> None:
@@ -68,7 +68,7 @@ class Unreadable(InputError):
         self.problem = f"line {line}: {problem}" if line else problem
 
 
-def ending(path: str | Path) -> str:
+def file_extension(path: str | Path) -> str:
     """What kind of file a name means: `.edn` for `h.edn`, `H.EDN` and `h.edn.gz`; "" without an
     ending."""
     name = Path(path).name.lower().removesuffix(".gz")
@@ -78,7 +78,7 @@ def ending(path: str | Path) -> str:
 def read_text(path: str | Path) -> str:
     """The text of a file, gzipped or not, without a byte-order mark, its lines ended by `\\n`.
     Raises InputError naming the file and why it cannot be read."""
-    return decoded(read_bytes(path), path)
+    return decode_text(read_bytes(path), path)
 
 
 def read_bytes(path: str | Path) -> bytes:
@@ -87,7 +87,9 @@ def read_bytes(path: str | Path) -> bytes:
     try:
         size = Path(path).stat().st_size
         if size > _SMALL and 2 * size > (free := free_bytes()):  # as bytes, and as text
-            raise Unreadable(path, f"it has {gigabytes(size)}, and {gigabytes(free)} are free")
+            raise UnreadableFile(
+                path, f"it has {format_size(size)}, and {format_size(free)} are free"
+            )
         data = Path(path).read_bytes()
         return gzip.decompress(data) if data.startswith(_GZIP) else data
     except (EOFError, zlib.error, gzip.BadGzipFile):
@@ -96,14 +98,14 @@ def read_bytes(path: str | Path) -> bytes:
         problem = "unpacked it takes more memory than is free"
     except OSError as error:
         problem = error.strerror or str(error)
-    raise Unreadable(path, problem)
+    raise UnreadableFile(path, problem)
 
 
-def decoded(data: bytes, path: str | Path) -> str:
+def decode_text(data: bytes, path: str | Path) -> str:
     """`data` as text; `path` is named where it is none. Raises InputError."""
     for begin, kind in _BINARY:
         if data.startswith(begin):
-            raise Unreadable(path, f"this is {kind}")
+            raise UnreadableFile(path, f"this is {kind}")
     mark, encoding = _encoding(data)
     try:
         text = data[len(mark) :].decode(encoding)
@@ -113,7 +115,7 @@ def decoded(data: bytes, path: str | Path) -> str:
         problem = f"not {encoding.upper()} text (byte 0x{byte:02x}); save the file as UTF-8"
         if encoding == "utf-8" and b"\0" in data[:1000]:
             problem, line = "this is no text, but binary data", 0
-        raise Unreadable(path, problem, line) from None
+        raise UnreadableFile(path, problem, line) from None
     return text.replace("\r\n", "\n").replace("\r", "\n") if "\r" in text else text
 
 
@@ -127,7 +129,7 @@ def _encoding(data: bytes) -> tuple[bytes, str]:
     return b"", "utf-8"
 
 
-def as_typed(text: str) -> str:
+def normalize_typography(text: str) -> str:
     """The text with plain quotes and blanks."""
     return text.translate(_AS_TYPED)
 
@@ -160,7 +162,7 @@ def _told(file: str, name: str) -> int | None:
     return None if found is None else int(found[1]) * (1024 if found[2] else 1)
 
 
-def gigabytes(size: int) -> str:
+def format_size(size: int) -> str:
     """A size in words."""
     return f"{size / 1e6:.0f} MB" if 1e6 <= size < 1e9 else f"{size / 1e9:.1f} GB"
 
@@ -186,7 +188,7 @@ _DAY_AND_TIME = re.compile(r"(?<=\d{4}-\d\d-\d\d) (?=\d\d:\d\d)")
 _DECIMAL_COMMA = re.compile(r"(-?[0-9]+),([0-9]+)(\s*[^\W\d_]*)")
 
 
-def unframed(text: str) -> str:
+def strip_table_borders(text: str) -> str:
     """A table as psql, MySQL, SQLite, Markdown or pandas print it, with tabs between its cells, and
     each line where it was. Other text stays as it is."""
     head = re.sub(r"(?m)^\s*#.*", "", text[:4000])
@@ -235,7 +237,7 @@ def has_decimal_commas(cells: Iterable[Any]) -> bool:
     )
 
 
-def with_point(cell: Any) -> Any:
+def replace_decimal_comma(cell: Any) -> Any:
     """A cell with a decimal point in place of its decimal comma."""
     is_number = cell.__class__ is str and _DECIMAL_COMMA.fullmatch(cell)
     return cell.replace(",", ".") if is_number else cell
@@ -257,7 +259,7 @@ def is_title(cells: Sequence[str], below: Sequence[str]) -> bool:
     return bool(cells) and bool(cells[0]) and not any(cells[1:]) and sum(map(bool, below)) > 1
 
 
-def whole(value: Any) -> Any:
+def coerce_integer(value: Any) -> Any:
     """Whole numbers as integers: `10.0` and `"10"`, as tools write a column with gaps or large
     numbers; all else as it is."""
     if isinstance(value, float) and value.is_integer():
@@ -279,7 +281,7 @@ def split_unit(cell: Any) -> tuple[float | None, str]:
     return (float(match[1]), unit_in(match[2] or "")) if match else (None, "")
 
 
-def words_of(name: str) -> str:
+def normalize_column_name(name: str) -> str:
     """A column's name in small letters, its words apart: `rttMs` is rtt_ms, and so is `rtt (ms)` as
     far as a unit goes."""
     # both letters that look like a mu
@@ -289,14 +291,14 @@ def words_of(name: str) -> str:
 @lru_cache(maxsize=1024)
 def unit_in(name: str) -> str:
     """The unit that a column's name tells: ns, us, ms or s; "" where it tells none."""
-    found = _UNIT_OF_NAME.search(words_of(name))
+    found = _UNIT_OF_NAME.search(normalize_column_name(name))
     if found is None:
         return ""
     return next((unit for unit, said in found.groupdict().items() if said), "s")
 
 
-def without_unit(name: str) -> str:
+def bare_column_name(name: str) -> str:
     """The name of a column by its letters alone: `Start time (ms)` is starttime."""
-    words = words_of(name)
+    words = normalize_column_name(name)
     found = _UNIT_OF_NAME.search(words)
     return re.sub(r"[\W_]", "", words[: found.start()] if found and found.start() else words)

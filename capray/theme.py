@@ -1,9 +1,9 @@
-"""How capray looks and speaks: look.toml, the one table of colours, people, marks, words and names.
+"""How capray looks and speaks: theme.toml, the one table of colours, people, marks, words and names.
 
 Decides: how that table is read, and how shares, times and requests are shown.
 May not know: what is drawn or said with it.
 
->>> LIGHT["answered"], mark("stale"), mark("stale", ascii=True)
+>>> LIGHT["answered"], terminal_symbol("stale"), terminal_symbol("stale", ascii=True)
 ('#0b5c9c', '◐', '!')
 """
 
@@ -21,7 +21,7 @@ FONT = "system-ui, -apple-system, 'Segoe UI', 'DejaVu Sans', sans-serif"
 MONO = "ui-monospace, 'DejaVu Sans Mono', monospace"
 
 
-class Person(NamedTuple):
+class PersonColours(NamedTuple):
     """The colours of what somebody wrote, as a ground and its edge: in the light, in the dark."""
 
     ground: str
@@ -30,13 +30,13 @@ class Person(NamedTuple):
     dark_edge: str
 
 
-class Table(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """look.toml. What each part means stands there, beside its lines."""
+class Theme(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+    """theme.toml. What each part means stands there, beside its lines."""
 
     colours: Mapping[str, tuple[str, str]]
     terminal: Mapping[str, str]
     marks: Mapping[str, tuple[str, str]]
-    people: Mapping[str, Person]
+    people: Mapping[str, PersonColours]
     lines: Mapping[str, str]
     words: Mapping[str, str]
     names: Mapping[str, str]
@@ -44,7 +44,7 @@ class Table(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
 _UNIT = re.compile(r"(\d) (m?s|min)\b")
 LOOK = msgspec.convert(
-    tomllib.loads(Path(__file__).with_suffix(".toml").read_text(encoding="utf-8")), Table
+    tomllib.loads(Path(__file__).with_suffix(".toml").read_text(encoding="utf-8")), Theme
 )
 LIGHT = {name: light for name, (light, _) in LOOK.colours.items()}
 DARK = {name: dark for name, (_, dark) in LOOK.colours.items()}
@@ -52,7 +52,7 @@ TERMINAL = LOOK.terminal  # rich's style of `answer`, `stale`, `cut`, `faint`
 LINES = LOOK.lines  # colours of lines that tell databases apart, by name
 
 
-def mark(name: str, ascii: bool = False) -> str:
+def terminal_symbol(name: str, ascii: bool = False) -> str:
     """The sign of `answered`, `stale`, `missing`, `leader` or `cut` in a terminal.
     `ascii`: in one that has no other letters."""
     return LOOK.marks[name][ascii]
@@ -75,10 +75,10 @@ def _variables(colours: Mapping[str, str]) -> str:
     return "".join(f"--{name}:{colour};" for name, colour in colours.items())
 
 
-class Cast:
+class ValueColours:
     """Which person's colours each value of a story has.
 
-    >>> cast = Cast()
+    >>> cast = ValueColours()
     >>> cast("free"), cast("bob"), cast("x=1"), cast("x=2"), cast("bob")
     ('free', 'bob', 'ann', 'cleo', 'bob')
     """
@@ -95,7 +95,7 @@ class Cast:
         return self._colour_of[value]
 
 
-class Dots(NamedTuple):
+class DotCounts(NamedTuple):
     """How many dots of a row say what became of the requests."""
 
     answered: int
@@ -103,18 +103,18 @@ class Dots(NamedTuple):
     missing: int
 
 
-def dots(count: int, answered: float, wrong: float = 0.0) -> Dots:
+def allocate_dots(count: int, answered: float, wrong: float = 0.0) -> DotCounts:
     """`count` dots for two shares of all requests: `answered` at all, and `wrong`, answered with
     something out of date or lost later, which is a part of the first. What was wrong at all has a
     dot, and so has what got no answer from 1% on.
 
-    >>> dots(10, answered=0.97, wrong=0.001)
-    Dots(answered=8, stale=1, missing=1)
+    >>> allocate_dots(10, answered=0.97, wrong=0.001)
+    DotCounts(answered=8, stale=1, missing=1)
     """
     unanswered = 1 - answered
     missing = min(count, max(round(count * unanswered), int(unanswered >= 0.01)))
     stale = min(count - missing, max(round(count * wrong), int(wrong > 0)))
-    return Dots(count - missing - stale, stale, missing)
+    return DotCounts(count - missing - stale, stale, missing)
 
 
 def percent(share: float | None) -> str:
@@ -132,10 +132,10 @@ def percent(share: float | None) -> str:
     return f"{100 * share:.0f}%"
 
 
-def took(us: float) -> str:
+def format_duration(us: float) -> str:
     """A time in two digits, as a person says it.
 
-    >>> took(932), took(1_240_000), took(43_100_000), took(180_000_000)
+    >>> format_duration(932), format_duration(1_240_000), format_duration(43_100_000), format_duration(180_000_000)
     ('0.9 ms', '1.2 s', '43 s', '3 min')
     """
     unit, size = next(
@@ -148,10 +148,10 @@ def took(us: float) -> str:
     return f"{text} {unit}"
 
 
-def bound(said: str) -> str:
+def make_units_nonbreaking(said: str) -> str:
     """A text in which no line ends between a number and its unit.
 
-    >>> bound("cut off for 20 s")
+    >>> make_units_nonbreaking("cut off for 20 s")
     'cut off for 20\\xa0s'
     """
     return _UNIT.sub("\\1\u00a0\\2", said)
@@ -192,12 +192,12 @@ def database_name(policy: str, settings: Mapping[str, Any], nodes: int) -> str:
     )
 
 
-def listed(names: Sequence[str], last: str = "and") -> str:
+def join_names(names: Sequence[str], last: str = "and") -> str:
     """`A`, `A and B`, `A, B and C`."""
     return f" {last} ".join([", ".join(names[:-1]), names[-1]] if names[1:] else names)
 
 
-def encodes(encoding: str, text: str) -> bool:
+def can_encode(encoding: str, text: str) -> bool:
     """Whether a terminal has these letters."""
     try:
         return bool(text.encode(encoding))

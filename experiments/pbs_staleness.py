@@ -25,16 +25,16 @@ import msgspec
 
 from capray.commands.support.script_runner import main, name_for, parser
 from capray.commands.sweep import Progress, command_line
-from capray.studies.framework.answers import say
+from capray.studies.framework.answers import print_answers
 from capray.studies.pbs.page import draw
-from capray.studies.pbs.study import all_answers, options, published, run_study, study_of
+from capray.studies.pbs.study import all_answers, options, published_values, run_study, study_of
 
 
 def script() -> None:
     asked = parser(__doc__ or "", engine="tasks")
     options(asked)
     given = asked.parse_args()
-    anchors = published()
+    anchors = published_values()
     study, plain = study_of(given, anchors)
     name = name_for(study.name, msgspec.structs.replace(study, name=""), plain)
     study = msgspec.structs.replace(study, name=name)
@@ -48,7 +48,7 @@ def script() -> None:
     finally:
         progress.close()
     page = draw(directory)
-    say(all_answers(study, rows, anchors), (), given.json)
+    print_answers(all_answers(study, rows, anchors), (), given.json)
     last = f"{len(rows)} batches, digest {digest}\nreport: {page}"
     print(last, file=sys.stderr if given.json else sys.stdout)
 

@@ -7,14 +7,14 @@ from support.chromium import driven
 from support.doc_pages import ROOT, blocks
 
 from capray.commands.experiment import parse_request
-from capray.play.films.build_stage import stage_of
-from capray.play.player_page import page
+from capray.play.films.build_stage import build_stage_from_file
+from capray.play.player_page import render_player_page
 from capray.play.site.story_page import story_page
-from capray.play.site.story_presentation import telling_of
-from capray.report.figures.static.canvas import four_looks
-from capray.report.pages.figure_html import alone
-from capray.studies.framework.study import read
-from capray.studies.kafka_unclean_election import drawn as messages
+from capray.play.site.story_presentation import load_presentation
+from capray.report.figures.static.canvas import render_svg_versions
+from capray.report.pages.figure_html import figure_to_standalone_html
+from capray.studies.framework.study import read_study_results
+from capray.studies.kafka_unclean_election import draw_outcomes_svg
 from capray.sweep.run import run_sweep
 
 DOCS = ROOT / "docs"
@@ -26,7 +26,9 @@ def draw_messages() -> None:
     with TemporaryDirectory() as folder:
         _, rows = run_sweep(sweep, folder, engine="local")
         rows = list(rows)
-    for name, svg in four_looks("kafka", lambda *look: messages(rows, *look)).items():
+    for name, svg in render_svg_versions(
+        "kafka", lambda *look: draw_outcomes_svg(rows, *look)
+    ).items():
         (DOCS / name).write_text(svg, encoding="utf-8")
 
 
@@ -38,18 +40,20 @@ if __name__ == "__main__":
         )
         text = next(one.text for one in blocks(DOCS / "stories.md") if one.file == story.name)
         story.write_text(text, encoding="utf-8")
-        drawn.write_text(story_page(telling_of(story)), encoding="utf-8")
+        drawn.write_text(story_page(load_presentation(story)), encoding="utf-8")
         browser.size(1000, 700)
         browser.open(drawn.as_uri())
         high = browser.js("return document.querySelector('.story').getBoundingClientRect().bottom")
         browser.screenshot(DOCS / "bicycle.png", 0, 0, 1000, high + 12)
-        lesson.write_text(page(stage_of(None, [], [], {}).show()), encoding="utf-8")
+        lesson.write_text(
+            render_player_page(build_stage_from_file(None, [], [], {}).show()), encoding="utf-8"
+        )
         browser.size(1300, 800)
         browser.open(lesson.as_uri())
         browser.js("page.next(); page.go(page._end(4))")  # ann asks whose seat it is
         browser.screenshot(DOCS / "play.png", 0, 0, 1300, 800)
-        members = read(ROOT / "results" / "ci-members").page
-        drawn.write_text(alone(members.figures["table"]), encoding="utf-8")
+        members = read_study_results(ROOT / "results" / "ci-members").page
+        drawn.write_text(figure_to_standalone_html(members.figures["table"]), encoding="utf-8")
         browser.size(1280, 800)
         browser.open(drawn.as_uri())
         browser.until("return document.querySelector('.plot .legend')")

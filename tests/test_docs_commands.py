@@ -35,7 +35,7 @@ SAMPLES = {one.file: one.text for one in blocks(ROOT / "docs" / "scenarios.md") 
 WORK = (
     "run.run_one",
     "report.draw",
-    "search.search_and_tell",
+    "search.search_and_print",
     "why.explain",
     "sweep.sweep_and_report",
     "check.check",
@@ -43,9 +43,9 @@ WORK = (
     "reproduce.reproduce_directory",
     "play._serve",
     "gallery.build",
-    "gallery.write_touchable",
-    "course.carry_out",
-    "choose.find_out",
+    "gallery.write_interactive_pages",
+    "course.run_course_command",
+    "choose.run_and_print_choice",
 )
 
 each_page = pytest.mark.parametrize("page", WITH_COMMANDS, ids=lambda page: page.name)

@@ -4,15 +4,15 @@ from __future__ import annotations
 
 from support.doc_pages import ROOT, blocks
 
-from capray.scenario import partition_shapes as shapes
+from capray.scenario import partition_shapes
 from capray.scenario.partition_shapes import SHAPES
 
 CODE = [one for one in blocks(ROOT / "docs" / "contributing.md") if one.language == "python"]
 
 
 def test_the_shape_cuts_as_it_says() -> None:
-    (text,) = [one.text for one in CODE if "-> Cut" in one.text]
-    names = dict(vars(shapes))
+    (text,) = [one.text for one in CODE if "-> ResolvedPartition" in one.text]
+    names = dict(vars(partition_shapes))
     exec(text, names)  # noqa: S102 (as if it stood in that file)
     assert names["_pairs"](5, 0, ()).groups == ((0, 1), (2, 3), (4,))
 

@@ -43,7 +43,7 @@ def _words(names: str) -> list[str]:
 
 
 def test_the_page_s_own_model_judges() -> None:
-    from capray.checkers.linearizability.check import linearizable
+    from capray.checkers.linearizability.check import check_linearizable
 
     hers: dict[str, Any] = {}
     (code,) = [one.text for one in blocks(PAGE) if one.language == "python"]
@@ -52,6 +52,6 @@ def test_the_page_s_own_model_judges() -> None:
         operation(0, f, i, i, key=None, result=result)
         for i, (f, result) in enumerate([("flip", None), ("look", True), ("flip", None)])
     ]
-    assert linearizable(ops, hers["switch"], False).status == "valid"
+    assert check_linearizable(ops, hers["switch"], False).status == "valid"
     ops[1].result = False
-    assert linearizable(ops, hers["switch"], False).status == "invalid"
+    assert check_linearizable(ops, hers["switch"], False).status == "invalid"

@@ -24,22 +24,21 @@ from capray.commands.experiment import questions
 from capray.commands.maintenance.lesson_svg import draw_lesson
 from capray.errors import show_us
 from capray.measures.measure import DEFINED, definition_of
-from capray.play.films.build_stage import stage_of
+from capray.play.films.build_stage import build_stage_from_file
 from capray.policies import POLICIES, load
-from capray.report.figures.static.canvas import four_looks
+from capray.report.figures.static.canvas import render_svg_versions
 from capray.scenario.fault_kinds import KINDS
-from capray.scenario.latency.distributions import AnyDistribution
-from capray.scenario.latency.distributions import table as table_of
+from capray.scenario.latency.distributions import AnyDistribution, inverse_cdf_table
 from capray.scenario.links import DISKS, PRESETS
 from capray.scenario.membership_changes import CHANGES
-from capray.scenario.partition_shapes import NAMED, complete, resolve
+from capray.scenario.partition_shapes import NAMED, complete_partition, resolve
 from capray.scenario.scenario import from_dict
 from capray.simulation.trial import simulate
-from capray.studies import replace_member as members
-from capray.studies.framework.answers import grouped
-from capray.studies.framework.study import read
+from capray.studies import replace_member
+from capray.studies.framework.answers import group_by
+from capray.studies.framework.study import read_study_results
 from capray.studies.real_servers import RUNS, measured_servers
-from capray.sweep.run import measured
+from capray.sweep.run import build_default_row
 
 DOCS = ROOT / "docs"
 ANEW = "run: python tests/test_docs_tables.py"
@@ -109,14 +108,21 @@ def policies() -> str:
 
 def order_of_members() -> str:
     """One of three is dead: what each order comes to, by the committed results."""
-    answers = read(ROOT / "results" / "ci-members").answers
+    answers = read_study_results(ROOT / "results" / "ci-members").answers
     of_three = [one for one in answers if (one["servers"], one["dead"]) == (3, 1)]
     found = []
-    for store, group in grouped(of_three, lambda one: one["store"]).items():
+    for store, group in group_by(of_three, lambda one: one["store"]).items():
         by_order = {one["order"]: one for one in group}
         if store.startswith(("etcd", "ZooKeeper")):
-            added, removed = by_order[members.ADD], by_order[members.REMOVE]
-            found.append((store, members.cell(added), members.cell(removed), added["rule"]))
+            added, removed = by_order[replace_member.ADD], by_order[replace_member.REMOVE]
+            found.append(
+                (
+                    store,
+                    replace_member.format_case_cell(added),
+                    replace_member.format_case_cell(removed),
+                    added["rule"],
+                )
+            )
     return rows(("store", "add first", "remove first", "the rule that decides"), found)
 
 
@@ -164,7 +170,7 @@ def shapes() -> str:
             for a, b in sorted(cut.blocked)
             if a < b or (b, a) not in cut.blocked
         ]
-        whole = cut.groups and set(cut.blocked) == set(complete(cut.groups).blocked)
+        whole = cut.groups and set(cut.blocked) == set(complete_partition(cut.groups).blocked)
         same = groups if whole else ", ".join(links)
         found.append((f"`{name}`", said(shape.cut), same and f"`{same}`"))
     return rows(("shape", "who is cut off", "the same of five nodes, led by node 0"), found)
@@ -182,7 +188,7 @@ def said(one: object) -> str:
 
 def at(one: AnyDistribution, share: float) -> int:
     """A quantile, microseconds."""
-    return table_of(one).draw(int(share * 2**64))
+    return inverse_cdf_table(one).draw(int(share * 2**64))
 
 
 def near(us: int) -> int:
@@ -193,8 +199,8 @@ def near(us: int) -> int:
 @cache
 def pictures() -> dict[str, str]:
     """The lesson's pictures, by their names in docs/."""
-    lesson = msgspec.to_builtins(stage_of(None, [], [], {}).show())
-    return four_looks("lesson", lambda *look: draw_lesson(lesson, *look))
+    lesson = msgspec.to_builtins(build_stage_from_file(None, [], [], {}).show())
+    return render_svg_versions("lesson", lambda *look: draw_lesson(lesson, *look))
 
 
 MARKS = {
@@ -254,7 +260,7 @@ def test_the_lessons_pictures_are_those_that_capray_draws() -> None:
 def test_every_column_has_a_definition_that_the_page_shows() -> None:
     cut = {"shape": "majority", "at": "1s", "for": "2s"}
     scenario = from_dict({"policy": "cassandra", "faults": [cut], "duration": "4s"})
-    row = measured(scenario, simulate(scenario))
+    row = build_default_row(scenario, simulate(scenario))
     assert row["allowed_worst_node_read"] is not None and row["conflicts"] is not None
     text = (DOCS / "measures.md").read_text()
     for column in row.keys() - {"record"}:

@@ -9,17 +9,17 @@ from pathlib import Path
 import pytest
 from support.chromium import CHROMIUM, Browser, driven
 
-from capray.play.films.build_stage import stage_of
-from capray.play.player_page import page
-from capray.play.site.front_demo import clicks, story
-from capray.play.site.gallery import Measured, incident_card, index_page
+from capray.play.films.build_stage import build_stage_from_file
+from capray.play.player_page import render_player_page
+from capray.play.site.front_demo import load_demo_story, render_front_demo
+from capray.play.site.gallery import HeadlineFigure, incident_card, index_page
 from capray.play.site.incident_page import incident_page
 from capray.play.site.incidents import file_of
 from capray.play.site.story_page import story_page
-from capray.play.site.story_presentation import telling_of
+from capray.play.site.story_presentation import load_presentation
 from capray.report.figures.static.canvas import PAGE
-from capray.report.figures.static.headline_dots import draw_cut
-from capray.report.pages.sweep_page import shown_cut, write_report
+from capray.report.figures.static.headline_dots import draw_headline_dots
+from capray.report.pages.sweep_page import summarize_default_partition, write_report
 from capray.report.prose.headline import headline
 from capray.sweep.results import Results
 from capray.theme import DARK, LIGHT
@@ -67,7 +67,7 @@ for (const one of lines) {
     if (one.right > box.right + 2 || one.left < box.left - 2 || one.bottom > box.bottom + 4) faults.push(`leaves its picture: ${one.said}`);
   }
   if (one.element.closest(".plot")) continue;  // the page turns its colours as a whole
-  if (svg && (one.element.closest(".machines, .node") || one.moving)) continue;  // its ground is drawn; look.toml has a test of its own
+  if (svg && (one.element.closest(".machines, .node") || one.moving)) continue;  // its ground is drawn; theme.toml has a test of its own
   const faint = one.element.closest(".old") ? 0.65 : 1, colour = rgb(svg ? one.style.fill : one.style.color)[0];
   const [high, low] = [light(colour), light(ground(one.element))].sort((a, b) => b - a);
   if (faint === 1 && (high + 0.05) / (low + 0.05) < 4.4) faults.push(`too little contrast: ${one.said}`);
@@ -87,12 +87,14 @@ return [...new Set(faults)].slice(0, 8);
 
 def index() -> str:
     """The gallery's first page, with one card."""
-    cut = shown_cut(RESULTS.ordered(), RESULTS.manifest())
-    wide, narrow = (draw_cut(cut, one, PAGE, titled=False, clicks=False) for one in (True, False))
+    cut = summarize_default_partition(RESULTS.ordered(), RESULTS.manifest())
+    wide, narrow = (
+        draw_headline_dots(cut, one, PAGE, titled=False, clicks=False) for one in (True, False)
+    )
     return index_page(
-        {INCIDENT: incident_card(telling_of(file_of(INCIDENT)))},
-        clicks(story()),
-        Measured(headline(cut)[0], wide, narrow),
+        {INCIDENT: incident_card(load_presentation(file_of(INCIDENT)))},
+        render_front_demo(load_demo_story()),
+        HeadlineFigure(headline(cut)[0], wide, narrow),
         "Everybody got an answer, but 47% of reads were out of date.",
     )
 
@@ -120,9 +122,9 @@ PAGES: dict[str, Callable[[Path], str]] = {
     "report": report,
     "pictures": lambda _: pictures(),
     "gallery": lambda _: index(),
-    "incident": lambda _: incident_page(telling_of(file_of(INCIDENT))),
-    "story": lambda _: story_page(telling_of(file_of("lock-holder-stands-still"))),
-    "lesson": lambda _: page(stage_of(None, [], [], {}).show()),
+    "incident": lambda _: incident_page(load_presentation(file_of(INCIDENT))),
+    "story": lambda _: story_page(load_presentation(file_of("lock-holder-stands-still"))),
+    "lesson": lambda _: render_player_page(build_stage_from_file(None, [], [], {}).show()),
 }
 
 

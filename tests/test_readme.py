@@ -15,12 +15,12 @@ from pathlib import Path
 
 from support.doc_pages import ROOT, blocks
 
-from capray.report.figures.static.canvas import four_looks
-from capray.report.figures.static.headline_dots import draw_cut
-from capray.report.pages.sweep_page import shown_cut
-from capray.report.partition_summary import BOTH, NONE_DID, Cut
+from capray.report.figures.static.canvas import render_svg_versions
+from capray.report.figures.static.headline_dots import draw_headline_dots
+from capray.report.pages.sweep_page import summarize_default_partition
+from capray.report.partition_summary import BOTH, NONE_DID, PartitionSummary
 from capray.report.prose.headline import headline
-from capray.studies.partition_sweep import ENOUGH, main_job
+from capray.studies.partition_sweep import ENOUGH, build_partition_sweep
 from capray.sweep.grid import points, scenario_of
 from capray.sweep.results import Results
 
@@ -39,16 +39,18 @@ def capray(*words: str) -> str:
 
 
 @cache
-def shown() -> Cut:
+def shown() -> PartitionSummary:
     """A few rows of the main figure, from the committed results."""
     results = Results(ROOT / RESULTS)
-    cut = shown_cut(results.ordered(), results.manifest())
+    cut = summarize_default_partition(results.ordered(), results.manifest())
     return cut._replace(stores=tuple(one for one in cut.stores if one.label in FEW))
 
 
 def pictures() -> dict[str, str]:
     """The picture's looks, by their names in docs/."""
-    return four_looks("headline", lambda *look: draw_cut(shown(), *look, titled=False))
+    return render_svg_versions(
+        "headline", lambda *look: draw_headline_dots(shown(), *look, titled=False)
+    )
 
 
 def with_numbers(text: str) -> str:
@@ -75,7 +77,7 @@ def test_its_picture_is_what_capray_draws_and_ends_with_the_theorem() -> None:
 
 
 def test_the_main_job_runs_the_very_trials_of_the_picture() -> None:
-    job, rows = main_job("default"), Results(ROOT / RESULTS).rows()
+    job, rows = build_partition_sweep("default"), Results(ROOT / RESULTS).rows()
     for point in points(job):
         place = point.variant.label, point.nodes, point.duration
         if place[0] in FEW and place[1:] == (shown().nodes, shown().length):

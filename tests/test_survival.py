@@ -23,7 +23,7 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from capray.errors import Failed
+from capray.errors import TrialsFailed
 from capray.sweep.grid import Grid, Sweep, Variant, sweep_from_dict
 from capray.sweep.results import Results
 from capray.sweep.run import run_sweep
@@ -180,7 +180,7 @@ def test_a_trial_that_takes_its_process_with_it_fails_alone_and_says_how_to_repl
 ) -> None:
     import json
 
-    from capray.errors import Failed
+    from capray.errors import TrialsFailed
 
     sweep = msgspec.structs.replace(
         SWEEP,
@@ -191,7 +191,7 @@ def test_a_trial_that_takes_its_process_with_it_fails_alone_and_says_how_to_repl
         ),
     )
     for engine in ("actors", "tasks"):
-        with pytest.raises(Failed, match="2 of 4 trials failed"):
+        with pytest.raises(TrialsFailed, match="2 of 4 trials failed"):
             run_sweep(sweep, tmp_path / engine, engine, fleets=1)
         results = Results(tmp_path / engine)
         assert [row["label"] for row in results.rows()] == ["register", "register"]
@@ -250,7 +250,7 @@ def test_twenty_processes_killed_at_random_moments_change_nothing(
         killer.start()
         try:
             digest, rows = run_sweep(SWEEP, directory, engine, in_flight=8, fleets=2)
-        except Failed as why:
+        except TrialsFailed as why:
             # one trial's process was the victim each time, by chance: it is set aside, and tried
             # again when the sweep goes on
             assert "the process that ran it died 3 times" in str(why)

@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from capray.errors import InputError
-from capray.text_files import ending, read_text
+from capray.text_files import file_extension, read_text
 
 TEXT = 'policy = "é"\nnodes = 3\n'
 
@@ -60,7 +60,7 @@ def test_utf_8_is_read_whatever_the_locale_is(tmp_path: Path) -> None:
     ],
 )
 def test_an_ending_is_read_in_capitals_too(name: str, kind: str) -> None:
-    assert ending(name) == kind
+    assert file_extension(name) == kind
 
 
 @pytest.mark.parametrize(

@@ -1,13 +1,13 @@
-"""look.toml is the one table of colours and words, and what it holds can be read."""
+"""theme.toml is the one table of colours and words, and what it holds can be read."""
 
 import doctest
 from pathlib import Path
 
 import pytest
 
-from capray import theme as look
+from capray import theme
 
-PACKAGE = Path(look.__file__).parent
+PACKAGE = Path(theme.__file__).parent
 
 
 def luminance(colour: str) -> float:
@@ -24,10 +24,10 @@ def contrast(one: str, other: str) -> float:
 
 
 def test_its_examples_hold():
-    assert doctest.testmod(look).failed == 0
+    assert doctest.testmod(theme).failed == 0
 
 
-@pytest.mark.parametrize("colours", [look.LIGHT, look.DARK], ids=["light", "dark"])
+@pytest.mark.parametrize("colours", [theme.LIGHT, theme.DARK], ids=["light", "dark"])
 def test_text_can_be_read_on_every_ground(colours):
     for text in ("ink", "faint", "answered", "said", "cut"):
         for ground in ("paper", "card"):
@@ -36,10 +36,10 @@ def test_text_can_be_read_on_every_ground(colours):
 
 
 def test_what_a_machine_holds_can_be_read_and_its_edge_seen():
-    for name, one in look.LOOK.people.items():
+    for name, one in theme.LOOK.people.items():
         for ink, paper, ground, edge in (
-            (look.LIGHT["ink"], look.LIGHT["paper"], one.ground, one.edge),
-            (look.DARK["ink"], look.DARK["paper"], one.dark_ground, one.dark_edge),
+            (theme.LIGHT["ink"], theme.LIGHT["paper"], one.ground, one.edge),
+            (theme.DARK["ink"], theme.DARK["paper"], one.dark_ground, one.dark_edge),
         ):
             assert contrast(ink, ground) >= 4.5, name
             assert contrast(edge, paper) >= 3, name

@@ -12,13 +12,13 @@ from typing import Any, TypeVar
 
 import msgspec
 
-from capray.engines.engine import Where
+from capray.engines.engine import EngineConfig
 
 T = TypeVar("T")
 
 
 def parts_too(*places: str) -> Callable[[Callable[..., T]], Callable[..., T]]:
-    """Decorate a function that has an argument `where`: it also takes the fields of a Where one by
+    """Decorate a function that has an argument `where`: it also takes the fields of a EngineConfig one by
     one, by name or (as in earlier versions) at these `places` from `where` on."""
 
     def decorated(function: Callable[..., T]) -> Callable[..., T]:
@@ -28,11 +28,13 @@ def parts_too(*places: str) -> Callable[[Callable[..., T]], Callable[..., T]]:
 
         @wraps(function)
         def called(*given: Any, **named: Any) -> T:
-            if "where" in named or isinstance(next(iter(given[first:]), None), Where):
+            if "where" in named or isinstance(next(iter(given[first:]), None), EngineConfig):
                 return function(*given, **named)
             others = {name: named.pop(name) for name in [*arguments][:first] if name in named}
             named = dict(by_parts.bind_partial(*given[first:], **named).arguments)
-            parts = {name: named.pop(name) for name in Where.__struct_fields__ if name in named}
+            parts = {
+                name: named.pop(name) for name in EngineConfig.__struct_fields__ if name in named
+            }
             where = msgspec.structs.replace(usual, **parts)
             return function(*given[:first], **others, where=where, **named)
 

@@ -15,65 +15,65 @@ import plotly.graph_objects as go
 
 from capray._compat.triangle import triangle
 from capray.record.record import Record
-from capray.report.figures.files import SCALE, still, write_pictures
-from capray.report.figures.interactive.measure_vs_axis import measures_against
+from capray.report.figures.files import SCALE, to_static_dict, write_pictures
+from capray.report.figures.interactive.measure_vs_axis import plot_measures_vs_axis
 from capray.report.figures.interactive.style import (
-    Choice,
-    as_text,
-    chosen,
-    heading,
+    MenuChoice,
+    add_choice_menu,
+    escape_for_plotly,
+    format_figure_title,
     page_layout,
     show_value,
 )
 from capray.report.figures.interactive.sweep_figures import length_axis
 from capray.report.figures.interactive.timeline import timeline
-from capray.report.pages.labels_and_captions import Measured
+from capray.report.pages.labels_and_captions import MeasureColumn
 from capray.report.plot_series import (
-    LogLike,
     Point,
     Row,
+    SymlogScale,
     estimate,
     main_size,
-    thinned,
+    thin_ticks,
 )
-from capray.report.prose.story import Told
+from capray.report.prose.story import NarratedStory
 
-__all__ = ["SCALE", "still", "triangle"]
+__all__ = ["SCALE", "to_static_dict", "triangle"]
 Plain = dict[str, Any]
-ALL = Measured("answered, all clients", "availability_during", "share")
+ALL = MeasureColumn("answered, all clients", "availability_during", "share")
 SIDES = (
-    Measured("answered, majority side", "availability_during_majority", "share"),
-    Measured("answered, minority side", "availability_during_minority", "share"),
-    Measured("answered, largest side", "availability_during_largest", "share"),
-    Measured("answered, worst-served node", "availability_worst_node_during", "share"),
+    MeasureColumn("answered, majority side", "availability_during_majority", "share"),
+    MeasureColumn("answered, minority side", "availability_during_minority", "share"),
+    MeasureColumn("answered, largest side", "availability_during_largest", "share"),
+    MeasureColumn("answered, worst-served node", "availability_worst_node_during", "share"),
 )
 WRONG = (
-    Measured("stale reads", "stale_share", "share"),
-    Measured("oldest stale read", "staleness_max_us", "us"),
-    Measured("divergence of replicas", "divergence_area", "count"),
-    Measured("acknowledged writes lost", "lost_writes", "count"),
-    Measured("conflicting writes", "conflicts", "count"),
-    Measured("convergence after heal", "convergence_us", "us"),
+    MeasureColumn("stale reads", "stale_share", "share"),
+    MeasureColumn("oldest stale read", "staleness_max_us", "us"),
+    MeasureColumn("divergence of replicas", "divergence_area", "count"),
+    MeasureColumn("acknowledged writes lost", "lost_writes", "count"),
+    MeasureColumn("conflicting writes", "conflicts", "count"),
+    MeasureColumn("convergence after heal", "convergence_us", "us"),
 )
 ALLOWED = (
-    Measured("reads, measured", "availability_during_read", "share"),
-    Measured("reads, allowed by ring and cut", "allowed_availability_read", "share"),
-    Measured("writes, measured", "availability_during_write", "share"),
-    Measured("writes, allowed by ring and cut", "allowed_availability_write", "share"),
+    MeasureColumn("reads, measured", "availability_during_read", "share"),
+    MeasureColumn("reads, allowed by ring and cut", "allowed_availability_read", "share"),
+    MeasureColumn("writes, measured", "availability_during_write", "share"),
+    MeasureColumn("writes, allowed by ring and cut", "allowed_availability_write", "share"),
 )
-with_menu = chosen
+with_menu = add_choice_menu
 ROOM = 50  # pixels above a figure's menu for its title
 
 
 # ---- measures against the length of the cut ------------------------------------------------------
-def _by_length(rows: Sequence[Row], measures: Sequence[Measured], title: str) -> Plain | None:
+def _by_length(rows: Sequence[Row], measures: Sequence[MeasureColumn], title: str) -> Plain | None:
     """On the cluster size with most lengths; a menu chooses the measure."""
     nodes = main_size(rows)
     own = [row for row in rows if row["nodes"] == nodes]
-    figure = measures_against(own, length_axis(own), measures)
+    figure = plot_measures_vs_axis(own, length_axis(own), measures)
     if figure is not None:
         layout = figure["layout"]
-        layout["title"]["text"] = heading(title, f"{nodes} nodes, {len(own)} trials")
+        layout["title"]["text"] = format_figure_title(title, f"{nodes} nodes, {len(own)} trials")
         layout["margin"]["t"] += ROOM
         layout["height"] += ROOM
     return figure
@@ -108,7 +108,9 @@ def plain_heatmap(rows: Sequence[Row], deadline_us: int = 0) -> Plain | None:
     traces: list[Plain] = []
     of_line: dict[str, list[Row]] = {}
     for row in rows:
-        of_line.setdefault(f"{as_text(row['label'])}, {row['nodes']} nodes", []).append(row)
+        of_line.setdefault(f"{escape_for_plotly(row['label'])}, {row['nodes']} nodes", []).append(
+            row
+        )
     for title, column, _ in (ALL, *SIDES, WRONG[0]):
         cells = [
             [estimate([row for row in own if axis.of(row) == at], column) for at in axis.values]
@@ -119,12 +121,14 @@ def plain_heatmap(rows: Sequence[Row], deadline_us: int = 0) -> Plain | None:
             scale = {"zmin": 0, "zmax": 1, "reversescale": column.startswith("stale")}
             texts = {"colorscale": "Cividis", "texttemplate": "%{z:.2f}"}
             place = {"type": "heatmap", "x": list(axis.values), "y": list(of_line), "z": z}
-            words = heading(f"Nodes against the length of the cut: {title}", f"{len(rows)} trials")
-            choices.append(Choice(title, [len(traces)], {"title.text": words}))
+            words = format_figure_title(
+                f"Nodes against the length of the cut: {title}", f"{len(rows)} trials"
+            )
+            choices.append(MenuChoice(title, [len(traces)], {"title.text": words}))
             traces.append({**place, **scale, **texts})
     layout = page_layout("", 190 + 26 * len(of_line), legend=False)
     layout["yaxis"]["autorange"] = "reversed"
-    return chosen({"data": traces, "layout": layout}, choices, 0) if traces else None
+    return add_choice_menu({"data": traces, "layout": layout}, choices, 0) if traces else None
 
 
 # ---- the same as plotly's own library has it -----------------------------------------------------
@@ -145,16 +149,16 @@ def show_duration(point: Point) -> str:
     """A point's duration on an axis, with its mean where it was drawn from the field."""
     if point.duration[:1].isdigit():
         return point.duration
-    return f"{as_text(point.duration)}<br>(mean {show_value(point.duration_us, 'us')})"
+    return f"{escape_for_plotly(point.duration)}<br>(mean {show_value(point.duration_us, 'us')})"
 
 
-def duration_ticks(points: Sequence[Point], scale: LogLike, gap: float) -> Plain:
+def duration_ticks(points: Sequence[Point], scale: SymlogScale, gap: float) -> Plain:
     """The duration axis of these points: a tick for each, thinned where they crowd."""
     places = {
         (scale(point.duration_us), show_duration(point) if point.duration_us else "no cut")
         for point in points
     }
-    ticks = thinned(sorted(places), gap)
+    ticks = thin_ticks(sorted(places), gap)
     right = max((place for place, _ in places), default=1.0)
     places_and_words = {
         "tickvals": [at for at, _ in ticks],
@@ -169,10 +173,10 @@ def chooser(
     """Show the `active` choice of (name, which traces are visible, title), with a menu for
     others."""
     plain = [
-        Choice(name, [i for i, one in enumerate(visible) if one], {"title.text": title})
+        MenuChoice(name, [i for i, one in enumerate(visible) if one], {"title.text": title})
         for name, visible, title in buttons
     ]
-    drawn = chosen(figure.to_plotly_json(), plain, active)
+    drawn = add_choice_menu(figure.to_plotly_json(), plain, active)
     for one, trace in zip(figure.data, drawn["data"]):
         one.visible = trace["visible"]
     return figure.update_layout(drawn["layout"])
@@ -192,7 +196,9 @@ def write_pngs(
     return ([], f"no PNG files: {why}") if why else (list(files), "")
 
 
-def story_figure(told: Told, record: Record, names: Sequence[str], title: str = "") -> go.Figure:
+def story_figure(
+    told: NarratedStory, record: Record, names: Sequence[str], title: str = ""
+) -> go.Figure:
     """What each node of a story answered, over time."""
     return timeline(record, title, names=names)
 

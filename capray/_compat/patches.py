@@ -24,7 +24,7 @@ def draw_removed_figures_on_demand(module: ModuleType) -> None:
         draw = getattr(import_module("capray._compat.figures"), name)
         return draw(figures.rows, figures.deadline_us)
 
-    module.Drawn.__missing__ = draw_missing
+    module.SweepFigures.__missing__ = draw_missing
 
 
 def accept_both_definition_orders(module: ModuleType) -> None:

@@ -9,15 +9,15 @@ from typing import Any
 from msgspec.structs import replace
 
 from capray._compat.variant_labels import with_coordinates
-from capray.engines.engine import Where
+from capray.engines.engine import EngineConfig
 from capray.studies import raft_elections
 from capray.studies.framework.answers import answers_table
 from capray.studies.raft_elections import (
     COLUMNS,
     UNPUBLISHED,
-    in_two_steps,
-    of_range,
-    of_split,
+    add_pilot_stage,
+    answer_for_split_vote,
+    answers_for_range,
 )
 from capray.sweep.grid import Grid, Sweep, Variant, sweep_of
 from capray.sweep.results import Row
@@ -34,20 +34,20 @@ def run_elections(
     fresh: bool = False,
 ) -> tuple[str, list[Row]]:
     """Run a sweep of elections as earlier versions did: each is a row.  Raises InputError."""
-    where = Where(engine=engine, address=address, in_flight=in_flight)
-    wanted = replace(in_two_steps(sweep), study="raft_elections")
+    where = EngineConfig(engine=engine, address=address, in_flight=in_flight)
+    wanted = replace(add_pilot_stage(sweep), study="raft_elections")
     digest, rows = run_sweep(wanted, directory, where, command=command, fresh=fresh)
     return digest, list(rows)
 
 
 def judged(name: str, rows: Sequence[Row], as_published: bool = True) -> list[dict[str, Any]]:
     """The answers of a range, as `--json` prints them."""
-    return [answer.as_json(COLUMNS) for answer in of_range(name, rows, as_published)]
+    return [answer.as_json(COLUMNS) for answer in answers_for_range(name, rows, as_published)]
 
 
 def judged_split(share: float, rows: Sequence[Row]) -> dict[str, Any]:
     """The answer of a split vote, as `--json` prints it."""
-    return of_split(share, rows).as_json(COLUMNS)
+    return answer_for_split_vote(share, rows).as_json(COLUMNS)
 
 
 def unpublished(manifest: dict[str, Any]) -> set[str]:

@@ -17,29 +17,29 @@ from typing import Any, NamedTuple
 
 import plotly.graph_objects as go
 
-from capray.report.cap_points import LARGEST, place
+from capray.report.cap_points import LARGEST, estimate_cap_point
 from capray.report.figures.interactive.style import (
     FAINT,
     INK,
-    Look,
-    as_text,
-    heading,
-    hollow,
-    looks,
+    LineStyle,
+    assign_line_styles,
+    escape_for_plotly,
+    format_figure_title,
+    hollow_marker,
+    make_annotation,
+    make_line_shape,
     page_layout,
-    ruled,
     scatter,
-    written,
 )
 from capray.report.plot_series import (
     Row,
     by_seed,
-    called,
     estimate,
-    first_known,
+    first_measured_column,
     main_size,
-    partitioned,
-    results_of,
+    names_by_label,
+    partitioned_rows,
+    result_by_label,
 )
 from capray.theme import percent
 
@@ -68,10 +68,12 @@ class Shares(NamedTuple):
 
 def shares(rows: Sequence[Row]) -> Shares | None:
     """C, A and P of trials of one policy with a cut; None where one was not measured."""
-    at = place(rows)
+    at = estimate_cap_point(rows)
     shapes = dict.fromkeys(row["shape"] for row in rows)
     largest = [
-        estimate([row for row in rows if row["shape"] == shape], first_known(rows, *LARGEST))
+        estimate(
+            [row for row in rows if row["shape"] == shape], first_measured_column(rows, *LARGEST)
+        )
         for shape in shapes
     ]
     known = [one.mean for one in largest if one is not None]
@@ -88,15 +90,15 @@ def triangle(rows: Sequence[Row], deadline_us: int) -> go.Figure | None:
 def plain_triangle(rows: Sequence[Row], deadline_us: int) -> dict[str, Any] | None:
     """The same as plotly.js reads it."""
     nodes = main_size(rows)
-    stores = called(row for row in rows if row["nodes"] == nodes)
-    cut = [row for row in partitioned(rows, deadline_us) if row["nodes"] == nodes]
+    stores = names_by_label(row for row in rows if row["nodes"] == nodes)
+    cut = [row for row in partitioned_rows(rows, deadline_us) if row["nodes"] == nodes]
     data: list[dict[str, Any]] = []
     lost = []
-    for name, look in looks(list(stores), results_of(rows)).items():
+    for name, look in assign_line_styles(list(stores), result_by_label(rows)).items():
         own = [row for row in cut if row["label"] == name]
         known = shares(own) if own else None
         if known is None or known.spot() is None:
-            lost.append(as_text(stores[name]))
+            lost.append(escape_for_plotly(stores[name]))
             continue
         seeds = by_seed(own, lambda row: 1.0)
         clouds = [shares([row for row in own if row["seed"] == seed]) for seed in sorted(seeds)]
@@ -110,7 +112,7 @@ def plain_triangle(rows: Sequence[Row], deadline_us: int) -> dict[str, Any] | No
         f"hollow: not every run told one truth{note}<br>C: reads that were not out of date, "
         "A: answered at the worst-served machine, P: answered on the largest side"
     )
-    layout = page_layout(heading("The CAP triangle, placed by measurement", said), 640)
+    layout = page_layout(format_figure_title("The CAP triangle, placed by measurement", said), 640)
     layout["margin"] |= {"t": 84, "r": 330, "b": 20}
     place = {"x": 1.02, "xref": "paper", "y": 1, "yref": "paper", "yanchor": "top"}
     layout["legend"] |= {"orientation": "v", **place}
@@ -127,7 +129,9 @@ def _corners() -> dict[str, Any]:
     centre, dotted = (0.5, HEIGHT / 3), {"color": "#cccccc", "width": 1, "dash": "dot"}
     middles = (0.25, HEIGHT / 2), (0.75, HEIGHT / 2), (0.5, 0.0)
     texts = [
-        written(x, CORNERS[name][1], f"<b>{name}</b> {said}", 13, INK, xanchor=across, **more)
+        make_annotation(
+            x, CORNERS[name][1], f"<b>{name}</b> {said}", 13, INK, xanchor=across, **more
+        )
         for name, said, x, across, more in (
             ("C", "consistent", 0.5, "center", {"yanchor": "bottom", "yshift": 8}),
             ("A", "available", -0.1, "left", {"yanchor": "top"}),
@@ -135,7 +139,7 @@ def _corners() -> dict[str, Any]:
         )
     ]
     texts += [
-        written(x, y, said, 13, xanchor=across, yanchor=above)
+        make_annotation(x, y, said, 13, xanchor=across, yanchor=above)
         for said, x, y, across, above in (
             ("(1, 1, 1) is here +", centre[0] + 0.008, centre[1], "right", "middle"),
             ("CA: gives up P", 0.235, HEIGHT / 2, "right", "middle"),
@@ -143,22 +147,22 @@ def _corners() -> dict[str, Any]:
             ("AP: gives up C", 0.5, -0.015, "center", "top"),
         )
     ]
-    lines = [ruled(centre, middle, dotted) for middle in middles]
+    lines = [make_line_shape(centre, middle, dotted) for middle in middles]
     shapes = [{**edge, "line": {"color": INK, "width": 1.5}}, *lines]
     return {"shapes": shapes, "annotations": texts}
 
 
-def _cloud(spots: Sequence[tuple[float, float]], name: str, look: Look) -> dict[str, Any]:
+def _cloud(spots: Sequence[tuple[float, float]], name: str, look: LineStyle) -> dict[str, Any]:
     marker = {"symbol": look.marker, "size": 5, "color": look.colour}
     quiet = {"legendgroup": name, "showlegend": False, "hoverinfo": "skip"}
     x, y = zip(*spots) if spots else ((), ())
     return scatter(x, y, mode="markers", marker=marker, opacity=0.35, **quiet)
 
 
-def _mark(name: str, own: Sequence[Row], look: Look, shares: Shares) -> dict[str, Any]:
+def _mark(name: str, own: Sequence[Row], look: LineStyle, shares: Shares) -> dict[str, Any]:
     """`own`: the store's trials."""
-    at, label, (x, y) = place(own), own[0]["label"], shares.spot() or (0.0, 0.0)
-    symbol = look.marker if at is not None and at.filled else hollow(look.marker)
+    at, label, (x, y) = estimate_cap_point(own), own[0]["label"], shares.spot() or (0.0, 0.0)
+    symbol = look.marker if at is not None and at.filled else hollow_marker(look.marker)
     line = {"width": 2, "color": look.colour}
     numbers = f"C {percent(shares.c)}  A {percent(shares.a)}  P {percent(shares.p)}"
     return scatter(
@@ -166,9 +170,9 @@ def _mark(name: str, own: Sequence[Row], look: Look, shares: Shares) -> dict[str
         [y],
         mode="markers",
         marker={"symbol": symbol, "size": 13, "color": look.colour, "line": line},
-        name=f"{as_text(name)}<br><span style='font-size:11px;color:{FAINT}'>{numbers}</span>",
+        name=f"{escape_for_plotly(name)}<br><span style='font-size:11px;color:{FAINT}'>{numbers}</span>",
         legendgroup=label,
         customdata=[[label, own[0]["nodes"], "partitioned", numbers, len(own)]],
-        hovertemplate=f"<b>{as_text(name)}</b><br>%{{customdata[3]}}<br>"
+        hovertemplate=f"<b>{escape_for_plotly(name)}</b><br>%{{customdata[3]}}<br>"
         "%{customdata[4]} trials<extra></extra>",
     )

@@ -359,7 +359,7 @@ def quorum_scenario(nodes: int = 5, load: str = "1s", rate: float = RATE) -> Sce
     )
 
 
-def figure(
+def make_bench_result(
     name: str, value: float, unit: str, baseline: str = "", baseline_value: float | None = None
 ) -> Figure:
     """One line of the bench."""
@@ -373,7 +373,7 @@ def figure(
     }
 
 
-def growth(
+def make_growth_results(
     name: str, unit: str, than: str, points: Iterable[tuple[Any, float]]
 ) -> Iterator[Figure]:
     """A line for each point of a curve, each beside the first; {} stands for the point in `name`,
@@ -381,4 +381,4 @@ def growth(
     first: tuple[str, float] | None = None
     for x, value in points:
         first = first or (than.format(x), value)
-        yield figure(name.format(x), value, unit, *first)
+        yield make_bench_result(name.format(x), value, unit, *first)

@@ -3,7 +3,7 @@ one machine.
 
 Decides: what is measured and how often. What is compared takes turns, so that ratios hold on a busy
 machine too. Two workloads: the majority register of capray.policies.abd on 5 nodes, in memory,
-without faults, asked without pause; and the main job's own (main_job.py).
+without faults, asked without pause; and the main job's own (partition_sweep.py).
 """
 
 from __future__ import annotations
@@ -25,11 +25,11 @@ from capray.benchmarks.baselines import (
     SimpyCallbacksLeanest,
     SimpyCluster,
     SimpyStore,
-    figure,
+    make_bench_result,
     naive_rate,
     quorum_scenario,
 )
-from capray.errors import wrong
+from capray.errors import invalid_value
 from capray.record.record import Record
 from capray.scenario.scenario import Scenario, from_dict
 from capray.simulation.trial import Trial, simulate
@@ -43,7 +43,9 @@ def local_rate(scenario: Scenario, seed: int = 0) -> float:
     return record.counters["messages"] / spent
 
 
-def alternating(contenders: dict[str, Callable[[int], float]], turns: int) -> dict[str, float]:
+def measure_interleaved(
+    contenders: dict[str, Callable[[int], float]], turns: int
+) -> dict[str, float]:
     """Each contender's rate: the upper quartile of its turns, which all take one after another (a
     busy machine only slows, and slows all alike)."""
     rates: dict[str, list[float]] = {name: [] for name in contenders}
@@ -63,9 +65,11 @@ def speed_figures() -> Iterator[Figure]:
         ("callbacks_leanest", "bare callbacks, no closures", SimpyCallbacksLeanest, 1e6, 16),
     ):
         ours, theirs = partial(local_rate, scenario), partial(simpy_rate, simpy, load_us)
-        rate = alternating({"ours": ours, "theirs": theirs}, turns)
+        rate = measure_interleaved({"ours": ours, "theirs": theirs}, turns)
         said = f"SimPy, {said}"
-        yield figure(f"local_vs_simpy_{name}", rate["ours"], "messages/s", said, rate["theirs"])
+        yield make_bench_result(
+            f"local_vs_simpy_{name}", rate["ours"], "messages/s", said, rate["theirs"]
+        )
 
 
 def simpy_rate(simpy: type[SimpyCluster], load_us: float, seed: int) -> float:
@@ -88,10 +92,10 @@ def memory_figures() -> Iterator[Figure]:
     held, _ = tracemalloc.get_traced_memory()
     tracemalloc.stop()
     each = held / 8 / scenario.nodes / 1e6
-    yield figure("memory_per_trial_and_node", each, "MB", "the limit", 1.0)
+    yield make_bench_result("memory_per_trial_and_node", each, "MB", "the limit", 1.0)
 
 
-def carried(ended: Iterable[tuple[int, Record | str, int]]) -> int:
+def count_outcome_messages(ended: Iterable[tuple[int, Record | str, int]]) -> int:
     """The messages of trials as they end."""
     return sum(
         outcome.counters["messages"] for _, outcome, _ in ended if isinstance(outcome, Record)
@@ -113,16 +117,20 @@ def ray_figures() -> Iterator[Figure]:
     for turn in range(2):
         naive = max(naive, naive_rate())
         began = time.perf_counter()
-        messages = carried(fleet.run([(i, scenario, i) for i in range(128)], 128))
+        messages = count_outcome_messages(fleet.run([(i, scenario, i) for i in range(128)], 128))
         actor = max(actor, messages / (time.perf_counter() - began))
         local = max(local, local_rate(scenario, turn))
     began = time.perf_counter()
-    messages = carried(run_tasks([(i, scenario, i) for i in range(64)]))
+    messages = count_outcome_messages(run_tasks([(i, scenario, i) for i in range(64)]))
     tasks = messages / (time.perf_counter() - began)
     fleet.close()
-    yield figure("actors_128_in_flight_vs_naive", actor, "messages/s", "one Ray call a hop", naive)
-    yield figure("actors_128_in_flight_vs_local", actor, "messages/s", "local, one core", local)
-    yield figure("tasks_vs_local", tasks, "messages/s", "local, one core", local)
+    yield make_bench_result(
+        "actors_128_in_flight_vs_naive", actor, "messages/s", "one Ray call a hop", naive
+    )
+    yield make_bench_result(
+        "actors_128_in_flight_vs_local", actor, "messages/s", "local, one core", local
+    )
+    yield make_bench_result("tasks_vs_local", tasks, "messages/s", "local, one core", local)
 
 
 # group -> where its figures come from
@@ -147,49 +155,51 @@ def run_bench(
     that file; `nodes`, `trials`: measure only the main job's growth, at these sizes (3,5,9).
     Raises InputError for an unknown group."""
     if only is not None and only not in GROUPS:
-        raise wrong("only", only, "one of " + ", ".join(GROUPS))
+        raise invalid_value("only", only, "one of " + ", ".join(GROUPS))
     if drawn is not None:
         draw_curves(drawn, as_json)
         return
     if nodes is not None or trials is not None:
         from capray.benchmarks.partition_sweep import node_figures, trial_figures
 
-        wanted = sizes("nodes", nodes, 100), sizes("trials", trials, 10_000_000)
+        wanted = parse_sizes("nodes", nodes, 100), parse_sizes("trials", trials, 10_000_000)
         for one in chain(node_figures(wanted[0]), trial_figures(wanted[1])):
-            show(one, as_json)
+            print_bench_result(one, as_json)
         return
     for name, place in GROUPS.items():
         if only is None or name == only:
             print(f"measuring {name} ...", file=sys.stderr, flush=True)
             file, _, figures = place.partition(":")
             for one in getattr(import_module(f"capray.benchmarks.{file}"), figures)():
-                show(one, as_json)
+                print_bench_result(one, as_json)
 
 
-def sizes(name: str, text: str | None, most: int) -> tuple[int, ...]:
+def parse_sizes(name: str, text: str | None, most: int) -> tuple[int, ...]:
     """`3,5,9` as numbers; none for no text.  Raises InputError."""
     parts = [part.strip() for part in text.split(",")] if text is not None else []
     if not all(part.isdecimal() and 1 <= int(part) <= most for part in parts):
-        raise wrong(name, text, f"whole numbers from 1 to {most}, with commas between them")
+        raise invalid_value(name, text, f"whole numbers from 1 to {most}, with commas between them")
     return tuple(map(int, parts))
 
 
 def draw_curves(drawn: str, as_json: bool) -> None:
     """The curves as numbers and as a page. Raises InputError for a file that cannot be written,
     before anything is measured."""
-    from capray.benchmarks.scaling import curves, draw, numbers
+    from capray.benchmarks.scaling import curves_to_bench_results, draw, measure_scaling_curves
 
     try:
         Path(drawn).touch()
     except OSError as error:
-        raise wrong("figure", drawn, f"a file that can be written ({error.strerror})") from None
-    growth = curves()
-    for one in numbers(growth):
-        show(one, as_json)
+        raise invalid_value(
+            "figure", drawn, f"a file that can be written ({error.strerror})"
+        ) from None
+    growth = measure_scaling_curves()
+    for one in curves_to_bench_results(growth):
+        print_bench_result(one, as_json)
     draw(growth, drawn)
 
 
-def show(one: Figure, as_json: bool) -> None:
+def print_bench_result(one: Figure, as_json: bool) -> None:
     """One figure on a line."""
     if as_json:
         print(json.dumps(one), flush=True)

@@ -13,9 +13,9 @@ from collections.abc import Callable
 from functools import partial
 from typing import Any
 
-from capray.benchmarks.baselines import Figure, growth
+from capray.benchmarks.baselines import Figure, make_growth_results
 from capray.benchmarks.history_generators import register_history
-from capray.checkers.linearizability.check import linearizable, linearizable_register
+from capray.checkers.linearizability.check import check_linearizable, linearizable_register
 from capray.checkers.specs.builtin import MODELS
 from capray.record.record import Operation
 
@@ -31,7 +31,7 @@ def _rewritten(count: int) -> list[Operation]:
     return ops
 
 
-_search = partial(linearizable, model=MODELS["register"])
+_search = partial(check_linearizable, model=MODELS["register"])
 GROWTH: tuple[tuple[str, tuple[int, ...], Callable[[int], list[Operation]], Any], ...] = (
     ("zones_one_key", (1_000, 10_000, 100_000), register_history, linearizable_register),
     (
@@ -51,7 +51,9 @@ def bench(most_ops: int = 1_000_000) -> list[Figure]:
     for name, lengths, make, check in GROWTH:
         counts = [length for length in lengths if length <= most_ops]
         points = ((count, _cost_us(check, make(count))) for count in counts)
-        rows += growth(f"check_{name}_{{}}", "us/operation", f"check_{name}_{{}}", points)
+        rows += make_growth_results(
+            f"check_{name}_{{}}", "us/operation", f"check_{name}_{{}}", points
+        )
     return rows
 
 

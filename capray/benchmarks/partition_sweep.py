@@ -18,15 +18,20 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from capray.benchmarks.baselines import Figure, SimpyWriteAll, figure, growth
-from capray.benchmarks.bench import alternating, local_rate
-from capray.engines.engine import Engine, Where
+from capray.benchmarks.baselines import (
+    Figure,
+    SimpyWriteAll,
+    make_bench_result,
+    make_growth_results,
+)
+from capray.benchmarks.bench import local_rate, measure_interleaved
+from capray.engines.engine import Engine, EngineConfig
 from capray.engines.trial_jobs import Job
 from capray.scenario.scenario import from_dict
 from capray.simulation.trial import simulate
-from capray.studies.partition_sweep import AT_ALL_SIZES, VARIANTS, main_job
+from capray.studies.partition_sweep import AT_ALL_SIZES, VARIANTS, build_partition_sweep
 from capray.sweep.grid import Grid, Sweep, Variant, points
-from capray.sweep.run import Stage, measured, run_sweep
+from capray.sweep.run import Stage, build_default_row, run_sweep
 
 ENGINES: Final = ("local", "tasks", "actors", "mixed")
 NODES: Final = (3, 5, 9, 25, 100)
@@ -62,17 +67,21 @@ def jobs_of(sweep: Sweep) -> list[Job]:
 def engine_figures(share: int = 1) -> Iterator[Figure]:
     """The main job at CI scale (every `share`th trial of it) on each engine, with its measuring.
     Ray's start is not counted, that of the actors is."""
-    jobs = jobs_of(main_job("ci"))[::share]
+    jobs = jobs_of(build_partition_sweep("ci"))[::share]
     rates, costs = {}, {}
     for engine in ENGINES:
-        with Engine(Where(engine=engine)) as opened:
-            list(opened.run(jobs[:1], measured))
+        with Engine(EngineConfig(engine=engine)) as opened:
+            list(opened.run(jobs[:1], build_default_row))
             spent, began = processor_seconds(), time.perf_counter()
-            messages = sum(row["messages"] for _, row, _ in opened.run(jobs, measured))
+            messages = sum(row["messages"] for _, row, _ in opened.run(jobs, build_default_row))
             rates[engine] = messages / (time.perf_counter() - began)
             costs[engine] = (processor_seconds() - spent) / len(jobs)
-    yield from growth("main_job_{}_messages_a_second", "messages/s", "{}", rates.items())
-    yield from growth("main_job_{}_processor_seconds_a_trial", "s", "{}", costs.items())
+    yield from make_growth_results(
+        "main_job_{}_messages_a_second", "messages/s", "{}", rates.items()
+    )
+    yield from make_growth_results(
+        "main_job_{}_processor_seconds_a_trial", "s", "{}", costs.items()
+    )
 
 
 def simpy_figures(turns: int = 8) -> Iterator[Figure]:
@@ -84,8 +93,8 @@ def simpy_figures(turns: int = 8) -> Iterator[Figure]:
         ours: partial(local_rate, from_dict(raw)),
         theirs: lambda seed: SimpyWriteAll(5, RATE / 5, 25e6, seed).run(),
     }
-    rate = alternating(contenders, turns)
-    yield figure(ours, rate[ours], "messages/s", theirs, rate[theirs])
+    rate = measure_interleaved(contenders, turns)
+    yield make_bench_result(ours, rate[ours], "messages/s", theirs, rate[theirs])
 
 
 def node_figures(nodes: tuple[int, ...] = NODES) -> Iterator[Figure]:
@@ -98,11 +107,13 @@ def node_figures(nodes: tuple[int, ...] = NODES) -> Iterator[Figure]:
         jobs = jobs_of(Sweep(name="nodes", variants=VARIANTS, grids=(grid,), seeds=1))
         began, messages = time.process_time(), 0
         for _, scenario, seed in jobs:
-            messages += measured(scenario, simulate(scenario, seed))["messages"]
+            messages += build_default_row(scenario, simulate(scenario, seed))["messages"]
         spent = time.process_time() - began
         trial_s[count], message_us[count] = spent / len(jobs), 1e6 * spent / messages
-    yield from growth("main_job_{}_nodes_a_trial", "s", "{} nodes", trial_s.items())
-    yield from growth("main_job_{}_nodes_a_message", "us", "{} nodes", message_us.items())
+    yield from make_growth_results("main_job_{}_nodes_a_trial", "s", "{} nodes", trial_s.items())
+    yield from make_growth_results(
+        "main_job_{}_nodes_a_message", "us", "{} nodes", message_us.items()
+    )
 
 
 def trial_figures(trials: tuple[int, ...] = TRIALS) -> Iterator[Figure]:
@@ -124,7 +135,7 @@ def trial_figures(trials: tuple[int, ...] = TRIALS) -> Iterator[Figure]:
             return 1e3 * (time.process_time() - began) / count
 
     points = ((count, cost_ms(count)) for count in trials)
-    yield from growth("main_job_{}_trials", "ms a trial", "{} trials", points)
+    yield from make_growth_results("main_job_{}_trials", "ms a trial", "{} trials", points)
 
 
 def main_job_figures() -> Iterator[Figure]:

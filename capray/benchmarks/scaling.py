@@ -21,7 +21,7 @@ from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import NamedTuple
 
-from capray.benchmarks.baselines import Figure, growth, quorum_scenario
+from capray.benchmarks.baselines import Figure, make_growth_results, quorum_scenario
 from capray.scenario.scenario import Scenario
 from capray.simulation.trial import Trial
 
@@ -50,7 +50,7 @@ class Point(NamedTuple):
         return 1e6 * self.seconds / self.messages
 
 
-def of_size(nodes: int, messages: float) -> Scenario:
+def make_sized_scenario(nodes: int, messages: float) -> Scenario:
     """The bench's workload on so many nodes, with about so many messages: two rounds to all peers
     and back, and two for the client. As many are sent a second at every size, so that as many are
     on their way at once: a curve varies one thing."""
@@ -61,7 +61,7 @@ def of_size(nodes: int, messages: float) -> Scenario:
     )
 
 
-def started(scenario: Scenario, trials: int, first: int = 0) -> list[Trial]:
+def start_warm_trials(scenario: Scenario, trials: int, first: int = 0) -> list[Trial]:
     """So many trials, from seed `first` on, a third through: their links are set up, which costs
     once what two messages do for each."""
     flying = [Trial(scenario, seed) for seed in range(first, first + trials)]
@@ -78,7 +78,7 @@ def finish(flying: list[Trial]) -> None:
             trial.advance(min(until, end))
 
 
-def carried(flying: list[Trial]) -> int:
+def count_trial_messages(flying: list[Trial]) -> int:
     """Messages so far, with the clients' requests and answers."""
     return sum(
         trial.network.messages + 2 * sum(len(node.client.history) for node in trial.nodes)
@@ -86,40 +86,49 @@ def carried(flying: list[Trial]) -> int:
     )
 
 
-def passed(scenario: Scenario, trials: int, of: int) -> tuple[float, int]:
+def time_trials(scenario: Scenario, trials: int, of: int) -> tuple[float, int]:
     """Run `of` trials, so many at a time. Returns the seconds of processor time and the messages,
     of what follows their first third."""
     seconds, messages = 0.0, 0
     for first in range(0, of, trials):
-        flying = started(scenario, trials, first)
-        before, began = carried(flying), time.process_time()
+        flying = start_warm_trials(scenario, trials, first)
+        before, began = count_trial_messages(flying), time.process_time()
         finish(flying)
         seconds += time.process_time() - began
-        messages += carried(flying) - before
+        messages += count_trial_messages(flying) - before
     return seconds, messages
 
 
-def measured(x: int, scenario: Scenario, trials: int = 1, turns: int = 2, of: int = 0) -> Point:
+def measure_scaling_point(
+    x: int, scenario: Scenario, trials: int = 1, turns: int = 2, of: int = 0
+) -> Point:
     """The point at `x`: `of` trials (0: as many as are in flight), so many at a time; the fastest
     of `turns` runs, then one for its memory."""
-    best, messages = min(passed(scenario, trials, of or trials) for _ in range(turns))
+    best, messages = min(time_trials(scenario, trials, of or trials) for _ in range(turns))
     gc.collect()
     tracemalloc.start()
-    flying = started(scenario, trials)
+    flying = start_warm_trials(scenario, trials)
     finish(flying)
     held, _ = tracemalloc.get_traced_memory()
     tracemalloc.stop()
     return Point(x, messages, best, held)
 
 
-def curves() -> dict[str, list[Point]]:
+def measure_scaling_curves() -> dict[str, list[Point]]:
     """Every point, by what it is drawn against."""
     sizes = {nodes: max(SIZE, A_LINK * nodes * (nodes - 1)) for nodes in NODES}
-    small, most = of_size(5, OF_A_TRIAL), max(IN_FLIGHT)
+    small, most = make_sized_scenario(5, OF_A_TRIAL), max(IN_FLIGHT)
     return {
-        "messages": [measured(count, of_size(5, count)) for count in MESSAGES],
-        "nodes": [measured(nodes, of_size(nodes, size)) for nodes, size in sizes.items()],
-        "trials in flight": [measured(trials, small, trials, of=most) for trials in IN_FLIGHT],
+        "messages": [
+            measure_scaling_point(count, make_sized_scenario(5, count)) for count in MESSAGES
+        ],
+        "nodes": [
+            measure_scaling_point(nodes, make_sized_scenario(nodes, size))
+            for nodes, size in sizes.items()
+        ],
+        "trials in flight": [
+            measure_scaling_point(trials, small, trials, of=most) for trials in IN_FLIGHT
+        ],
     }
 
 
@@ -130,20 +139,20 @@ MEMORY: dict[str, tuple[str, Callable[[Point], float]]] = {
 }
 
 
-def numbers(found: dict[str, list[Point]]) -> Iterator[Figure]:
+def curves_to_bench_results(found: dict[str, list[Point]]) -> Iterator[Figure]:
     """The points as lines of the bench, each beside the first of its curve."""
     for against, points in found.items():
         name, than, (unit, memory) = against.replace(" ", "_"), f"{{}} {against}", MEMORY[against]
         times = ((point.x, point.message_us) for point in points)
-        yield from growth(f"curve_time_{name}_{{}}", "us/message", than, times)
+        yield from make_growth_results(f"curve_time_{name}_{{}}", "us/message", than, times)
         held = ((point.x, memory(point)) for point in points)
-        yield from growth(f"curve_memory_{name}_{{}}", unit, than, held)
+        yield from make_growth_results(f"curve_memory_{name}_{{}}", unit, than, held)
 
 
 def scaling_figures() -> Iterator[Figure]:
     """Time and memory against messages, nodes and trials in flight; time a message is to be level
     within 20 %."""
-    yield from numbers(curves())
+    yield from curves_to_bench_results(measure_scaling_curves())
 
 
 def draw(found: dict[str, list[Point]], path: str) -> None:
@@ -152,7 +161,7 @@ def draw(found: dict[str, list[Point]], path: str) -> None:
     from plotly.subplots import make_subplots
 
     from capray.report.figures.files import write_figure
-    from capray.report.figures.interactive.style import COLOURS, style
+    from capray.report.figures.interactive.style import COLOURS, apply_common_layout
 
     page = make_subplots(rows=2, cols=3, vertical_spacing=0.16, horizontal_spacing=0.08)
     for column, (against, points) in enumerate(found.items(), 1):
@@ -171,5 +180,5 @@ def draw(found: dict[str, list[Point]], path: str) -> None:
             page.update_yaxes(title_text=name, rangemode="tozero", **at)
             page.update_xaxes(title_text=against, type="log", tickvals=xs, ticktext=ticks, **at)
     said = "a level line above: time grows with messages and with nothing else"
-    style(page, "Time and memory on engine local", said, 720, legend=False)
+    apply_common_layout(page, "Time and memory on engine local", said, 720, legend=False)
     write_figure(page, Path(path))

@@ -15,11 +15,11 @@ from urllib.parse import urlencode
 
 import msgspec
 
-from capray import theme as look
+from capray import theme
 from capray.browser.course.exercise import OURS, Exercise, folders_in, read_exercise
 from capray.browser.packaging.engine_bundle import LICENCES
-from capray.play.films.build_stage import MOST_NODES, stage_of, stage_of_raw
-from capray.play.player_page import page
+from capray.play.films.build_stage import MOST_NODES, build_stage_from_dict, build_stage_from_file
+from capray.play.player_page import render_player_page
 from capray.play.site.incidents import chapters
 from capray.policies import POLICIES
 
@@ -48,7 +48,7 @@ def gallery_pages() -> dict[str, str]:
         checks=[],
     )
     tasks = [sample, *map(read_exercise, folders_in(OURS))]
-    return {"play.html": _touch_page(tasks), "own.html": own_page(tasks, GALLERY)}
+    return {"play.html": _touch_page(tasks), "own.html": render_editor_page(tasks, GALLERY)}
 
 
 def _touch_page(tasks: Sequence[Exercise]) -> str:
@@ -58,8 +58,8 @@ def _touch_page(tasks: Sequence[Exercise]) -> str:
         + "</optgroup>"
         for chapter in chapters()
     ]
-    names = {name: look.policy_name(name, 3).replace("all 3", "all") for name in POLICIES}
-    lesson = stage_of(None, [], [], {}).show()
+    names = {name: theme.policy_name(name, 3).replace("all 3", "all") for name in POLICIES}
+    lesson = build_stage_from_file(None, [], [], {}).show()
     body = Template(_text("touch.html")).substitute(
         STORIES="".join(stories),
         POLICIES=_options(dict(sorted(names.items(), key=lambda one: one[1].lower()))),
@@ -70,7 +70,7 @@ def _touch_page(tasks: Sequence[Exercise]) -> str:
     return _page("Touch a cluster", links, body, "touch")
 
 
-def own_page(tasks: Sequence[Exercise], beside: Mapping[str, str] = {}) -> str:
+def render_editor_page(tasks: Sequence[Exercise], beside: Mapping[str, str] = {}) -> str:
     """A page with a text field, which opens with the first of these. `beside`: pages that it leads
     to, with what each link says."""
     body = Template(_text("own.html")).substitute(TASKS=_json(tasks), MOST=MOST_NODES)
@@ -78,16 +78,16 @@ def own_page(tasks: Sequence[Exercise], beside: Mapping[str, str] = {}) -> str:
 
 
 def _page(title: str, links: str, body: str, *modules: str) -> str:
-    empty = stage_of_raw({"policy": "rdbms", "nodes": 1, "workload": {"rate": 0}}).show()
+    empty = build_stage_from_dict({"policy": "rdbms", "nodes": 1, "workload": {"rate": 0}}).show()
     script = "\n".join(_text(f"{name}.js") for name in (*SHARED, *modules))
     return Template(_text("page.html")).substitute(
         POLICY=ALLOWED,
         TITLE=escape(title),
-        STYLE=f"{look.css()}\n{_text('style.css')}",
+        STYLE=f"{theme.css()}\n{_text('style.css')}",
         LINKS=links,
         LICENCES=LICENCES,
         BODY=body,
-        PLAYER=_json(page(empty)),
+        PLAYER=_json(render_player_page(empty)),
         SCRIPT=re.sub(r"^import [^;]*;\n|^export ", "", script, flags=re.MULTILINE),
     )
 

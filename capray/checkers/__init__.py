@@ -10,13 +10,13 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 
-from capray.checkers.linearizability.check import DEFAULT_BUDGET, linearizable
+from capray.checkers.linearizability.check import DEFAULT_BUDGET, check_linearizable
 from capray.checkers.specs.base import Model
 from capray.checkers.specs.builtin import MODELS, model_named
 from capray.checkers.transactions import LEVELS, isolation
 from capray.checkers.verdict import Evidence, Verdict
-from capray.checkers.weak.causal import CAUSAL, causal
-from capray.checkers.weak.sequential import sequential
+from capray.checkers.weak.causal import CAUSAL, check_causal
+from capray.checkers.weak.sequential import check_sequential
 from capray.checkers.weak.sessions import GUARANTEES, sessions_verdicts
 from capray.record.record import Operation
 
@@ -24,7 +24,7 @@ Checker = Callable[[Sequence[Operation], Model, Any, int], Verdict]
 
 
 def _causal(name: str) -> Checker:
-    return lambda ops, model, initial, budget: causal(ops, initial, name)
+    return lambda ops, model, initial, budget: check_causal(ops, initial, name)
 
 
 def _session(name: str) -> Checker:
@@ -38,8 +38,8 @@ def _isolated(name: str) -> Checker:
 
 
 CHECKERS: Mapping[str, Checker] = {
-    "linearizable": linearizable,
-    "sequential": sequential,
+    "linearizable": check_linearizable,
+    "sequential": check_sequential,
     **{name: _causal(name) for name in CAUSAL},
     **{name: _session(name) for name in (guarantee.replace("_", "-") for guarantee in GUARANTEES)},
     **{name: _isolated(name) for name in LEVELS},

@@ -26,7 +26,7 @@ from collections.abc import Hashable, Iterable, Iterator, Mapping, Sequence
 from functools import cached_property
 from typing import Any, NamedTuple
 
-from capray.checkers.specs.base import Call, Model, unsearched
+from capray.checkers.specs.base import Call, Model, reject_every_call
 from capray.checkers.value_equality import PLAIN, canonical
 from capray.checkers.verdict import NEVER_US, OFFSETS, Verdict, end_of, evidence_of, verdict_on
 from capray.record.record import Operation
@@ -46,7 +46,7 @@ NOBODY = -1  # in place of a poll
 Ops = Sequence[Operation]
 
 
-class Fault(NamedTuple):
+class LogAnomaly(NamedTuple):
     """What is wrong with a record. `at`: its append; where that is not known, the poll that gave
     it. `offset`: its place, or the one that it was told. `other`: the operation that contradicts
     it, where that is known (else -1)."""
@@ -57,10 +57,10 @@ class Fault(NamedTuple):
     other: int = -1
 
 
-class Reading(NamedTuple):
+class PolledRecord(NamedTuple):
     """A record as a poll gave it."""
 
-    name: Hashable  # its value, as values.py compares it
+    name: Hashable  # its value, as value_equality.py compares it
     offset: int
     poll: int
 
@@ -84,31 +84,33 @@ class Partition:
         last = [i for i in polls if ops[i].final]
         # what was answered later need not be in the last readings
         self.until = min([ops[i].invoke for i in last], default=NEVER_US)
-        self.records: dict[int, Reading] = {}
-        self.seen: dict[Hashable, Reading] = {}
-        self.jumbled: list[Fault] = []
+        self.records: dict[int, PolledRecord] = {}
+        self.seen: dict[Hashable, PolledRecord] = {}
+        self.jumbled: list[LogAnomaly] = []
         for i in self.polls:
             self._read(i, not last or ops[i].final)
         if held is not None and not last:
             self.until = NEVER_US - 1
-            self.records = {at: Reading(canonical(one), at, NOBODY) for at, one in held.items()}
+            self.records = {
+                at: PolledRecord(canonical(one), at, NOBODY) for at, one in held.items()
+            }
 
     def _read(self, i: int, counts: bool) -> None:
         """Note the records of a poll. `counts`: they tell what is in the log."""
         before, in_order = UNKNOWN, True
         for offset, value in self.ops[i].result or ():
             name = value if value.__class__ in PLAIN else canonical(value)
-            reading = Reading(name, offset, i)
+            reading = PolledRecord(name, offset, i)
             self.seen.setdefault(name, reading)
             if counts:
                 self.records[offset] = reading
             if offset <= before and in_order:
-                self.jumbled.append(Fault(ORDER, i, offset))
+                self.jumbled.append(LogAnomaly(ORDER, i, offset))
                 in_order = False
             before = offset
 
     @cached_property
-    def faults(self) -> list[Fault]:
+    def faults(self) -> list[LogAnomaly]:
         """All that is wrong."""
         ops = self.ops
         left = Counter([one.name for one in self.records.values()])
@@ -118,8 +120,8 @@ class Partition:
         gone = [one for name, one in self.seen.items() if name not in told]
         missing = set(lost)
         return [
-            *(Fault(LOST, i, offset_of(ops[i])) for i in lost),
-            *(Fault(GONE, i, at) for _, at, i in gone if end_of(ops[i]) < self.until),
+            *(LogAnomaly(LOST, i, offset_of(ops[i])) for i in lost),
+            *(LogAnomaly(GONE, i, at) for _, at, i in gone if end_of(ops[i]) < self.until),
             *self._too_early(),
             *self._too_many(left),
             *self._moved([i for i in self.appends if i not in missing]),
@@ -183,16 +185,16 @@ class Partition:
         return joined
 
     # ---- too much --------------------------------------------------------------------------------
-    def _too_early(self) -> Iterator[Fault]:
+    def _too_early(self) -> Iterator[LogAnomaly]:
         """What was read before anybody sent it."""
         began: dict[Hashable, int] = {}
         for i in self.appends:
             began[self.names[i]] = min(self.ops[i].invoke, began.get(self.names[i], NEVER_US))
         for name, offset, i in self.seen.values():
             if end_of(self.ops[i]) < began.get(name, -NEVER_US):
-                yield Fault(UNSENT, i, offset)
+                yield LogAnomaly(UNSENT, i, offset)
 
-    def _too_many(self, left: Counter[Hashable]) -> Iterator[Fault]:
+    def _too_many(self, left: Counter[Hashable]) -> Iterator[LogAnomaly]:
         """What is in the log, and no append explains. `left`: what no acknowledged one does."""
         sent = {name: i for i, name in self.names.items()}
         for i in self.appends:
@@ -204,24 +206,24 @@ class Partition:
             if left[name] > 0:
                 left[name] -= 1
                 if name in sent:
-                    yield Fault(TWICE, sent[name], offset, poll)
+                    yield LogAnomaly(TWICE, sent[name], offset, poll)
                 elif name in self.refused:
-                    yield Fault(REFUSED, self.refused[name], offset, poll)
+                    yield LogAnomaly(REFUSED, self.refused[name], offset, poll)
                 elif offset > first and poll != NOBODY:
-                    yield Fault(UNSENT, poll, offset)
+                    yield LogAnomaly(UNSENT, poll, offset)
 
-    def _moved(self, kept: Iterable[int]) -> Iterator[Fault]:
+    def _moved(self, kept: Iterable[int]) -> Iterator[LogAnomaly]:
         """Records whose senders were told a place that another one has."""
         told = dict(self.records)
         for i in kept:
             offset = offset_of(self.ops[i])
             if offset != UNKNOWN:
-                there = told.setdefault(offset, Reading(self.names[i], offset, i))
+                there = told.setdefault(offset, PolledRecord(self.names[i], offset, i))
                 if there.name != self.names[i]:
-                    yield Fault(MOVED, i, offset, there.poll)
+                    yield LogAnomaly(MOVED, i, offset, there.poll)
 
     # ---- order -----------------------------------------------------------------------------------
-    def _out_of_order(self, there: Sequence[int]) -> Iterator[Fault]:
+    def _out_of_order(self, there: Sequence[int]) -> Iterator[LogAnomaly]:
         """Records that stand before one that had been acknowledged, or that their own client had
         sent, when they were sent. Equal ones stand wherever that is right."""
         ops, names = self.ops, self.names
@@ -240,7 +242,7 @@ class Partition:
             client = client_of(ops[i])
             offset, other = max(furthest, own[client])
             if last[names[i]] < offset:
-                yield Fault(ORDER, i, last[names[i]], other)
+                yield LogAnomaly(ORDER, i, last[names[i]], other)
             own[client] = max(own[client], (first[names[i]], i))
 
     def has(self, offset: int, value: Any) -> bool:
@@ -253,7 +255,7 @@ class Partition:
         """Whether some reader had the record."""
         return self.names[append] in self.seen
 
-    def proof(self, fault: Fault) -> list[int]:
+    def proof(self, fault: LogAnomaly) -> list[int]:
         """The operations that contradict each other."""
         if fault.how not in (LOST, GONE):
             return [fault.at] if fault.other < 0 else [fault.at, fault.other]
@@ -296,16 +298,16 @@ _SAID = {  # of one record, and of several
 }
 
 
-class Judged(NamedTuple):
+class LogViolation(NamedTuple):
     """A log that did not keep what it should: how in words, and the worst fault, the first of its
     kind."""
 
     problem: str
     partition: Partition
-    fault: Fault
+    fault: LogAnomaly
 
 
-def worst_of(parts: Iterable[Partition]) -> Judged | None:
+def find_worst_violation(parts: Iterable[Partition]) -> LogViolation | None:
     """What is wrong with some logs; None where nothing is."""
     found = [(part, fault) for part in parts for fault in part.faults]
     if not found:
@@ -317,12 +319,12 @@ def worst_of(parts: Iterable[Partition]) -> Judged | None:
         which = "" if read == count[LOST] == 1 else "all " if read == count[LOST] else f"{read:,} "
         said[0] += f", {which}after somebody had read {'it' if read == 1 else 'them'}"
     part, worst = min(found, key=lambda one: (FAULTS.index(one[1].how), one[1].at))
-    return Judged("; ".join(said), part, worst)
+    return LogViolation("; ".join(said), part, worst)
 
 
 def judge_log(ops: Ops, initial: Any = None, consistency: str = "") -> Verdict:
     """The verdict on a whole history, the same whatever consistency is asked for."""
-    judged = worst_of(partitions(ops).values())
+    judged = find_worst_violation(partitions(ops).values())
     if judged is None:
         return verdict_on(ops, ONE_LOG, OFFSETS)
     proof = evidence_of(ops, judged.partition.proof(judged.fault), judged.problem)
@@ -353,7 +355,7 @@ LOG = Model(
     "log",
     ("append", "poll"),
     None,
-    unsearched,
+    reject_every_call,
     pure=lambda call: call.f == "poll",
     problem=_problem,
     judge=judge_log,

@@ -12,18 +12,18 @@ from typing import Any
 from msgspec.structs import replace
 
 from capray.checkers import CHECKERS, DEFAULT_BUDGET
-from capray.checkers.consistency_levels import Ladder, ladder, strongest
+from capray.checkers.consistency_levels import Ladder, check_all_levels, strongest_valid_level
 from capray.checkers.linearizability.evidence import explain
-from capray.checkers.specs.base import REGISTERS, Model, unsearched
+from capray.checkers.specs.base import REGISTERS, Model, reject_every_call
 from capray.checkers.specs.builtin import model_named
 from capray.checkers.specs.infer import infer_model
-from capray.checkers.specs.update_results import telling, understood
+from capray.checkers.specs.update_results import interpret_update_results, model_with_totals
 from capray.checkers.transactions import LEVELS, isolation
 from capray.checkers.value_equality import canonical
 from capray.checkers.verdict import PROGRAM_ORDER, Verdict
-from capray.checkers.weak.sequential import sequential, ties_in_a_process
-from capray.errors import wrong
-from capray.record.importers.operation_aliases import in_words_of, usual_words
+from capray.checkers.weak.sequential import check_sequential, ties_in_a_process
+from capray.errors import invalid_value
+from capray.record.importers.operation_aliases import normalize_operation_names, rename_for_model
 from capray.record.record import Operation
 
 LADDER = "ladder"
@@ -40,18 +40,18 @@ def _ask(
     budget: int,
     order: list[Any] | None,
 ) -> Verdict | Ladder:
-    if model.step is unsearched and model.judge is not None:
+    if model.step is reject_every_call and model.judge is not None:
         return model.judge(ops, initial, consistency)
     if consistency == LADDER:
-        answer = ladder(ops, model, initial, budget, order)
+        answer = check_all_levels(ops, model, initial, budget, order)
         if _keep_turns(answer.levels[0], answer.levels[1]):
-            answer.strongest = strongest(answer.levels)
+            answer.strongest = strongest_valid_level(answer.levels)
         return answer
     if consistency == "sequential" and order is not None:
-        return sequential(ops, model, initial, budget, order)
+        return check_sequential(ops, model, initial, budget, order)
     verdict = CHECKERS[consistency](ops, model, initial, budget)
     if consistency == "linearizable" and verdict.status == "valid" and ties_in_a_process(ops):
-        _keep_turns(verdict, sequential(ops, model, initial, budget // 4))
+        _keep_turns(verdict, check_sequential(ops, model, initial, budget // 4))
     if verdict.status != "valid" and consistency != "linearizable" and _returns(ops, initial):
         # whose value was read, nobody can say; but what is linearizable keeps all weaker ones
         whole = CHECKERS["linearizable"](ops, model, initial, budget)
@@ -138,17 +138,17 @@ def _is_pair(value: Any) -> bool:
     return isinstance(value, (list, tuple)) and len(value) == 2
 
 
-def refuse_level(consistency: str, known: Collection[str]) -> None:
+def validate_consistency_level(consistency: str, known: Collection[str]) -> None:
     """Raise InputError for the name of a level that is none of these."""
     if consistency == "repeatable-read":
-        raise wrong(
+        raise invalid_value(
             "consistency",
             consistency,
             "snapshot-isolation, which PostgreSQL calls so, or serializable, from which the"
             " standard's differs in conditions over many rows alone",
         )
     if consistency not in known:
-        raise wrong("consistency", consistency, "one of " + ", ".join(known))
+        raise invalid_value("consistency", consistency, "one of " + ", ".join(known))
 
 
 def are_transactions(ops: Sequence[Operation], model: str | None, consistency: str) -> bool:
@@ -163,7 +163,9 @@ def level_for(consistency: str) -> str:
     """What a consistency is called among transactions. Raises InputError for one that they lack."""
     level = _AS_LEVEL.get(consistency, consistency)
     if level not in LEVELS:
-        raise wrong("consistency", consistency, f"of transactions {', '.join(LEVELS)} or ladder")
+        raise invalid_value(
+            "consistency", consistency, f"of transactions {', '.join(LEVELS)} or ladder"
+        )
     return level
 
 
@@ -181,13 +183,18 @@ def check(
     >>> check(history).status, check(history, "causal").status
     ('valid', 'valid')
     """
-    refuse_level(consistency, CHECKERS)
+    validate_consistency_level(consistency, CHECKERS)
     if are_transactions(history, model, consistency):
         return isolation(history, initial, budget).verdict(level_for(consistency))
-    chosen = model_named(infer_model(usual_words(history)) if model is None else model)
-    history = in_words_of(history, chosen.functions)
+    chosen = model_named(
+        infer_model(normalize_operation_names(history)) if model is None else model
+    )
+    history = rename_for_model(history, chosen.functions)
     start = initial_for(history, chosen, consistency) if initial is None else initial
-    ops, chosen = understood(history, chosen), telling(history, chosen, start)
+    ops, chosen = (
+        interpret_update_results(history, chosen),
+        model_with_totals(history, chosen, start),
+    )
     verdict = _ask(ops, chosen, start, consistency, budget, None)
     assert isinstance(verdict, Verdict)
     explain(ops, chosen, start, verdict)

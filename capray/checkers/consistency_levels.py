@@ -13,11 +13,11 @@ from typing import Any
 
 import msgspec
 
-from capray.checkers.linearizability.check import DEFAULT_BUDGET, by_key, linearizable
+from capray.checkers.linearizability.check import DEFAULT_BUDGET, by_key, check_linearizable
 from capray.checkers.specs.base import REGISTERS, Model
 from capray.checkers.verdict import Verdict
-from capray.checkers.weak.causal import causal_all
-from capray.checkers.weak.sequential import sequential
+from capray.checkers.weak.causal import check_causal_levels
+from capray.checkers.weak.sequential import check_sequential
 from capray.checkers.weak.sessions import sessions_verdicts
 from capray.record.record import Operation
 
@@ -35,7 +35,7 @@ class Ladder(msgspec.Struct):
         return next(verdict.status for verdict in self.levels if verdict.consistency == consistency)
 
 
-def ladder(
+def check_all_levels(
     ops: Sequence[Operation],
     model: Model,
     initial: Any = None,
@@ -44,16 +44,16 @@ def ladder(
 ) -> Ladder:
     """Every level's verdict. Levels that are defined for distinct-value registers only are
     `unknown`, saying so, for other histories."""
-    levels = [linearizable(ops, model, initial, budget)]
-    whole = sequential(ops, model, initial, budget, order)
+    levels = [check_linearizable(ops, model, initial, budget)]
+    whole = check_sequential(ops, model, initial, budget, order)
     levels.append(whole)
     if whole.status == "unknown" and len({op.key for op in ops}) > 1:
         levels.append(_sequential_by_key(ops, model, initial, budget))
     if model.name in REGISTERS:
-        levels += list(causal_all(ops, initial).values())
+        levels += list(check_causal_levels(ops, initial).values())
         levels += sessions_verdicts(ops, initial)
     _imply(levels)
-    return Ladder(strongest(levels), levels)
+    return Ladder(strongest_valid_level(levels), levels)
 
 
 def _sequential_by_key(
@@ -61,7 +61,7 @@ def _sequential_by_key(
 ) -> Verdict:
     groups = by_key(ops)
     verdicts = [
-        sequential(group, model, initial, budget // len(groups)) for group in groups.values()
+        check_sequential(group, model, initial, budget // len(groups)) for group in groups.values()
     ]
     statuses = {verdict.status for verdict in verdicts}
     return Verdict(
@@ -100,7 +100,7 @@ def _imply(levels: list[Verdict]) -> None:
             verdict.status, verdict.note = "valid", f"implied by {held}"
 
 
-def strongest(levels: Sequence[Verdict]) -> str:
+def strongest_valid_level(levels: Sequence[Verdict]) -> str:
     """The strongest level that holds: one of the chain, else the session guarantees that do; "at
     least" where a stronger one is undecided."""
     unsure = ""

@@ -23,7 +23,7 @@ import msgspec
 from capray.checkers.specs.base import REGISTERS, Call, Model
 from capray.checkers.value_equality import canonical
 from capray.checkers.verdict import LONG_AGO_US, NEVER_US, end_of
-from capray.checkers.weak.jepsen_checks import asked_elsewhere
+from capray.checkers.weak.jepsen_checks import weaker_guarantee_met
 from capray.errors import show_us
 from capray.record.record import Operation
 
@@ -38,7 +38,7 @@ _FAIL = "fail is for what certainly did not happen, and what timed out is info"
 _NUMBER = re.compile(r"-?(?:0|[1-9][0-9]*)(?:\.[0-9]+)?")
 
 
-def excuses(
+def suggest_history_fixes(
     ops: Ops, model: Model, initial: Any, key: str | None, judge: Judge, real_time: bool = True
 ) -> list[str]:
     """A line for each change that makes the invalid `ops` valid. `key`: the one that was refuted.
@@ -57,7 +57,7 @@ def excuses(
         changes += [*_initial(one, initial, helps), *_unknown_reads(one, helps)]
     else:
         changes += _tried_again(one, max(op.process for op in ops) + 1, helps)
-    asked = asked_elsewhere(ops, model.name)
+    asked = weaker_guarantee_met(ops, model.name)
     return [*changes, f"no more were asked than by {asked}"] if asked else changes
 
 
@@ -178,12 +178,14 @@ def _clocks(ops: Ops, helps: Helps) -> Iterator[str]:
         (op.invoke for op in ops), default=0
     )
     for apart_ms in _CLOCKS_MS:
-        if apart_ms * 4000 <= span and helps(lambda some, ms=apart_ms: widened(some, ms * 500)):
+        if apart_ms * 4000 <= span and helps(
+            lambda some, ms=apart_ms: widen_intervals(some, ms * 500)
+        ):
             yield f"the clients' clocks were {show_us(apart_ms * 1000)} apart"
             return
 
 
-def widened(ops: Ops, by_us: int) -> Ops:
+def widen_intervals(ops: Ops, by_us: int) -> Ops:
     """Each operation may have begun, and ended, so much earlier or later than told; those of one
     process keep their order."""
     last: dict[int, int] = {}

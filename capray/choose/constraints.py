@@ -15,10 +15,10 @@ from difflib import get_close_matches
 from itertools import combinations
 from typing import NamedTuple
 
-from capray.errors import UNITS_US, duration_us, wrong
+from capray.errors import UNITS_US, duration_us, invalid_value
 from capray.measures.measure import current_name
 from capray.sweep.adaptive_seeds import known_measures
-from capray.theme import took
+from capray.theme import format_duration
 
 FORM = re.compile(r"\s*(\w+)\s*(<=|>=|=)\s*(.+?)\s*")
 HOLDS: dict[str, Callable[[float, float], bool]] = {
@@ -31,7 +31,7 @@ TRUTH = ("stale", "lost_writes", "linearizable", "conflicts", "divergence", "gam
 Means = Mapping[str, float | None]  # of one setting, by measure
 
 
-class Wish(NamedTuple):
+class Constraint(NamedTuple):
     """`text`: as it was typed; `limit` in the measure's unit."""
 
     text: str
@@ -56,21 +56,21 @@ class Wish(NamedTuple):
         mean = means.get(self.measure)
         if mean is None:
             return "not measured"
-        return took(mean) if self.measure.endswith("_us") else f"{mean:.3g}"
+        return format_duration(mean) if self.measure.endswith("_us") else f"{mean:.3g}"
 
 
-def parse_wish(text: str) -> Wish:
+def parse_constraint(text: str) -> Constraint:
     """`lost_writes=0`, `gap_write<=5s`.  Raises InputError."""
     found = FORM.fullmatch(text)
     if found is None:
-        raise wrong("require", text, "MEASURE=VALUE, MEASURE<=VALUE or MEASURE>=VALUE")
+        raise invalid_value("require", text, "MEASURE=VALUE, MEASURE<=VALUE or MEASURE>=VALUE")
     name, sign, value = found.groups()
     known = known_measures()
     measure = next((one for one in (current_name(name), f"{name}_us") if one in known), "")
     if not measure:
         near = get_close_matches(name, known, 3, 0.5) or ["availability", "lost_writes"]
-        raise wrong("require", text, f"a measure of a trial, such as {', '.join(near)}")
-    return Wish(text, measure, sign, _limit(value, measure, text))
+        raise invalid_value("require", text, f"a measure of a trial, such as {', '.join(near)}")
+    return Constraint(text, measure, sign, _limit(value, measure, text))
 
 
 def _limit(value: str, measure: str, text: str) -> float:
@@ -82,11 +82,15 @@ def _limit(value: str, measure: str, text: str) -> float:
     except ValueError:
         number = -1.0
     if not 0 <= number < float("inf"):
-        raise wrong("require", text, "a number of 0 or more; a time with its unit: gap_write<=5s")
+        raise invalid_value(
+            "require", text, "a number of 0 or more; a time with its unit: gap_write<=5s"
+        )
     return number / 100 if value.endswith("%") else number
 
 
-def excluded(wishes: Sequence[Wish], every: Sequence[Means]) -> tuple[Wish, ...]:
+def find_conflicting_constraints(
+    wishes: Sequence[Constraint], every: Sequence[Means]
+) -> tuple[Constraint, ...]:
     """The fewest wishes that no setting grants together; none where one grants all."""
     for size in range(1, len(wishes) + 1):
         for some in combinations(wishes, size):
@@ -95,6 +99,6 @@ def excluded(wishes: Sequence[Wish], every: Sequence[Means]) -> tuple[Wish, ...]
     return ()
 
 
-def is_dilemma(some: Sequence[Wish]) -> bool:
+def is_cap_tradeoff(some: Sequence[Constraint]) -> bool:
     """Whether they ask for answers and for one truth at once."""
     return all(any(wish.measure.startswith(kind) for wish in some) for kind in (ANSWERS, TRUTH))

@@ -14,7 +14,7 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any, NamedTuple
 
-from capray.theme import percent, took
+from capray.theme import format_duration, percent
 
 Row = Mapping[str, Any]
 SAME = 0.03  # of all requests: a smaller difference is none
@@ -22,7 +22,7 @@ NONE, ALL = 0.02, 0.95  # a side of which so few, or so many, were answered
 AT_ONCE_US = 100
 
 
-class Count(NamedTuple):
+class Criterion(NamedTuple):
     """`head`: its two lines above a column, none for what has none; `column`: where its value
     stands; `better`: 1 where more is better, -1 where less is. Differences up to `slack`, or up to
     the `part` of the larger value, are none. `gains`: what a good setting does, without a
@@ -55,7 +55,7 @@ class Count(NamedTuple):
 
 
 def _wait(us: float) -> str:
-    return took(us) if us >= AT_ONCE_US else "at once"
+    return format_duration(us) if us >= AT_ONCE_US else "at once"
 
 
 def _number(value: float) -> str:
@@ -109,7 +109,7 @@ def _truth(share: float) -> str:
     return f"is out of date in only {percent(share)} of reads" if share else "is never out of date"
 
 
-CUT_OFF = Count(
+CUT_OFF = Criterion(
     ("answered", "cut off"),
     "availability_during_minority",
     1,
@@ -138,9 +138,9 @@ AT_WORST = ANSWERED._replace(
     gains=lambda share: f"{_answers(share)} at each machine that is up",
     gives_up=lambda share, _: f"{percent(1 - share)} of answers at a machine that is up",
 )
-OLD = Count(("out of", "date"), "stale_share_ordered", -1, SAME, 0, percent, _truth, _old)
+OLD = Criterion(("out of", "date"), "stale_share_ordered", -1, SAME, 0, percent, _truth, _old)
 OLD_WHILE_CUT = OLD._replace(column="stale_share_ordered_during")
-LOST = Count(
+LOST = Criterion(
     ("writes", "lost"),
     "lost_writes",
     -1,
@@ -150,7 +150,7 @@ LOST = Count(
     lambda count: f"loses only {_writes(count)}" if count else "loses no write",
     lambda count, _: f"{_writes(count)} told ok",
 )
-TRUTH = Count(
+TRUTH = Criterion(
     ("", ""),
     "linearizable",
     1,
@@ -164,17 +164,17 @@ TRUTH = Count(
         else "one truth while a write is under way"
     ),
 )
-NO_WRITE = Count(
+NO_WRITE = Criterion(
     ("no write", "for"),
     "gap_write_us",
     -1,
     500_000,
     0.1,
-    took,
-    lambda us: f"takes writes again after {took(us)}",
-    lambda us, _: f"writes for {took(us)}",
+    format_duration,
+    lambda us: f"takes writes again after {format_duration(us)}",
+    lambda us, _: f"writes for {format_duration(us)}",
 )
-LEADERS = Count(
+LEADERS = Criterion(
     ("new", "leaders"),
     "leader_changes",
     -1,
@@ -188,23 +188,23 @@ LEADERS = Count(
     ),
     lambda count, _: f"{_number(count)} changes of the leader",
 )
-WRITE = Count(
+WRITE = Criterion(
     ("a write", "takes"),
     "latency_p50_before_write_us",
     -1,
     1_000,
     0.1,
     _wait,
-    lambda us: f"writes in {took(us)}",
-    lambda us, _: f"{took(us)} a write",
+    lambda us: f"writes in {format_duration(us)}",
+    lambda us, _: f"{format_duration(us)} a write",
 )
 READ = WRITE._replace(
     head=("a read", "takes"),
     column="latency_p50_before_read_us",
-    gains=lambda us: f"reads in {took(us)}",
-    gives_up=lambda us, _: f"{took(us)} a read",
+    gains=lambda us: f"reads in {format_duration(us)}",
+    gives_up=lambda us, _: f"{format_duration(us)} a read",
 )
-COPIES = Count(
+COPIES = Criterion(
     ("", ""),
     "copies",
     -1,
@@ -219,15 +219,15 @@ MACHINES = COPIES._replace(  # a column only where clusters differ
     gains=lambda count: f"needs only {_number(count)}",
     gives_up=lambda count, _: f"the price of {_number(count)} machines",
 )
-A_YEAR = Count(
+A_YEAR = Criterion(
     ("no answer", "a year"),
     "no_answer_a_year_us",
     -1,
     1_000_000,
     0.1,
-    took,
-    lambda us: f"turns people away for only {took(us)} a year",
-    lambda us, _: f"answers for {took(us)} a year",
+    format_duration,
+    lambda us: f"turns people away for only {format_duration(us)} a year",
+    lambda us, _: f"answers for {format_duration(us)} a year",
 )
 WEIGHED = "right_a_year"  # a column: the share that was right, by how often each trouble comes
 WHILE_CUT = (
@@ -246,10 +246,10 @@ WHILE_CUT = (
 WHOLE = (A_YEAR, ANSWERED, LOST, OLD, TRUTH, NO_WRITE, LEADERS, WRITE, READ, COPIES)
 
 
-def counts_of(rows: Sequence[Row]) -> tuple[Count, ...]:
+def select_criteria(rows: Sequence[Row]) -> tuple[Criterion, ...]:
     """The counts that say something of these trials, of several settings."""
     led = all(row.get(LEADERS.column) is not None for row in rows)
-    every: Sequence[Count] = WHILE_CUT if all(map(is_cut, rows)) else WHOLE
+    every: Sequence[Criterion] = WHILE_CUT if all(map(is_single_partition, rows)) else WHOLE
     if MACHINES.column in rows[0]:
         every = [{ANSWERED: AT_WORST, COPIES: MACHINES}.get(one, one) for one in every]
     return tuple(
@@ -260,25 +260,27 @@ def counts_of(rows: Sequence[Row]) -> tuple[Count, ...]:
     )
 
 
-def is_cut(row: Row) -> bool:
+def is_single_partition(row: Row) -> bool:
     """Whether the cluster was parted once, and nothing else broke."""
     sides = row.get("availability_during_minority") is not None
     return sides and "availability_during_1" not in row
 
 
-def wrong(row: Row) -> float:
+def wrong_answer_share(row: Row) -> float:
     """Of all requests those that were answered with something old, or told ok and lost: while it
     was cut, or in the whole trial."""
     if "harmful" in row:
         return float(row["harmful"] / max(1, row["operations"]))
-    while_ = "_during" if is_cut(row) else ""
+    while_ = "_during" if is_single_partition(row) else ""
     found = [row.get(f"{kind}{while_}") or 0 for kind in ("stale_reads_ordered", "lost_writes")]
     return float(sum(found) / max(1, row[f"operations{while_}"]))
 
 
-def right(row: Row) -> float:
+def correct_answer_share(row: Row) -> float:
     """Of all requests those that were answered, and right."""
     if WEIGHED in row:
         return float(row[WEIGHED])
     whole = AT_WORST if MACHINES.column in row else ANSWERED
-    return float(row["availability_during" if is_cut(row) else whole.column] or 0) - wrong(row)
+    return float(
+        row["availability_during" if is_single_partition(row) else whole.column] or 0
+    ) - wrong_answer_share(row)

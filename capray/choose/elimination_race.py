@@ -19,7 +19,7 @@ from itertools import pairwise
 from math import comb, fsum
 from typing import NamedTuple
 
-from capray.choose.criteria import Count, Row, right, wrong
+from capray.choose.criteria import Criterion, Row, correct_answer_share, wrong_answer_share
 from capray.sweep.stats import paired_difference
 
 ROUNDS = (1, 5, 7, 10)  # runs of each setting at each look: five can win a sign test
@@ -42,13 +42,15 @@ class Standing(NamedTuple):
     certain: bool
 
 
-def beats(one: Row, other: Row, counts: Sequence[Count]) -> bool:
+def beats(one: Row, other: Row, counts: Sequence[Criterion]) -> bool:
     """Whether the first is worse on no count, and better on one."""
     signs = [count.apart(count.value(one), count.value(other)) for count in counts]
     return min(signs, default=0) >= 0 and max(signs, default=0) > 0
 
 
-def surely_beats(one: Mapping[int, Row], other: Mapping[int, Row], counts: Sequence[Count]) -> bool:
+def surely_beats(
+    one: Mapping[int, Row], other: Mapping[int, Row], counts: Sequence[Criterion]
+) -> bool:
     """Whether the first beat the second in more runs than chance explains (a one-sided sign
     test)."""
     both = one.keys() & other.keys()
@@ -58,10 +60,13 @@ def surely_beats(one: Mapping[int, Row], other: Mapping[int, Row], counts: Seque
     return fought > 0 and sum(comb(fought, k) for k in range(won, fought + 1)) <= CHANCE * 2**fought
 
 
-def place(rows: Mapping[int, Row]) -> tuple[float, float]:
+def ranking_key(rows: Mapping[int, Row]) -> tuple[float, float]:
     """Where a setting stands, the best first: by the share of requests that were answered, and
     right; of those that are as good to a hundredth by the share that was answered wrongly."""
-    good, old = (fsum(map(of, rows.values())) / len(rows) for of in (right, wrong))
+    good, old = (
+        fsum(map(of, rows.values())) / len(rows)
+        for of in (correct_answer_share, wrong_answer_share)
+    )
     return -round(good, 2), old
 
 
@@ -70,7 +75,7 @@ def race(
     first_seed: int,
     run: Callable[[Sequence[tuple[int, int]]], None],
     rows: Rows,
-    counts: Callable[[], Sequence[Count]],
+    counts: Callable[[], Sequence[Criterion]],
 ) -> Iterator[Standing]:
     """Run settings, by their numbers, until their order is certain, and yield each look. `run` puts
     what it is asked for (a setting, a seed) into `rows`."""
@@ -83,7 +88,9 @@ def race(
             beaten_by |= _alike(left, rows)
             left = [one for one in left if one not in beaten_by]
             beaten_by |= _beaten(left, rows, counts())
-        left = sorted((one for one in left if one not in beaten_by), key=lambda it: place(rows[it]))
+        left = sorted(
+            (one for one in left if one not in beaten_by), key=lambda it: ranking_key(rows[it])
+        )
         ran = runs
         certain = runs > 1 and _is_certain(left, rows)
         yield Standing(runs, tuple(left), beaten_by, certain)
@@ -105,7 +112,7 @@ def _alike(left: Sequence[int], rows: Rows) -> dict[int, int]:
     return out
 
 
-def _beaten(left: Sequence[int], rows: Rows, counts: Sequence[Count]) -> dict[int, int]:
+def _beaten(left: Sequence[int], rows: Rows, counts: Sequence[Criterion]) -> dict[int, int]:
     """Those that another one surely beats, and the best of these."""
     out = {}
     for one in left:
@@ -113,14 +120,17 @@ def _beaten(left: Sequence[int], rows: Rows, counts: Sequence[Count]) -> dict[in
             other for other in left if other != one and surely_beats(rows[other], rows[one], counts)
         ]
         if better:
-            out[one] = min(better, key=lambda other: place(rows[other]))
+            out[one] = min(better, key=lambda other: ranking_key(rows[other]))
     return out
 
 
 def _is_certain(order: Sequence[int], rows: Rows) -> bool:
     """Whether each is surely as good as the next one, as far as a person would care."""
     for one, other in pairwise(order):
-        ours, theirs = ({seed: right(row) for seed, row in rows[it].items()} for it in (one, other))
+        ours, theirs = (
+            {seed: correct_answer_share(row) for seed, row in rows[it].items()}
+            for it in (one, other)
+        )
         found = paired_difference(theirs, ours)
         if found.low is None or found.low < -TIE:
             return False

@@ -16,9 +16,9 @@ from typing import Any, NamedTuple
 
 import msgspec
 
-from capray.errors import UNITS_US, duration_us, show_us, wrong
+from capray.errors import UNITS_US, duration_us, invalid_value, show_us
 from capray.scenario.links import disk_preset
-from capray.theme import took
+from capray.theme import format_duration
 
 Raw = dict[str, Any]  # a scenario as plain data
 FIRST_US, REST_US = 10_000_000, 20_000_000  # before the first, and after each
@@ -28,7 +28,7 @@ PATIENCE_US = 5_000_000  # etcd's own clients wait that long for a server whose 
 OFTEN = {"hour": 8766, "day": 365.25, "week": 52.18, "month": 12, "year": 1}  # in a year
 
 
-class Kind(NamedTuple):
+class FaultTemplate(NamedTuple):
     """`said`: what happens, with how long it lasts (`{long}`), and to whom: `{who}` is the leader or
     one machine, `{whose}` the leader's or one. `usual_us`: how long where nobody says it."""
 
@@ -37,31 +37,37 @@ class Kind(NamedTuple):
     fault: Callable[[int], Mapping[str, Any]]
 
 
-KINDS: dict[str, Kind] = {
-    "region-cut": Kind(
+KINDS: dict[str, FaultTemplate] = {
+    "region-cut": FaultTemplate(
         "{whose} region is cut off for {long}",
         MINUTE,
         lambda us: {"kind": "partition", "shape": "dc:leader|rest"},
     ),
-    "leader-cut": Kind(
+    "leader-cut": FaultTemplate(
         "{who} is cut off for {long}",
         MINUTE,
         lambda us: {"kind": "partition", "shape": "isolate-leader"},
     ),
-    "crash": Kind("{who} loses power for {long}", MINUTE, lambda us: {"kind": "crash-host"}),
-    "two-crashes": Kind(
+    "crash": FaultTemplate(
+        "{who} loses power for {long}", MINUTE, lambda us: {"kind": "crash-host"}
+    ),
+    "two-crashes": FaultTemplate(
         "two machines lose power for {long}",
         MINUTE,
         lambda us: {"kind": "crash-host", "nodes": [0, 1]},
     ),
-    "region-crash": Kind(  # nodes are dealt round, so no region has more than the first
+    "region-crash": FaultTemplate(  # nodes are dealt round, so no region has more than the first
         "the largest region loses power for {long}",
         MINUTE,
         lambda us: {"kind": "crash-host", "nodes": ["dc:0"]},
     ),
-    "pause": Kind("{who} stands still for {long}", 3 * SECOND, lambda us: {"kind": "pause"}),
-    "slow-disk": Kind("every disk stalls for {long} now and then", 3 * SECOND, lambda us: {}),
-    "clock": Kind(
+    "pause": FaultTemplate(
+        "{who} stands still for {long}", 3 * SECOND, lambda us: {"kind": "pause"}
+    ),
+    "slow-disk": FaultTemplate(
+        "every disk stalls for {long} now and then", 3 * SECOND, lambda us: {}
+    ),
+    "clock": FaultTemplate(
         "{whose} clock is {long} ahead for a minute",
         5 * SECOND,
         lambda us: {"kind": "skew", "nodes": ["leader"], "offset_us": us, "for_us": MINUTE},
@@ -69,7 +75,7 @@ KINDS: dict[str, Kind] = {
 }
 
 
-class Fear(NamedTuple):
+class FaultProfile(NamedTuple):
     """One of KINDS, how long it lasts, and how often a year it comes (0: nobody knows)."""
 
     name: str
@@ -85,36 +91,43 @@ class Fear(NamedTuple):
     def said(self, has_leader: bool) -> str:
         """`the leader is cut off for 20 s`; in a store without one `one machine`."""
         who, whose = ("the leader", "the leader's") if has_leader else ("one machine", "one")
-        return KINDS[self.name].said.format(who=who, whose=whose, long=took(self.us))
+        return KINDS[self.name].said.format(who=who, whose=whose, long=format_duration(self.us))
 
 
-def parse_fear(text: str) -> Fear:
+def parse_fault_profile(text: str) -> FaultProfile:
     """`crash`, `pause=3s`, `region-cut=10min/year`.  Raises InputError."""
     asked, _, often = text.partition("/")
     name, equals, length = asked.partition("=")
     if name not in KINDS:
-        raise wrong("fear", text, f"one of {', '.join(KINDS)}, each also with a length: pause=3s")
+        raise invalid_value(
+            "fear", text, f"one of {', '.join(KINDS)}, each also with a length: pause=3s"
+        )
     us = duration_us(length, f"fear {name}") if equals else KINDS[name].usual_us
     if us <= 0:
-        raise wrong(f"fear {name}", length, "a length above 0")
+        raise invalid_value(f"fear {name}", length, "a length above 0")
     if "/" in text and often not in OFTEN:
-        raise wrong("fear", text, f"how often after the /: {', '.join(OFTEN)}")
-    return Fear(name, us, OFTEN.get(often, 0.0))
+        raise invalid_value("fear", text, f"how often after the /: {', '.join(OFTEN)}")
+    return FaultProfile(name, us, OFTEN.get(often, 0.0))
 
 
-def usual_fears(regions: bool, places: bool = False, sizes: Collection[int] = ()) -> list[Fear]:
+def default_fault_profiles(
+    regions: bool, places: bool = False, sizes: Collection[int] = ()
+) -> list[FaultProfile]:
     """Where nobody names any: a cut, a crash, a pause. Of clusters that differ in their `places` or
     `sizes` what these are for: the loss of a region, of two machines, of one."""
     if places and regions:
-        return [parse_fear("region-crash")]
+        return [parse_fault_profile("region-crash")]
     if len(sizes) > 1:
-        return [parse_fear("two-crashes" if min(sizes) > 1 and max(sizes) > 4 else "crash")]
+        return [
+            parse_fault_profile("two-crashes" if min(sizes) > 1 and max(sizes) > 4 else "crash")
+        ]
     return [
-        parse_fear(one) for one in ("region-cut" if regions else "leader-cut", "crash", "pause")
+        parse_fault_profile(one)
+        for one in ("region-cut" if regions else "leader-cut", "crash", "pause")
     ]
 
 
-def feared(raw: Raw, fears: Sequence[Fear]) -> Raw:
+def apply_fault_profiles(raw: Raw, fears: Sequence[FaultProfile]) -> Raw:
     """The scenario in which all of them come, in that order, in place of its own faults."""
     out = {name: value for name, value in raw.items() if name not in ("duration", "duration_us")}
     at, faults = FIRST_US, []

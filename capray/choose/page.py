@@ -9,15 +9,15 @@ from __future__ import annotations
 
 from html import escape
 
-from capray.choose.criteria import LOST, OLD, OLD_WHILE_CUT, Row, is_cut
-from capray.choose.recommendation import Answer, ToCopy
-from capray.choose.trials import Trials
+from capray.choose.criteria import LOST, OLD, OLD_WHILE_CUT, Row, is_single_partition
+from capray.choose.recommendation import ConfigSnippet, Recommendation
+from capray.choose.trials import CandidateTrials
 from capray.errors import show_us
 from capray.play.site.story_page import static_page
-from capray.report.figures.static.canvas import PAGE, for_any_window
-from capray.report.figures.static.settings_grid import Column, Settings, draw_choice
-from capray.report.partition_summary import Cut, Store, cut_at
-from capray.theme import bound
+from capray.report.figures.static.canvas import PAGE, render_responsive
+from capray.report.figures.static.settings_grid import MeasureBars, SettingsGrid, draw_settings_grid
+from capray.report.partition_summary import DatabaseSummary, PartitionSummary, summarize_partition
+from capray.theme import make_units_nonbreaking
 
 WRONG = {count.head for count in (LOST, OLD, OLD_WHILE_CUT)}
 SIDES = "answered"  # columns whose numbers stand beside the dots
@@ -42,7 +42,7 @@ runs with 95% certainty.</p></details>
 <details><summary>Run a setting yourself</summary>{commands}</details>"""
 
 
-def choice_page(answer: Answer, whole: Answer, trials: Trials) -> str:
+def choice_page(answer: Recommendation, whole: Recommendation, trials: CandidateTrials) -> str:
     """The whole page. `whole`: the answer with every setting."""
     drawn = _drawn(answer, trials)
     no = f'<p class="no"><b>{escape(answer.wish)}</b><br>{escape(answer.why)}</p>'
@@ -56,13 +56,13 @@ def choice_page(answer: Answer, whole: Answer, trials: Trials) -> str:
         for line in whole.lines
     ]
     body = BODY.format(
-        about=escape(bound(f"{answer.about}.")),
-        said=escape(bound(answer.said)),
-        remark=escape(bound(answer.remark)),
+        about=escape(make_units_nonbreaking(f"{answer.about}.")),
+        said=escape(make_units_nonbreaking(answer.said)),
+        remark=escape(make_units_nonbreaking(answer.remark)),
         to_copy="".join(map(_to_copy, answer.to_copy)),
         shared=escape(answer.shared),
-        jitter=escape(bound(answer.jitter)),
-        figure=for_any_window(lambda wide: draw_choice(drawn, wide, PAGE)),
+        jitter=escape(make_units_nonbreaking(answer.jitter)),
+        figure=render_responsive(lambda wide: draw_settings_grid(drawn, wide, PAGE)),
         no=no if answer.wish else "",
         count=len(rows),
         head="<th>".join(map(escape, heads)),
@@ -76,7 +76,7 @@ def choice_page(answer: Answer, whole: Answer, trials: Trials) -> str:
     return static_page("Which settings?", body, STYLE)
 
 
-def _to_copy(one: ToCopy) -> str:
+def _to_copy(one: ConfigSnippet) -> str:
     lines = [line for file, own in one.files.items() for line in (f"# {file}", *own)]
     return f'<p class="faint">{escape(one.title)}</p><pre>{escape(chr(10).join(lines))}</pre>'
 
@@ -90,11 +90,11 @@ def _two(large: str, small: str) -> str:
     return f"{escape(large)}<small>{escape(small)}</small>"
 
 
-def _drawn(answer: Answer, trials: Trials) -> Settings:
+def _drawn(answer: Recommendation, trials: CandidateTrials) -> SettingsGrid:
     """What the figure shows of the best settings."""
     lines = answer.lines
     rows = [trials.rows[line.number][answer.seed] for line in lines]
-    cut = _cut(answer, trials) if all(map(is_cut, rows)) else None
+    cut = _cut(answer, trials) if all(map(is_single_partition, rows)) else None
     counts = {count.head: count for count in trials.counts}
     columns = []
     for at, head in enumerate(answer.heads):
@@ -103,18 +103,18 @@ def _drawn(answer: Answer, trials: Trials) -> Settings:
         if cut is None or head[0] != SIDES:
             cells = tuple(line.cells[at] for line in lines)
             bars = tuple(value / most for value in values)
-            columns.append(Column(" ".join(head).strip(), cells, bars, head in WRONG))
+            columns.append(MeasureBars(" ".join(head).strip(), cells, bars, head in WRONG))
     gives_up = tuple(f"Gives up {line.gives_up}." if line.gives_up else "" for line in lines)
     called = tuple(line.called for line in lines)
     if max(map(len, called)) > LONG:  # then the values alone, and above them what they are
         names = tuple(line.name for line in lines)
-        return Settings(answer.named, names, gives_up, tuple(columns), cut)
-    return Settings("", called, gives_up, tuple(columns), cut)
+        return SettingsGrid(answer.named, names, gives_up, tuple(columns), cut)
+    return SettingsGrid("", called, gives_up, tuple(columns), cut)
 
 
-def _cut(answer: Answer, trials: Trials) -> Cut:
+def _cut(answer: Recommendation, trials: CandidateTrials) -> PartitionSummary:
     """What each did on both sides, in the answer's order."""
-    stores: list[Store] = []
+    stores: list[DatabaseSummary] = []
     for line in answer.lines:
         scenario = trials.settings[line.number].scenario
         [fault] = scenario.faults
@@ -128,6 +128,8 @@ def _cut(answer: Answer, trials: Trials) -> Cut:
             "shape": fault.shape,
         }
         row = {**trials.rows[line.number][answer.seed], **place}
-        cut = cut_at([row], scenario.nodes, str(place["duration"]), scenario.workload.deadline_us)
+        cut = summarize_partition(
+            [row], scenario.nodes, str(place["duration"]), scenario.workload.deadline_us
+        )
         stores += cut.stores
     return cut._replace(stores=tuple(stores))

@@ -8,13 +8,13 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from capray.choose.constraints import is_dilemma
-from capray.choose.criteria import CUT_OFF, LEADERS, LOST, NO_WRITE, Count
-from capray.choose.question import Setting, differing
+from capray.choose.constraints import is_cap_tradeoff
+from capray.choose.criteria import CUT_OFF, LEADERS, LOST, NO_WRITE, Criterion
+from capray.choose.question import Candidate, differing_setting_names
 from capray.choose.ranking import Findings
-from capray.choose.safe_settings import advice, is_safer
+from capray.choose.safe_settings import is_safer, phrase_advice
 from capray.errors import UNITS_US, duration_us
-from capray.theme import listed, policy_name
+from capray.theme import join_names, policy_name
 
 CUT_WISH = "Everybody answered, and one truth: no setting."
 CUT_WHY = (
@@ -26,7 +26,7 @@ WAIT_WHY = "Who hears nothing cannot tell a dead leader from a slow one."
 MOST_GAINS, MOST_SAME = 2, 3  # that a sentence names
 
 
-class Sentences:
+class RecommendationText:
     """What is said of findings. `advised`: the one or two settings that `said` advises."""
 
     def __init__(self, found: Findings) -> None:
@@ -45,7 +45,7 @@ class Sentences:
         led = scenarios[0].policy_class.has_leader
         broke = [fear.said(led) for fear in self.found.trials.asked.fears]
         broke = broke or ["what its file says goes wrong"]
-        return f"{listed(list(stores))}, {sizes} machines{where}, and {listed(broke)}"
+        return f"{join_names(list(stores))}, {sizes} machines{where}, and {join_names(broke)}"
 
     # ---- what to do ------------------------------------------------------------------------------
     def _advice(self, one: int, names: Sequence[str] = ()) -> str:
@@ -53,9 +53,9 @@ class Sentences:
         setting = self.settings[one]
         if not names:
             same = [self.settings[other] for other in self._same(one)]
-            idle = differing([setting, *same])
+            idle = differing_setting_names([setting, *same])
             names = [name for name in setting.moved if name not in idle] or list(setting.moved)
-        said = advice(setting.moved, names) if names else ""
+        said = phrase_advice(setting.moved, names) if names else ""
         store = f"take {_store(setting)}" if self.stores else ""
         return ", and ".join(filter(None, (store, said)))
 
@@ -64,7 +64,7 @@ class Sentences:
         policy = self.settings[one].policy
         return [it for it in self.found.same_as(one) if self.settings[it].policy == policy]
 
-    def _does(self, one: int, count: Count) -> str:
+    def _does(self, one: int, count: Criterion) -> str:
         return count.gains(count.value(self.found.row(one)) or 0.0)
 
     def _it(self, one: int) -> str:
@@ -96,10 +96,14 @@ class Sentences:
         """Two pieces of advice, the second one where it differs."""
         self.advised = [first, second]
         both = [self.settings[one] for one in self.advised]
-        apart = differing(both) if both[0].policy == both[1].policy else []
+        apart = differing_setting_names(both) if both[0].policy == both[1].policy else []
         other = self._advice(second, [name for name in apart if name in both[1].moved])
         ours = self._advice(first)
-        if apart and advice(both[0].moved, apart) not in ours and len(apart) == len(both[0].moved):
+        if (
+            apart
+            and phrase_advice(both[0].moved, apart) not in ours
+            and len(apart) == len(both[0].moved)
+        ):
             ours = self._advice(first, apart)
         return (
             f"{_begun(ours)}: then {self._it(first)} {does}. "
@@ -126,15 +130,15 @@ class Sentences:
         found = self.found
         first, some = found.best[0], found.excluded()
         if not some:
-            wished = listed([wish.text for wish in found.wishes])
+            wished = join_names([wish.text for wish in found.wishes])
             if all(map(found.grants, range(len(self.settings)))):
                 return f"All that were tried have {wished}. {_begun(self._advice(first))}."
             names = found.deciding(first)
-            values = f" ({values_of(self.settings[first], names)})" if names else ""
+            values = f" ({format_setting_values(self.settings[first], names)})" if names else ""
             return f"{_begun(self._advice(first, names))}{values}. Then you have {wished}."
         means = found.means[first]
-        nearest = listed([f"{wish.measure} {wish.shown(means)}" for wish in some])
-        texts = listed([wish.text for wish in some])
+        nearest = join_names([f"{wish.measure} {wish.shown(means)}" for wish in some])
+        texts = join_names([wish.text for wish in some])
         near = f"To come nearest, {self._advice(first)}: then you have {nearest}."
         if len(some) == 1:
             return f"None of the {len(self.settings)} settings tried has {texts}. {near}"
@@ -151,10 +155,10 @@ class Sentences:
         same = [self.settings[one] for one in self._same(self.advised[0])]
         if not same:
             return ""
-        names = differing([first, *same])
+        names = differing_setting_names([first, *same])
         values = [" / ".join(one.moved.get(name, "-") for name in names) for one in (first, *same)]
         more = [f"{len(values) - MOST_SAME} more"] if len(values) > MOST_SAME + 1 else []
-        some = listed([*values[:MOST_SAME], *more] if more else values)
+        some = join_names([*values[:MOST_SAME], *more] if more else values)
         fears = len(self.found.trials.asked.fears)
         why = "these fears do not" if fears > 1 else "this fear does not"
         said = f"{' / '.join(names)} {some} did the same: {why} tell them apart."
@@ -168,7 +172,7 @@ class Sentences:
             return ""
         first, second = found.best[:2]
         one, other = (self.settings[it].moved for it in (first, second))
-        apart = differing([self.settings[first], self.settings[second]])
+        apart = differing_setting_names([self.settings[first], self.settings[second]])
         if len(apart) != 1 or None in (sizes := [_size(it.get(apart[0])) for it in (one, other)]):
             return ""
         rest = {name: value for name, value in one.items() if name != apart[0]}
@@ -191,7 +195,7 @@ class Sentences:
         """What no setting grants, and why; nothing where one does, or wishes were about other
         things."""
         found = self.found
-        asked = is_dilemma(found.excluded()) if found.wishes else True
+        asked = is_cap_tradeoff(found.excluded()) if found.wishes else True
         both = (found.answers_all(one) and found.tells_truth(one) for one in found.best)
         if CUT_OFF in found.counts and asked and not any(both):
             return CUT_WISH, CUT_WHY
@@ -203,12 +207,12 @@ class Sentences:
         return (WAIT_WISH, WAIT_WHY) if all(beaten) else ("", "")
 
 
-def values_of(setting: Setting, names: Sequence[str]) -> str:
+def format_setting_values(setting: Candidate, names: Sequence[str]) -> str:
     """`acks all and min_insync_replicas 2`."""
-    return listed([f"{name} {setting.moved[name]}" for name in names])
+    return join_names([f"{name} {setting.moved[name]}" for name in names])
 
 
-def _store(setting: Setting) -> str:
+def _store(setting: Candidate) -> str:
     return policy_name(setting.policy, setting.scenario.nodes)
 
 
@@ -218,7 +222,7 @@ def _begun(said: str) -> str:
 
 def _either(numbers: set[int]) -> str:
     """`3, 4 or 5`."""
-    return listed([str(one) for one in sorted(numbers)]).replace(" and ", " or ")
+    return join_names([str(one) for one in sorted(numbers)]).replace(" and ", " or ")
 
 
 def _size(value: str | None) -> float | None:

@@ -15,14 +15,14 @@ from itertools import product
 from types import MappingProxyType
 from typing import Any, NamedTuple
 
-from capray.choose.constraints import Wish
-from capray.choose.fault_profiles import Fear, feared, usual_fears
-from capray.choose.transaction_criteria import usual_with
-from capray.choose.yearly_cost import refuse_some
-from capray.errors import InputError, Note, wrong
+from capray.choose.constraints import Constraint
+from capray.choose.fault_profiles import FaultProfile, apply_fault_profiles, default_fault_profiles
+from capray.choose.transaction_criteria import default_transaction_settings
+from capray.choose.yearly_cost import validate_frequencies
+from capray.errors import InputError, InputWarning, invalid_value
 from capray.policies import load
 from capray.scenario.scenario import Scenario, from_dict
-from capray.scenario.transactions import with_settings
+from capray.scenario.transactions import apply_setting_overrides
 from capray.theme import policy_name
 
 Raw = dict[str, Any]  # a scenario as plain data
@@ -36,23 +36,23 @@ CLUSTER = "cluster"  # what several files are values of
 VALUE = re.compile(r"""(?:\([^()]*\)|"[^"]*"|'[^']*'|[^,()"'])*""")
 
 
-class Question(NamedTuple):
+class TuningQuestion(NamedTuple):
     """`raw`: the cluster, without a policy's own settings; `typed`: what stands in every plain run
     that shows a line of the answer; `fears`: none where the cluster's file has faults of its own;
     `beside`: the same question of other clusters' files; `file`: its own, where there are such."""
 
     stores: tuple[str, ...]
     raw: Raw
-    fears: tuple[Fear, ...] = ()
-    wishes: tuple[Wish, ...] = ()
+    fears: tuple[FaultProfile, ...] = ()
+    wishes: tuple[Constraint, ...] = ()
     moves: Moves = MappingProxyType({})
     typed: tuple[str, ...] = ()
     seed: int = 0
-    beside: tuple[Question, ...] = ()
+    beside: tuple[TuningQuestion, ...] = ()
     file: str = ""
 
 
-class Setting(NamedTuple):
+class Candidate(NamedTuple):
     """One that is tried. `moved`: those of its values that others have otherwise; `typed`: all that
     is set, as NAME=VALUE; `asked`: the question of its own cluster."""
 
@@ -60,15 +60,15 @@ class Setting(NamedTuple):
     moved: Mapping[str, str]
     typed: tuple[str, ...]
     scenario: Scenario
-    asked: Question | None = None
+    asked: TuningQuestion | None = None
 
 
-def clusters_of(asked: Question) -> list[tuple[dict[str, str], Question]]:
+def split_by_cluster(asked: TuningQuestion) -> list[tuple[dict[str, str], TuningQuestion]]:
     """The question of each single cluster, after the values that tell that from the others."""
     files = [asked._replace(beside=()), *asked.beside]
     moved = {name: values for name, values in asked.moves.items() if name in OF_THE_CLUSTER}
     if bare := next((name for name, values in moved.items() if not values), ""):
-        raise wrong("move", bare, f"{bare}=VALUE,VALUE,...")
+        raise invalid_value("move", bare, f"{bare}=VALUE,VALUE,...")
     moves = {names: values for names, values in asked.moves.items() if names not in moved}
     found = []
     for one, values in product(files, product(*moved.values())):
@@ -80,24 +80,26 @@ def clusters_of(asked: Question) -> list[tuple[dict[str, str], Question]]:
     return found
 
 
-def with_usual(asked: Question) -> Question:
+def fill_question_defaults(asked: TuningQuestion) -> TuningQuestion:
     """The question with what nobody said: what is feared, and how much clients ask."""
-    refuse_some(asked.fears)
-    singles = [one for _, one in clusters_of(asked)]
+    validate_frequencies(asked.fears)
+    singles = [one for _, one in split_by_cluster(asked)]
     calm = [_plain(one._replace(fears=()), one.stores[0]) for one in singles]
     fears, regions = asked.fears, all(one.regions for one in calm)
     if not fears and not any(one.raw.get("faults") for one in singles):
         sizes = {one.nodes for one in calm}
-        fears = tuple(usual_fears(regions, bool(asked.beside), sizes))
+        fears = tuple(default_fault_profiles(regions, bool(asked.beside), sizes))
     if not regions and (fear := next((it for it in fears if it.name.startswith("region")), None)):
-        raise wrong("fear", fear.name, "a cluster with regions: --link wan-3dc, or your own")
+        raise invalid_value(
+            "fear", fear.name, "a cluster with regions: --link wan-3dc, or your own"
+        )
     plain = [_plain(one._replace(fears=fears), one.stores[0]) for one in singles]
     rate = REQUESTS * 1e6 / max(one.nodes * one.load_us for one in plain)
     first, *beside = (_at_rate(one._replace(fears=fears), rate) for one in (asked, *asked.beside))
     return first._replace(beside=tuple(beside))
 
 
-def _at_rate(asked: Question, rate: float) -> Question:
+def _at_rate(asked: TuningQuestion, rate: float) -> TuningQuestion:
     """The question with fewer requests a second, unless it says how many."""
     load = asked.raw.get("workload", {})
     if "rate" in load or rate >= MOST_A_SECOND:
@@ -107,23 +109,23 @@ def _at_rate(asked: Question, rate: float) -> Question:
     return asked._replace(raw=raw, typed=(*asked.typed, "--rate", f"{rate:g}"))
 
 
-def _scenario(asked: Question, policy: str, settings: Mapping[str, str]) -> Scenario:
+def _scenario(asked: TuningQuestion, policy: str, settings: Mapping[str, str]) -> Scenario:
     """The trial of one setting.  Raises InputError."""
-    raw = with_settings({**asked.raw, "policy": policy}, settings)
+    raw = apply_setting_overrides({**asked.raw, "policy": policy}, settings)
     with warnings.catch_warnings():  # said of one trial, and here are many
-        warnings.simplefilter("ignore", Note)
-        return from_dict(feared(raw, asked.fears) if asked.fears else raw)
+        warnings.simplefilter("ignore", InputWarning)
+        return from_dict(apply_fault_profiles(raw, asked.fears) if asked.fears else raw)
 
 
-def _plain(asked: Question, policy: str) -> Scenario:
+def _plain(asked: TuningQuestion, policy: str) -> Scenario:
     """The same with what nearly everybody has."""
     return _scenario(asked, policy, _fixed(asked, policy))
 
 
 # ---- which settings ------------------------------------------------------------------------------
-def settings_of(asked: Question) -> list[Setting]:
+def enumerate_candidates(asked: TuningQuestion) -> list[Candidate]:
     """All that are tried. Raises InputError where there are none to choose among."""
-    clusters = clusters_of(asked)
+    clusters = split_by_cluster(asked)
     found = [
         one._replace(moved={**own, **one.moved})
         for own, single in clusters
@@ -132,13 +134,13 @@ def settings_of(asked: Question) -> list[Setting]:
     ]
     if len(found) < 2:
         takes = "NAME=VALUE,VALUE,... of a setting: there is nothing to choose among"
-        raise wrong("move", ", ".join(asked.moves) or "nothing", takes)
+        raise invalid_value("move", ", ".join(asked.moves) or "nothing", takes)
     if len(found) > MOST:
-        raise wrong("move", f"{len(found)} settings", f"at most {MOST}: name fewer values")
+        raise invalid_value("move", f"{len(found)} settings", f"at most {MOST}: name fewer values")
     return found
 
 
-def _of_store(asked: Question, policy: str, by_itself: bool) -> Iterator[Setting]:
+def _of_store(asked: TuningQuestion, policy: str, by_itself: bool) -> Iterator[Candidate]:
     """Those of one store that its cluster can have. `by_itself`: what the store names moves where
     nobody names anything."""
     fixed = _fixed(asked, policy)
@@ -165,14 +167,14 @@ def _of_store(asked: Question, policy: str, by_itself: bool) -> Iterator[Setting
             refused.append(error)
             continue
         typed = tuple(f"{name}={value}" for name, value in (fixed | own).items())
-        yield Setting(policy, {name: own[name] for name in many}, typed, scenario, asked)
+        yield Candidate(policy, {name: own[name] for name in many}, typed, scenario, asked)
         count += 1
     if refused and not count:
         raise refused[0]
 
 
 def _accepted(
-    asked: Question,
+    asked: TuningQuestion,
     policy: str,
     fixed: Mapping[str, str],
     names: str,
@@ -198,13 +200,13 @@ def _apart(names: str, joined: str) -> dict[str, str]:
     return dict(zip(names.split(), shlex.split(joined) if several else [joined]))
 
 
-def usual_of(policy: str) -> Moves:
+def default_settings_to_vary(policy: str) -> Moves:
     """What a store's settings say of themselves."""
     found = load(policy).Settings.usual
     return found if isinstance(found, Mapping) else {}  # a setting of one's own may be called so
 
 
-def _fixed(asked: Question, policy: str) -> dict[str, str]:
+def _fixed(asked: TuningQuestion, policy: str) -> dict[str, str]:
     """What nearly everybody has, where nobody set or moved it."""
     own = {
         *asked.raw.get("settings", {}),
@@ -212,17 +214,19 @@ def _fixed(asked: Question, policy: str) -> dict[str, str]:
     }
     return {
         names: values[0]
-        for names, values in usual_of(policy).items()
+        for names, values in default_settings_to_vary(policy).items()
         if len(values) == 1 and names not in own
     }
 
 
-def _moves(asked: Question, policy: str) -> Moves:
+def _moves(asked: TuningQuestion, policy: str) -> Moves:
     """The settings that move: those that were named, or all that the store names and nobody set. One
     without values has its usual ones."""
     usual = {
         names: values
-        for names, values in usual_with(asked.raw, usual_of(policy)).items()
+        for names, values in default_transaction_settings(
+            asked.raw, default_settings_to_vary(policy)
+        ).items()
         if len(values) > 1
     }
     if not asked.moves:
@@ -238,35 +242,41 @@ def _moves(asked: Question, policy: str) -> Moves:
             there = {field.removesuffix("_us") for field in fields}
             if not known and not there.issuperset(names.split()):
                 near = get_close_matches(names, there, 3) or sorted(there)
-                raise wrong("move", names, f"a setting of {policy}, such as {', '.join(near)}")
+                raise invalid_value(
+                    "move", names, f"a setting of {policy}, such as {', '.join(near)}"
+                )
             if not known:
-                raise wrong("move", names, f"{names}=VALUE,VALUE,...: {policy} names no usual ones")
+                raise invalid_value(
+                    "move", names, f"{names}=VALUE,VALUE,...: {policy} names no usual ones"
+                )
             names, values = known, usual[known]
         found[names] = values
     return found
 
 
-def names_of(settings: Sequence[Setting], among: Sequence[Setting] = ()) -> tuple[str, list[str]]:
+def name_candidates(
+    settings: Sequence[Candidate], among: Sequence[Candidate] = ()
+) -> tuple[str, list[str]]:
     """What tells these settings apart: what it is called (`write / read` of two consistencies), and
     the values of each. `among`: all that were tried, where these are not all."""
     if len({one.policy for one in (*settings, *among)}) > 1:
         stores = [policy_name(one.policy, one.scenario.nodes) for one in settings]
         values = [" / ".join(one.moved.values()) for one in settings]
         return "database", [" ".join(pair).strip() for pair in zip(stores, values)]
-    head = apart = differing(settings) or list(settings[0].moved)
+    head = apart = differing_setting_names(settings) or list(settings[0].moved)
     if len(apart) > 1 and len({name.rpartition("_")[2] for name in apart}) == 1:
         head = [name.rpartition("_")[0] or name for name in apart]
     found = [" / ".join(one.moved.get(name, "-") for name in apart) for one in settings]
     return " / ".join(head), found
 
 
-def differing(settings: Sequence[Setting]) -> list[str]:
+def differing_setting_names(settings: Sequence[Candidate]) -> list[str]:
     """The names of what these have otherwise than one another."""
     names = dict.fromkeys(name for one in settings for name in one.moved)
     return [name for name in names if len({one.moved.get(name) for one in settings}) > 1]
 
 
-def parse_moves(texts: Sequence[str]) -> dict[str, tuple[str, ...]]:
+def parse_settings_to_vary(texts: Sequence[str]) -> dict[str, tuple[str, ...]]:
     """From `election_timeout`, `down_after=1s,5s`, `r w=1 1,2 2`, `names=ANY 1 (1, 2),*` and
     `standbys="1,2","1,2,3"`.  Raises InputError."""
     found: dict[str, tuple[str, ...]] = {}
@@ -277,7 +287,7 @@ def parse_moves(texts: Sequence[str]) -> dict[str, tuple[str, ...]]:
         mixed = " " in names and not {*names.split()}.isdisjoint(OF_THE_CLUSTER)
         if not names or names in found or several is None or mixed:
             takes = "NAME, or NAME=VALUE,VALUE,..., each name once; a value with a comma in quotes"
-            raise wrong("move", text, takes)
+            raise invalid_value("move", text, takes)
         found[names] = several
     return found
 
@@ -307,7 +317,7 @@ def _words(value: str) -> list[str]:
 
 
 # ---- the plain run -------------------------------------------------------------------------------
-def command(asked: Question, setting: Setting, seed: int) -> str:
+def format_run_command(asked: TuningQuestion, setting: Candidate, seed: int) -> str:
     """The `capray run` that gives a line's numbers."""
     asked = setting.asked or asked
     words = ["capray", "run", *asked.typed]

@@ -12,10 +12,10 @@ from __future__ import annotations
 from collections.abc import Sequence
 from itertools import combinations
 
-from capray.choose.constraints import Wish, excluded
-from capray.choose.criteria import ALL, CUT_OFF, OTHERS, TRUTH, Count, Row
-from capray.choose.elimination_race import Standing, place
-from capray.choose.trials import Trials
+from capray.choose.constraints import Constraint, find_conflicting_constraints
+from capray.choose.criteria import ALL, CUT_OFF, OTHERS, TRUTH, Criterion, Row
+from capray.choose.elimination_race import Standing, ranking_key
+from capray.choose.trials import CandidateTrials
 from capray.sweep.stats import paired_difference
 
 
@@ -23,7 +23,7 @@ class Findings:
     """What the runs of all settings come to. `best`: those that stand in the answer, `others`: the
     rest, both the best first."""
 
-    def __init__(self, trials: Trials, standing: Standing) -> None:
+    def __init__(self, trials: CandidateTrials, standing: Standing) -> None:
         self.trials, self.wishes, self.counts = trials, trials.asked.wishes, trials.counts
         columns = [count.column for count in self.counts] + [wish.measure for wish in self.wishes]
         self.means = [
@@ -38,9 +38,9 @@ class Findings:
         self.seed = trials.typical_seed(self.best)
 
     def place(self, one: int) -> tuple[float, float]:
-        return place(self.trials.rows[one])
+        return ranking_key(self.trials.rows[one])
 
-    def apart(self, one: int, other: int, count: Count) -> int:
+    def apart(self, one: int, other: int, count: Criterion) -> int:
         """1 where the first is better on average, and surely; -1 where the other is."""
         if (one, other, count.column) not in self.known:
             sign = count.apart(self.means[one][count.column], self.means[other][count.column])
@@ -48,7 +48,7 @@ class Findings:
             self.known[one, other, count.column] = sign if sure else 0
         return self.known[one, other, count.column]
 
-    def _are_apart(self, one: int, other: int, count: Count) -> bool:
+    def _are_apart(self, one: int, other: int, count: Criterion) -> bool:
         """Whether the 95 % interval of their difference, run by run, leaves out 0; or only one of
         them ever had any, as of lost writes: a single one proves that it can."""
         ours, theirs = (
@@ -83,7 +83,7 @@ class Findings:
                 best.append(one)
         return best
 
-    def lacks(self, one: int, among: Sequence[int]) -> list[Count]:
+    def lacks(self, one: int, among: Sequence[int]) -> list[Criterion]:
         """The counts on which another one of these is better."""
         return [
             count
@@ -91,7 +91,7 @@ class Findings:
             if any(self.apart(other, one, count) > 0 for other in among)
         ]
 
-    def tells(self, count: Count, lines: Sequence[int]) -> bool:
+    def tells(self, count: Criterion, lines: Sequence[int]) -> bool:
         """Whether a column tells any of these apart; a single one from all others."""
         others = lines if len(lines) > 1 else range(len(self.means))
         return any(self.apart(one, other, count) for one in lines for other in others)
@@ -134,9 +134,9 @@ class Findings:
         """Whether a setting grants all wishes."""
         return all(wish.granted(self.means[one]) for wish in self.wishes)
 
-    def excluded(self) -> tuple[Wish, ...]:
+    def excluded(self) -> tuple[Constraint, ...]:
         """The wishes that no setting grants together. Who is out of the race is better on none."""
-        return excluded(self.wishes, [self.means[one] for one in self.left])
+        return find_conflicting_constraints(self.wishes, [self.means[one] for one in self.left])
 
     def deciding(self, one: int) -> tuple[str, ...]:
         """The fewest of a setting's values with which all that were tried of its store grant the

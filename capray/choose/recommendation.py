@@ -11,21 +11,26 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import NamedTuple
 
-from capray.choose.criteria import ANSWERED, AT_WORST, CUT_OFF, LOST, OTHERS, Count
+from capray.choose.criteria import ANSWERED, AT_WORST, CUT_OFF, LOST, OTHERS, Criterion
 from capray.choose.elimination_race import Standing
-from capray.choose.prose import Sentences, values_of
-from capray.choose.question import Setting, command, differing, names_of
+from capray.choose.prose import RecommendationText, format_setting_values
+from capray.choose.question import (
+    Candidate,
+    differing_setting_names,
+    format_run_command,
+    name_candidates,
+)
 from capray.choose.ranking import Findings
-from capray.choose.trials import Trials
-from capray.policies.common.config_files import configuration
-from capray.theme import listed, percent
+from capray.choose.trials import CandidateTrials
+from capray.policies.common.config_files import render_config_files
+from capray.theme import join_names, percent
 
 DASH = "\u2013"
 FEW = 4  # settings: of so few all are shown beside the one that is best
 ALWAYS = (CUT_OFF, OTHERS, ANSWERED, AT_WORST, LOST)  # columns, where none tells settings apart
 
 
-class Line(NamedTuple):
+class SettingRow(NamedTuple):
     """A setting. `number`: its place among all that were tried; `called`: its name where nothing
     says what it is a value of; `cells`: a value for each column of
     the answer; `ranges`: what holds its mean with 95 % certainty; `than`: for one that is left out,
@@ -42,14 +47,14 @@ class Line(NamedTuple):
     than: str
 
 
-class ToCopy(NamedTuple):
+class ConfigSnippet(NamedTuple):
     """The lines of a setting that is advised, by their files; `title`: of which."""
 
     title: str
     files: Mapping[str, Sequence[str]]
 
 
-class Answer(NamedTuple):
+class Recommendation(NamedTuple):
     """`about`: the question, `said`: the answer in a sentence, `remark`: what surprises; `named`:
     what the names are values of; `heads`: the two lines above each column; `lines`: the best first;
     `shared`: what all of these have, and others that were tried have not;
@@ -62,28 +67,30 @@ class Answer(NamedTuple):
     remark: str
     named: str
     heads: tuple[tuple[str, str], ...]
-    lines: tuple[Line, ...]
+    lines: tuple[SettingRow, ...]
     left_out: int
     wish: str
     why: str
     certain: bool
     seed: int
     shared: str = ""
-    to_copy: tuple[ToCopy, ...] = ()
+    to_copy: tuple[ConfigSnippet, ...] = ()
     jitter: str = ""
     every: bool = False
 
 
-def answer_of(trials: Trials, standing: Standing, every: bool = False) -> Answer:
+def build_recommendation(
+    trials: CandidateTrials, standing: Standing, every: bool = False
+) -> Recommendation:
     """What the race has shown; `every`: also the settings that are no better."""
     found = Findings(trials, standing)
-    said = Sentences(found)
+    said = RecommendationText(found)
     few = len(found.best) == 1 and len(trials.settings) <= FEW
     numbers = [*found.best, *found.others] if every or few else found.best
     settings = [trials.settings[one] for one in numbers]
     table = _Table(found, numbers)
     wish, why = said.impossible()
-    return Answer(
+    return Recommendation(
         about=said.about(),
         said=said.said,
         remark=said.remark(),
@@ -101,25 +108,32 @@ def answer_of(trials: Trials, standing: Standing, every: bool = False) -> Answer
     )
 
 
-def _shared(shown: Sequence[Setting], tried: Sequence[Setting]) -> str:
+def _shared(shown: Sequence[Candidate], tried: Sequence[Candidate]) -> str:
     """`All with synchronous_mode true.`: what no name of a line says."""
-    apart = differing(shown)
-    names = [name for name in differing(tried) if name not in apart and name in shown[0].moved]
-    return f"All with {values_of(shown[0], names)}." if names and apart else ""
+    apart = differing_setting_names(shown)
+    names = [
+        name
+        for name in differing_setting_names(tried)
+        if name not in apart and name in shown[0].moved
+    ]
+    return f"All with {format_setting_values(shown[0], names)}." if names and apart else ""
 
 
-def _to_copy(advised: Sequence[Setting]) -> tuple[ToCopy, ...]:
+def _to_copy(advised: Sequence[Candidate]) -> tuple[ConfigSnippet, ...]:
     """Of a second setting the lines that the first one has not."""
     first, *others = (
-        configuration(one.policy, dict(pair.split("=", 1) for pair in one.typed)) for one in advised
+        render_config_files(one.policy, dict(pair.split("=", 1) for pair in one.typed))
+        for one in advised
     )
-    found = [ToCopy("For the first:" if others else "To copy:", first)]
+    found = [ConfigSnippet("For the first:" if others else "To copy:", first)]
     for files in others:
         own = {
             file: [line for line in lines if line not in first.get(file, ())]
             for file, lines in files.items()
         }
-        found.append(ToCopy("For the second:", {file: own[file] for file in own if own[file]}))
+        found.append(
+            ConfigSnippet("For the second:", {file: own[file] for file in own if own[file]})
+        )
     return tuple(one for one in found if one.files)
 
 
@@ -129,27 +143,29 @@ class _Table:
     def __init__(self, found: Findings, numbers: Sequence[int]) -> None:
         self.found, self.trials = found, found.trials
         settings = [self.trials.settings[one] for one in numbers]
-        self.named, names = names_of(settings, self.trials.settings)
+        self.named, names = name_candidates(settings, self.trials.settings)
         self.names = dict(zip(numbers, names))
         self.counts = [one for one in found.counts if one.head[1] and found.tells(one, numbers)]
         self.counts = self.counts or [one for one in found.counts if one in ALWAYS]
 
-    def line(self, one: int) -> Line:
+    def line(self, one: int) -> SettingRow:
         """A setting as it is shown."""
         found, than = self.found, self.found.instead_of(one)
-        return Line(
+        return SettingRow(
             number=one,
             name=self.names[one],
             called=self._called(one),
             cells=tuple(_cell(count, count.value(found.row(one))) for count in self.counts),
             ranges=tuple(self._range(one, count) for count in self.counts),
             gives_up=self._gives_up(one),
-            command=command(self.trials.asked, self.trials.settings[one], found.seed_of(one)),
+            command=format_run_command(
+                self.trials.asked, self.trials.settings[one], found.seed_of(one)
+            ),
             runs=len(self.trials.rows[one]),
             than="" if than == one else self.names[than],
         )
 
-    def _range(self, one: int, count: Count) -> str:
+    def _range(self, one: int, count: Criterion) -> str:
         found = self.trials.summary(one, count.column)
         if found.low is None or found.high is None:
             return ""
@@ -161,7 +177,7 @@ class _Table:
         """What another one has, and this one has not."""
         row, lacks = self.found.row(one), self.found.lacks(one, self.found.left)
         said = [count.gives_up(count.value(row) or 0.0, row) for count in lacks]
-        return listed([*dict.fromkeys(filter(None, said))]) if any(said) else ""
+        return join_names([*dict.fromkeys(filter(None, said))]) if any(said) else ""
 
     def _called(self, one: int) -> str:
         """`QUORUM` for `QUORUM / QUORUM`; a value that says little by itself with its setting."""
@@ -171,8 +187,8 @@ class _Table:
         if len(words) != len(heads) or heads in (["database"], ["cluster"]):
             return self.names[one]
         own, *others = [" ".join(pair) for pair in zip(heads, words)]
-        return f"{own} with {listed(others)}" if others else own
+        return f"{own} with {join_names(others)}" if others else own
 
 
-def _cell(count: Count, value: float | None) -> str:
+def _cell(count: Criterion, value: float | None) -> str:
     return DASH if value is None else count.show(value)

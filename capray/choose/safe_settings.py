@@ -11,9 +11,9 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
 
-from capray.choose.question import Setting
+from capray.choose.question import Candidate
 from capray.errors import duration_us
-from capray.theme import took
+from capray.theme import format_duration
 
 Values = Mapping[str, str]  # of a setting, as they are typed
 Said = Callable[[str, Values], str]  # of one value among them; "": another's words cover it
@@ -24,7 +24,7 @@ def _time(value: str) -> int:
 
 
 def _wait(value: str, _: Values) -> str:
-    return f"wait {took(_time(value))} for a silent leader"
+    return f"wait {format_duration(_time(value))} for a silent leader"
 
 
 def _either(true: str, false: str) -> Said:
@@ -46,7 +46,7 @@ def _heard(value: str, values: Values) -> str:
     if value == "0":
         return "let the leader write alone"
     lag = values.get("min_replicas_max_lag")
-    within = f" within {took(_time(lag))}" if lag else ""
+    within = f" within {format_duration(_time(lag))}" if lag else ""
     return f"refuse writes unless {_copies(value)} answered{within}"
 
 
@@ -57,13 +57,15 @@ def _levels(value: str, values: Values) -> str:
 
 def _ticks(value: str, values: Values) -> str:
     if "sync_limit" not in values:
-        return f"let a tick take {took(_time(value))}"
+        return f"let a tick take {format_duration(_time(value))}"
     return _wait(str(_time(value) * int(values["sync_limit"])), values)
 
 
 def _attempts(value: str, values: Values) -> str:
     pause = values.get("reconnect_interval")
-    return f"try a silent leader {value} times" + (f", {took(_time(pause))} apart" if pause else "")
+    return f"try a silent leader {value} times" + (
+        f", {format_duration(_time(pause))} apart" if pause else ""
+    )
 
 
 STANDBY = _either("confirm only what a standby has", "confirm before a standby has it")
@@ -85,7 +87,7 @@ ADVICE: dict[str, Said] = {
         for_update="lock rows as they are read",
     ),
     "idle_in_transaction_session_timeout": lambda value, _: (
-        f"end a silent transaction after {took(_time(value))}"
+        f"end a silent transaction after {format_duration(_time(value))}"
         if _time(value)
         else "let a silent transaction be"
     ),
@@ -111,7 +113,7 @@ ADVICE: dict[str, Said] = {
     "catch_up_timeout": lambda value, _: (
         "let a new leader wait for all members' word"
         if value == "none"
-        else f"let a new leader wait {took(_time(value))} for newer writes"
+        else f"let a new leader wait {format_duration(_time(value))} for newer writes"
     ),
     "r": lambda value, _: f"read {_copies(value)}",
     "sloppy_quorum": _either("let others stand in for a silent copy", "let nobody stand in"),
@@ -127,7 +129,7 @@ WITH = {
 }
 
 
-def advice(values: Values, names: Sequence[str]) -> str:
+def phrase_advice(values: Values, names: Sequence[str]) -> str:
     """`wait 5 s for a silent leader, and let the leader write alone`: of these `names`."""
     leading = [WITH[name] if WITH.get(name) in values else name for name in names]
     said = [
@@ -179,16 +181,16 @@ SAFETY: dict[str, Callable[[str], float]] = {  # more is safer
 }
 
 
-def is_safer(one: Setting, other: Setting) -> bool:
+def is_safer(one: Candidate, other: Candidate) -> bool:
     """Whether the first is the safer one in some of its values, and the less safe in none."""
     both = [name for name in one.moved if name in other.moved and name in SAFETY]
     steps = [(SAFETY[name](one.moved[name]), SAFETY[name](other.moved[name])) for name in both]
     return all(ours >= theirs for ours, theirs in steps) and any(a > b for a, b in steps)
 
 
-def safest_first(settings: Sequence[Setting]) -> list[Setting]:
+def safest_first(settings: Sequence[Candidate]) -> list[Candidate]:
     """The same in their order, but none before one that is safer."""
-    ordered: list[Setting] = []
+    ordered: list[Candidate] = []
     for one in settings:
         less_safe = (at for at, other in enumerate(ordered) if is_safer(one, other))
         ordered.insert(next(less_safe, len(ordered)), one)

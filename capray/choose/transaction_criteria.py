@@ -9,8 +9,8 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 
-from capray.choose.criteria import ANSWERED, LOST, NO_WRITE, WRITE, Count, Row
-from capray.theme import percent, took
+from capray.choose.criteria import ANSWERED, LOST, NO_WRITE, WRITE, Criterion, Row
+from capray.theme import format_duration, percent
 
 STYLE = "transactions.style"
 USUAL = {
@@ -21,7 +21,7 @@ USUAL = {
 OF_THE_STORE = ("synchronous", "synchronous_mode")  # that move too
 
 
-def usual_with(
+def default_transaction_settings(
     raw: Mapping[str, Any], usual: Mapping[str, tuple[str, ...]]
 ) -> dict[str, tuple[str, ...]]:
     """A store's `usual` settings, where a scenario has transactions: of those that move only the
@@ -34,7 +34,7 @@ def usual_with(
     return {**{name: it for name, it in USUAL.items() if name != STYLE or is_open}, **own}
 
 
-def _harm(head: str, column: str, never: str, said: Callable[[str], str]) -> Count:
+def _harm(head: str, column: str, never: str, said: Callable[[str], str]) -> Criterion:
     """Something that had better not happen at all; `said` of how much of it."""
     top, _, bottom = head.partition("|")
     return LOST._replace(
@@ -48,8 +48,8 @@ def _harm(head: str, column: str, never: str, said: Callable[[str], str]) -> Cou
 WAIT = NO_WRITE._replace(
     head=("longest", "wait"),
     column="waited_for_locks_max_us",
-    gains=lambda us: f"lets nobody wait for a row longer than {took(us)}",
-    gives_up=lambda us, _: f"{took(us)} of waiting for a row",
+    gains=lambda us: f"lets nobody wait for a row longer than {format_duration(us)}",
+    gives_up=lambda us, _: f"{format_duration(us)} of waiting for a row",
 )
 AGAIN = ANSWERED._replace(
     head=("try", "again"),
@@ -71,14 +71,14 @@ COUNTS = (
 )
 
 
-def with_money(row: dict[str, Any]) -> dict[str, Any]:
+def add_money_wrong_column(row: dict[str, Any]) -> dict[str, Any]:
     """A trial's row, with by how much its sum is wrong either way."""
     if row.get("money_created") is None:
         return row
     return {**row, "money_wrong": row["money_created"] + row["money_lost"]}
 
 
-def money_counts(rows: Sequence[Row]) -> tuple[Count, ...]:
+def select_transaction_criteria(rows: Sequence[Row]) -> tuple[Criterion, ...]:
     """The counts that say something of these trials; none where they have no transactions."""
     some = [row for row in rows if "aborted" in row]
     return tuple(one for one in COUNTS if any(one.value(row) is not None for row in some))

@@ -15,56 +15,60 @@ from functools import cached_property
 from itertools import combinations
 from typing import Any
 
-from capray.choose.criteria import MACHINES, Count, Row, counts_of
+from capray.choose.criteria import MACHINES, Criterion, Row, select_criteria
 from capray.choose.elimination_race import Standing, race
-from capray.choose.question import Question, Setting, command
+from capray.choose.question import Candidate, TuningQuestion, format_run_command
 from capray.choose.safe_settings import safest_first
-from capray.choose.transaction_criteria import money_counts, with_money
-from capray.choose.yearly_cost import with_year
+from capray.choose.transaction_criteria import add_money_wrong_column, select_transaction_criteria
+from capray.choose.yearly_cost import add_yearly_cost
 from capray.engines.engine import Engine
-from capray.engines.trial_jobs import Ending, Job, attempt, tune
-from capray.errors import Failed, Failure
+from capray.engines.trial_jobs import Ending, Job, attempt_trial, relax_gc
+from capray.errors import TrialFailure, TrialsFailed
 from capray.measures.measure import measure
 from capray.record.record import Record
 from capray.scenario.scenario import Scenario
-from capray.sweep.compare import worse
+from capray.sweep.compare import is_regression
 from capray.sweep.stats import Summary, summarize
 
 # trials done, of how many so far, messages, the newest row
 Progress = Callable[[int, int, int, dict[str, Any] | None], None]
 
 
-def measured(scenario: Scenario, record: Record) -> dict[str, Any]:
+def measure_candidate_trial(scenario: Scenario, record: Record) -> dict[str, Any]:
     """A trial's row: its measures, as `capray run` has them, and how many copies a key has."""
-    return {**with_money(measure(record)), "copies": len(scenario.placement("k0"))}
+    return {**add_money_wrong_column(measure(record)), "copies": len(scenario.placement("k0"))}
 
 
 def _begin() -> None:
     """In a process for trials: an interrupt is its parent's to answer."""
     signal.signal(signal.SIGINT, signal.SIG_IGN)
-    tune()
+    relax_gc()
 
 
-def spread(jobs: Sequence[Job]) -> Iterator[Ending]:
+def run_in_process_pool(jobs: Sequence[Job]) -> Iterator[Ending]:
     """Run trials on all processors of this machine. Ray takes longer to start than these take to a
     first ranking."""
     workers = min(len(jobs), os.cpu_count() or 1)
     with ProcessPoolExecutor(workers, initializer=_begin) as pool:
-        running = {pool.submit(attempt, *job[1:], measured): job[0] for job in jobs}
+        running = {
+            pool.submit(attempt_trial, *job[1:], measure_candidate_trial): job[0] for job in jobs
+        }
         try:
             for ended in as_completed(running):
                 yield running[ended], ended.result(), 0
         except BrokenProcessPool:
-            raise Failed("a process that ran trials died (killed, or out of memory?)") from None
+            raise TrialsFailed(
+                "a process that ran trials died (killed, or out of memory?)"
+            ) from None
         finally:
             pool.shutdown(cancel_futures=True)
 
 
-class Trials:
+class CandidateTrials:
     """The settings of a question with all that was run of them; `rows`: by setting and seed.
     Of settings that do the same the one before the others stays, so the safer ones come first."""
 
-    def __init__(self, asked: Question, settings: Sequence[Setting]) -> None:
+    def __init__(self, asked: TuningQuestion, settings: Sequence[Candidate]) -> None:
         self.asked, self.settings = asked, safest_first(settings)
         self.several = len({id(one.asked) for one in settings}) > 1  # clusters
         self.rows: dict[int, dict[int, Row]] = {number: {} for number in range(len(settings))}
@@ -74,7 +78,7 @@ class Trials:
         self, engine: Engine, progress: Progress, told: Callable[[Standing], None]
     ) -> Standing:
         """Run them until the order is certain, or the runs are used up; `told` hears of each look.
-        Raises Failed where a trial fails by itself."""
+        Raises TrialsFailed where a trial fails by itself."""
 
         def run(wanted: Sequence[tuple[int, int]]) -> None:
             self._run(engine, wanted, progress)
@@ -96,30 +100,35 @@ class Trials:
         total = done + len(jobs)
         progress(done, total, self.messages, None)
         local = engine.where.engine == "local"
-        for number, outcome, _ in spread(jobs) if local else engine.run(jobs, measured):
+        for number, outcome, _ in (
+            run_in_process_pool(jobs) if local else engine.run(jobs, measure_candidate_trial)
+        ):
             setting, seed = wanted[number]
-            if isinstance(outcome, Failure):
-                typed = command(self.asked, self.settings[setting], seed)
-                raise Failed(f"a trial failed, {outcome.reason}: {typed}")
+            if isinstance(outcome, TrialFailure):
+                typed = format_run_command(self.asked, self.settings[setting], seed)
+                raise TrialsFailed(f"a trial failed, {outcome.reason}: {typed}")
             if self.several:
                 outcome = {**outcome, MACHINES.column: self.settings[setting].scenario.nodes}
-            self.rows[setting][seed] = with_year(outcome, self.asked.fears)
+            self.rows[setting][seed] = add_yearly_cost(outcome, self.asked.fears)
             self.messages += outcome["messages"]
             done += 1
             progress(done, total, self.messages, outcome)
 
     @cached_property
-    def counts(self) -> tuple[Count, ...]:
+    def counts(self) -> tuple[Criterion, ...]:
         """On which settings are compared; known after the first look."""
         rows = [row for own in self.rows.values() for row in own.values()]
-        return money_counts(rows) or counts_of(rows)
+        return select_transaction_criteria(rows) or select_criteria(rows)
 
     @property
-    def all_counts(self) -> tuple[Count, ...]:
+    def all_counts(self) -> tuple[Criterion, ...]:
         """The same, and what somebody wishes for, of which every difference counts."""
         wishes = [
             self.counts[0]._replace(
-                column=wish.measure, better=-1 if worse(wish.measure, 1) else 1, slack=0, part=0
+                column=wish.measure,
+                better=-1 if is_regression(wish.measure, 1) else 1,
+                slack=0,
+                part=0,
             )
             for wish in self.asked.wishes
         ]

@@ -12,22 +12,24 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from capray.choose.criteria import A_YEAR, WEIGHED, Row
-from capray.choose.fault_profiles import Fear
-from capray.errors import wrong
+from capray.choose.fault_profiles import FaultProfile
+from capray.errors import invalid_value
 
 
-def refuse_some(fears: Sequence[Fear]) -> None:
+def validate_frequencies(fears: Sequence[FaultProfile]) -> None:
     """Raise InputError where only some say how often they come, or one that is always there."""
     often = [fear for fear in fears if fear.a_year]
     always = next((fear for fear in often if fear.name == "slow-disk"), None)
     if always is not None:
-        raise wrong("fear", always.name, "no frequency: disks stall now and then all the time")
+        raise invalid_value(
+            "fear", always.name, "no frequency: disks stall now and then all the time"
+        )
     if 0 < len(often) < len(fears):
         silent = next(fear.name for fear in fears if not fear.a_year)
-        raise wrong("fear", silent, f"how often it comes too: {silent}/month")
+        raise invalid_value("fear", silent, f"how often it comes too: {silent}/month")
 
 
-def with_year(row: Row, fears: Sequence[Fear]) -> Row:
+def add_yearly_cost(row: Row, fears: Sequence[FaultProfile]) -> Row:
     """The row with its time without an answer in a year, and the share that was answered, and right,
     each trouble weighed by the time that it takes in a year."""
     if not fears or not all(fear.a_year for fear in fears):

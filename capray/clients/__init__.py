@@ -9,8 +9,8 @@ from __future__ import annotations
 from functools import lru_cache
 
 from capray.clients.base import Library
-from capray.errors import wrong
-from capray.replica.user_modules import import_own
+from capray.errors import invalid_value
+from capray.replica.user_modules import import_user_module
 
 LIBRARIES = {
     "balancer": "capray.clients.balancer:Balancer",
@@ -38,7 +38,7 @@ OWN = {
 }
 
 
-def own_library(policy: str) -> str:
+def default_library(policy: str) -> str:
     """The name of the library that users of a store have."""
     return OWN.get(policy, "balancer")
 
@@ -49,8 +49,8 @@ def load_library(name: str) -> type[Library]:
     module, _, attribute = LIBRARIES.get(name, name).partition(":")
     if not attribute:
         accepts = f"one of {', '.join(LIBRARIES)}, or package.module:Class of your own"
-        raise wrong("clients.library", name, accepts)
-    library = getattr(import_own("clients.library", name, module), attribute, None)
+        raise invalid_value("clients.library", name, accepts)
+    library = getattr(import_user_module("clients.library", name, module), attribute, None)
     if not (isinstance(library, type) and issubclass(library, Library)):
-        raise wrong("clients.library", name, "a subclass of capray.clients.base.Library")
+        raise invalid_value("clients.library", name, "a subclass of capray.clients.base.Library")
     return library

@@ -9,7 +9,7 @@ from __future__ import annotations
 from typing import Any
 
 from capray.clients.base import Library
-from capray.policies.mongodb.connections import Lines
+from capray.policies.mongodb.connections import PeerConnections
 from capray.policies.mongodb.driver import Driver
 from capray.policies.mongodb.settings import ClientSettings
 from capray.replica.messages import Request
@@ -27,7 +27,7 @@ class MongoClient(Library):
 
     def __init__(self, *given: Any) -> None:
         super().__init__(*given)
-        self.lines = Lines(self)
+        self.lines = PeerConnections(self)
         self.driver = Driver(self, self.lines, self.settings, self.tell)
         self.driver.asks = self.asked.__setitem__
 

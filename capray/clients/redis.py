@@ -29,7 +29,7 @@ OVERDUE = "timeout reading from socket"
 NO_PRIMARY = "no master found: no Sentinel that answers has one that is up"
 
 
-class Patience(NamedTuple):
+class SentinelRetrySchedule(NamedTuple):
     """How a version asks a Sentinel: redis/client.py, Redis.__init__, and redis/_defaults.py."""
 
     repeats: int  # after a first failure
@@ -46,10 +46,10 @@ class Patience(NamedTuple):
 
 
 PATIENCE = {
-    "5": Patience(0, 0, 0, 0),
-    "6": Patience(3, 1_000_000, 10_000_000, 0),
-    "7": Patience(3, 1_000_000, 10_000_000, 0),
-    "8": Patience(10, 10_000, 1_000_000, 5_000_000),
+    "5": SentinelRetrySchedule(0, 0, 0, 0),
+    "6": SentinelRetrySchedule(3, 1_000_000, 10_000_000, 0),
+    "7": SentinelRetrySchedule(3, 1_000_000, 10_000_000, 0),
+    "8": SentinelRetrySchedule(10, 10_000, 1_000_000, 5_000_000),
 }
 
 

@@ -18,12 +18,12 @@ from capray.replica.membership import Change
 from capray.replica.messages import Request
 from capray.replica.replica import REPLY, SEND, Replica
 from capray.replica.status_text import Doing
-from capray.replica.validation import tell_of_connection
+from capray.replica.validation import call_connection_handler
 
 FIRST_CALL = 1 << 40  # requests of other machines are numbered from here, the node's own below
 
 
-class Served(Replica):
+class RemoteCallAdapter(Replica):
     """A policy's replica, with calls handed to it and its replies sent back."""
 
     def __init__(self, replica: Replica) -> None:
@@ -86,12 +86,12 @@ class Served(Replica):
 
     def on_connected(self, peer: int, name: str = "") -> None:
         if peer < self.nodes or name:
-            tell_of_connection(self._awake().on_connected, peer, name)
+            call_connection_handler(self._awake().on_connected, peer, name)
             self._send_answers()
 
     def on_disconnected(self, peer: int, name: str = "") -> None:
         if peer < self.nodes or name:
-            tell_of_connection(self._awake().on_disconnected, peer, name)
+            call_connection_handler(self._awake().on_disconnected, peer, name)
         else:
             self.calls = {taken: call for taken, call in self.calls.items() if call[0] != peer}
             self._awake().on_hang_up(peer)

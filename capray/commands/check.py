@@ -32,30 +32,34 @@ from capray.checkers.check import (
     are_transactions,
     initial_for,
     level_for,
-    refuse_level,
+    validate_consistency_level,
 )
 from capray.checkers.consistency_levels import Ladder
-from capray.checkers.diagnose_history import excuses, without_nil
+from capray.checkers.diagnose_history import suggest_history_fixes, without_nil
 from capray.checkers.linearizability.check import DEFAULT_BUDGET
 from capray.checkers.linearizability.evidence import explain
 from capray.checkers.specs.base import Call, Model
 from capray.checkers.specs.builtin import model_named
 from capray.checkers.specs.infer import infer_model
-from capray.checkers.specs.update_results import passed_over, telling, understood
+from capray.checkers.specs.update_results import (
+    interpret_update_results,
+    model_with_totals,
+    updates_with_ignored_results,
+)
 from capray.checkers.transactions import isolation
 from capray.checkers.transactions.micro_ops import BadStep
 from capray.checkers.value_equality import canonical
 from capray.checkers.verdict import Evidence, Verdict
-from capray.commands.terminal.check_output import as_json, formal, print_answer
-from capray.errors import InputError, wrong
-from capray.record.history import HistoryFile, read_file, read_together
+from capray.commands.terminal.check_output import as_json, format_proof, print_answer
+from capray.errors import InputError, invalid_value
+from capray.record.history import HistoryFile, read_file, read_merged_history
 from capray.record.importers.column_roles import parse_columns
-from capray.record.importers.operation_aliases import in_words_of, usual_words
+from capray.record.importers.operation_aliases import normalize_operation_names, rename_for_model
 from capray.record.memory_guard import IN_PARTS
 from capray.record.record import Operation
-from capray.report.prose.isolation_violation import tell_transactions
-from capray.report.prose.log_violation import tell_log
-from capray.report.prose.violation import Told, tell
+from capray.report.prose.isolation_violation import narrate_isolation_violation
+from capray.report.prose.log_violation import narrate_log_violation
+from capray.report.prose.violation import NarratedRequest, narrate_violation
 from capray.text_files import read_text
 
 # states for each question that is asked of an invalid history, beside the verdict
@@ -69,7 +73,7 @@ _BLIND = frozenset(
 )
 
 
-class Checked(msgspec.Struct, kw_only=True):
+class CheckReport(msgspec.Struct, kw_only=True):
     """One history's answer. `verdict` is the status; `sources` says where model and initial value
     came from; `valid_if` has what would make an invalid history valid, a line each;
     `anomalies`: of transactions, how many of each."""
@@ -93,7 +97,7 @@ class Checked(msgspec.Struct, kw_only=True):
     anomalies: dict[str, int] | None = None
 
 
-class Request(msgspec.Struct, kw_only=True, frozen=True):
+class CheckOptions(msgspec.Struct, kw_only=True, frozen=True):
     """How histories are to be judged. `initial` is JSON (a word that is not JSON is a string);
     `columns` what a table calls our fields."""
 
@@ -136,7 +140,7 @@ def check(
     out, err = out or sys.stdout, err or sys.stderr
     try:
         _accepted(consistency, budget, model)
-        request = Request(
+        request = CheckOptions(
             model=model,
             initial=initial,
             consistency=consistency,
@@ -156,23 +160,23 @@ def check(
 
 def _check_each(
     groups: Sequence[Sequence[str | Path]],
-    request: Request,
+    request: CheckOptions,
     json: bool,
     figure: str | None,
     streams: tuple[TextIO, TextIO],
 ) -> dict[str, int]:
     """Print each history's answer; `figure` is drawn of the first that is invalid. Returns how many
     got which answer."""
-    (out, err), logs = streams, Logs()
+    (out, err), logs = streams, SplitHistoryDetector()
     beside, wants_figure = err if json else out, figure is not None
     counts = {"valid": 0, "invalid": 0, "unknown": 0, "refused": 0}
     for group in groups:
         name = " ".join(map(str, group))
         try:
             history = _read(group, request)
-            checked, ops = judge(name, history, request)
+            checked, ops = check_loaded_history(name, history, request)
             told = None if json and figure is None else _told(checked, ops, history, request)
-            proof = formal(checked, ops, history.names) if request.proof else ""
+            proof = format_proof(checked, ops, history.names) if request.proof else ""
         except Exception as error:  # noqa: BLE001 (a model of one's own may raise anything)
             counts["refused"] += 1
             print(_refusal(name, error), file=err)
@@ -186,9 +190,11 @@ def _check_each(
         if checked.anomalies is None:
             logs.take(name, ops, checked.evidence)
         if figure is not None and told is not None:
-            from capray.report.figures.violation import write_told
+            from capray.report.figures.violation import write_violation_figure
 
-            write_told(told, " ".join(Path(one).name for one in group), len(ops), Path(figure))
+            write_violation_figure(
+                told, " ".join(Path(one).name for one in group), len(ops), Path(figure)
+            )
             kind = "Picture" if Path(figure).suffix.lower() in _PICTURES else "Page"
             print(f"{kind}: {figure}", file=beside)
             figure = None
@@ -199,24 +205,26 @@ def _check_each(
     return counts
 
 
-def _read(files: Sequence[str | Path], request: Request) -> HistoryFile:
+def _read(files: Sequence[str | Path], request: CheckOptions) -> HistoryFile:
     if len(files) == 1:
         return read_file(files[0], request.columns)
-    return read_together(files, request.columns)
+    return read_merged_history(files, request.columns)
 
 
 def _told(
-    checked: Checked, ops: Sequence[Operation], history: HistoryFile, request: Request
-) -> Told | None:
+    checked: CheckReport, ops: Sequence[Operation], history: HistoryFile, request: CheckOptions
+) -> NarratedRequest | None:
     """Why a history is invalid, in words; None for others, and where there is no evidence."""
     found = checked.evidence
     if found is None or not (found.operations or found.offending):
         return None
     if checked.anomalies is not None:
-        return tell_transactions(ops, found, checked.strongest or "", history.names, history.timed)
+        return narrate_isolation_violation(
+            ops, found, checked.strongest or "", history.names, history.timed
+        )
     model = model_named(checked.model) if request.model is None else model_named(request.model)
     if model.name == "log":
-        return tell_log(ops, history.names, history.timed)
+        return narrate_log_violation(ops, history.names, history.timed)
     by_time = checked.consistency in ("linearizable", LADDER)
 
     def is_valid(some: Sequence[Operation]) -> bool:
@@ -225,7 +233,9 @@ def _told(
 
     words = checked.model if by_time else ""
     start, is_known = checked.initial, checked.sources["initial"] != "inferred"
-    return tell(ops, found, words, start, is_valid, history.names, history.timed, is_known)
+    return narrate_violation(
+        ops, found, words, start, is_valid, history.names, history.timed, is_known
+    )
 
 
 def _refusal(file: str | Path, error: Exception) -> str:
@@ -245,10 +255,10 @@ def check_file(
     budget: int = DEFAULT_BUDGET,
     witness: bool = False,
     nil_unknown: bool = False,
-) -> tuple[Checked, list[Operation]]:
+) -> tuple[CheckReport, list[Operation]]:
     """One file's answer, with evidence where it is invalid, and its operations.  Raises
     InputError."""
-    request = Request(
+    request = CheckOptions(
         model=model,
         initial=initial,
         consistency=consistency,
@@ -256,10 +266,12 @@ def check_file(
         witness=witness,
         nil_unknown=nil_unknown,
     )
-    return judge(str(file), read_file(file), request)
+    return check_loaded_history(str(file), read_file(file), request)
 
 
-def judge(file: str, history: HistoryFile, request: Request) -> tuple[Checked, list[Operation]]:
+def check_loaded_history(
+    file: str, history: HistoryFile, request: CheckOptions
+) -> tuple[CheckReport, list[Operation]]:
     """The answer to one history, with evidence where it is invalid, and its operations as they were
     judged.  Raises InputError."""
     ops, consistency = history.operations, request.consistency
@@ -268,12 +280,12 @@ def judge(file: str, history: HistoryFile, request: Request) -> tuple[Checked, l
     if are_transactions(ops, request.model, consistency):
         return _judge_transactions(file, history, request), ops
     chosen, start, sources = _choose(file, ops, request)
-    history = history._replace(operations=in_words_of(ops, chosen.functions))
+    history = history._replace(operations=rename_for_model(ops, chosen.functions))
     ops = history.operations
     _refuse_strangers(file, history, chosen)
     ops = without_nil(ops) if request.nil_unknown else ops
-    passed = passed_over(ops, chosen)
-    ops, model = understood(ops, chosen), telling(ops, chosen, start)
+    passed = updates_with_ignored_results(ops, chosen)
+    ops, model = interpret_update_results(ops, chosen), model_with_totals(ops, chosen, start)
     order = [op.ts for op in ops] if request.witness else None
     answer, elapsed = _timed(lambda: _ask(ops, model, start, consistency, request.budget, order))
     verdict = _summary(answer) if isinstance(answer, Ladder) else answer
@@ -282,7 +294,7 @@ def judge(file: str, history: HistoryFile, request: Request) -> tuple[Checked, l
     remark = _remark(ops, verdict, model, start, sources)
     if passed and model is chosen and verdict.status == "valid" and not remark:
         remark = f"what {', '.join(passed)} answered was not looked at"
-    checked = Checked(
+    checked = CheckReport(
         file=file,
         verdict=verdict.status,
         consistency=ONE_LOG if model.name == "log" else consistency,
@@ -306,7 +318,7 @@ def judge(file: str, history: HistoryFile, request: Request) -> tuple[Checked, l
     return checked, ops
 
 
-def _judge_transactions(file: str, history: HistoryFile, request: Request) -> Checked:
+def _judge_transactions(file: str, history: HistoryFile, request: CheckOptions) -> CheckReport:
     """Raises InputError."""
     ops, level = history.operations, level_for(request.consistency)
     is_given = request.initial is not None
@@ -326,7 +338,7 @@ def _judge_transactions(file: str, history: HistoryFile, request: Request) -> Ch
             f"Nobody wrote these, so they were there at first: {held} (--initial says otherwise)"
         )
     levels = {one.consistency: one.status for one in found.levels}
-    return Checked(
+    return CheckReport(
         file=file,
         verdict=verdict.status,
         consistency=level,
@@ -349,7 +361,7 @@ def _judge_transactions(file: str, history: HistoryFile, request: Request) -> Ch
     )
 
 
-class Logs:
+class SplitHistoryDetector:
     """What each file wrote, and what its reads found that it did not write: they may be the logs of
     one run."""
 
@@ -432,7 +444,7 @@ def _excuses(
         return isinstance(answer, Verdict) and answer.status == "valid"
 
     key = verdict.evidence.key if verdict.evidence is not None else None
-    return excuses(ops, model, start, key, is_valid, asked == "linearizable")
+    return suggest_history_fixes(ops, model, start, key, is_valid, asked == "linearizable")
 
 
 def _cut_off(
@@ -449,9 +461,9 @@ def _cut_off(
 
 
 def _accepted(consistency: str, budget: int, model: str | None) -> None:
-    refuse_level(consistency, CONSISTENCIES)
+    validate_consistency_level(consistency, CONSISTENCIES)
     if budget < 1:
-        raise wrong("budget", budget, "a number of states, at least 1")
+        raise invalid_value("budget", budget, "a number of states, at least 1")
     if model is not None and model not in TRANSACTION_MODELS:
         model_named(model)
 
@@ -459,7 +471,9 @@ def _accepted(consistency: str, budget: int, model: str | None) -> None:
 # ---- model and initial value ---------------------------------------------------------------------
 
 
-def _choose(file: str, ops: list[Operation], request: Request) -> tuple[Model, Any, dict[str, str]]:
+def _choose(
+    file: str, ops: list[Operation], request: CheckOptions
+) -> tuple[Model, Any, dict[str, str]]:
     """Given, else from index.json beside the file, else inferred."""
     model, initial = request.model, request.initial
     listed = _listed(Path(file)) if model is None or initial is None else {}
@@ -468,7 +482,7 @@ def _choose(file: str, ops: list[Operation], request: Request) -> tuple[Model, A
     elif isinstance(listed.get("model"), str):
         chosen, source = model_named(listed["model"]), "index.json"
     else:
-        chosen, source = model_named(infer_model(usual_words(ops), file)), "inferred"
+        chosen, source = model_named(infer_model(normalize_operation_names(ops), file)), "inferred"
     if initial is not None:
         return chosen, _parsed(initial), {"model": source, "initial": "given"}
     if "initial" in listed:

@@ -17,17 +17,17 @@ from typer import Argument, Option
 
 from capray.atomic_write import replace_file
 from capray.commands.support import options
-from capray.commands.terminal.wrap_and_progress import columns, wrapped
-from capray.errors import wrong
+from capray.commands.terminal.wrap_and_progress import columns, wrap_line
+from capray.errors import invalid_value
 
 if TYPE_CHECKING:
     from rich.text import Text
 
     from capray.choose.elimination_race import Standing
-    from capray.choose.question import Question
-    from capray.choose.recommendation import Answer, Line
-    from capray.choose.trials import Trials
-    from capray.engines.engine import Engine, Where
+    from capray.choose.question import TuningQuestion
+    from capray.choose.recommendation import Recommendation, SettingRow
+    from capray.choose.trials import CandidateTrials
+    from capray.engines.engine import Engine, EngineConfig
 
 WIDTH = 78
 PAGE = "choose.html"
@@ -80,35 +80,36 @@ def choose(
     json_: options.Json = False,
 ) -> None:
     """Find out which settings suit a cluster, and what each gives up."""
-    from capray.engines.engine import Where
+    from capray.engines.engine import EngineConfig
 
     if out is not None and out.exists() and not out.is_dir():
-        raise wrong("out", str(out), "a folder")
-    where = Where(engine=engine, address=address)
+        raise invalid_value("out", str(out), "a folder")
+    where = EngineConfig(engine=engine, address=address)
     where.validate()
     cluster = {"nodes": nodes, "link": link, "disk": disk, "rate": rate}
     own = {"fear": fear, "require": require, "move": move}
-    find_out(question_of(asked, cluster, set_, own, seed), where, out, all_, json_)
+    run_and_print_choice(question_of(asked, cluster, set_, own, seed), where, out, all_, json_)
 
 
-def find_out(
-    question: Question, where: Where, out: Path | None, every: bool, as_json: bool
+def run_and_print_choice(
+    question: TuningQuestion, where: EngineConfig, out: Path | None, every: bool, as_json: bool
 ) -> None:
     """Run the settings, and print what came of it."""
-    from capray.choose.jitter import jitter_us, what_changes, with_jitter
-    from capray.choose.question import with_usual
+    from capray.choose.jitter import describe_jitter_effect, jitter_us, with_jitter
+    from capray.choose.question import fill_question_defaults
     from capray.choose.ranking import Findings
-    from capray.choose.recommendation import answer_of
+    from capray.choose.recommendation import build_recommendation
     from capray.engines.engine import Engine
 
-    question, jitter = with_usual(question), ""
+    question, jitter = fill_question_defaults(question), ""
     with Engine(where, "choose") as opened:
         trials, standing = _raced(question, opened)
         if mean_us := jitter_us(trials.settings):
             rough = _raced(with_jitter(question, mean_us), opened, "with jitter, ")
-            jitter = what_changes(Findings(trials, standing), Findings(*rough), mean_us)
+            jitter = describe_jitter_effect(Findings(trials, standing), Findings(*rough), mean_us)
     answer, whole = (
-        answer_of(trials, standing, also)._replace(jitter=jitter) for also in (False, True)
+        build_recommendation(trials, standing, also)._replace(jitter=jitter)
+        for also in (False, True)
     )
     page = None if out is None else _write_page(answer, whole, trials, out)
     if as_json:
@@ -124,7 +125,7 @@ def question_of(
     settings: Sequence[str],
     own: dict[str, list[str]],
     seed: int,
-) -> Question:
+) -> TuningQuestion:
     """The question of a command line: options stand above what the cluster's file says. Raises
     InputError."""
     files = list(dict.fromkeys(one for one in asked if one.endswith(".toml")))
@@ -135,7 +136,7 @@ def question_of(
     for other in beside:
         for name in ("fears", "wishes", "moves"):
             if getattr(other, name) != getattr(first, name):
-                raise wrong("choose", other.file, f"the same {name} as in {first.file}")
+                raise invalid_value("choose", other.file, f"the same {name} as in {first.file}")
     if len({Path(file).stem for file in files}) == len(files):
         first, *beside = (one._replace(file=Path(one.file).stem) for one in (first, *beside))
     return first._replace(beside=tuple(beside))
@@ -148,19 +149,19 @@ def _question(
     settings: Sequence[str],
     own: dict[str, list[str]],
     seed: int,
-) -> Question:
+) -> TuningQuestion:
     """The question of one cluster, with its file or without."""
-    from capray.choose.constraints import parse_wish
-    from capray.choose.fault_profiles import parse_fear
-    from capray.choose.question import Question, parse_moves
+    from capray.choose.constraints import parse_constraint
+    from capray.choose.fault_profiles import parse_fault_profile
+    from capray.choose.question import TuningQuestion, parse_settings_to_vary
     from capray.commands.support.trial_options import parse_settings
     from capray.scenario.toml_format import read_toml
-    from capray.scenario.transactions import with_settings
+    from capray.scenario.transactions import apply_setting_overrides
 
     raw = read_toml(file) if file else {}
     said = _said_in(raw.pop("choose", {}), own)
     if not stores and "policy" not in raw:
-        raise wrong(
+        raise invalid_value(
             "policy", "nothing", "a policy's name (see `capray policies`), or policy in the file"
         )
     given = {name: value for name, value in cluster.items() if value is not None}
@@ -172,12 +173,12 @@ def _question(
         raw["workload"] = {**raw.get("workload", {}), "rate": given.pop("rate")}
     pairs = parse_settings(list(settings))
     typed += [word for name, value in pairs.items() for word in ("--set", f"{name}={value}")]
-    return Question(
+    return TuningQuestion(
         stores=tuple(stores) or (raw["policy"],),
-        raw=with_settings({**raw, **given}, pairs),
-        fears=tuple(map(parse_fear, said["fear"])),
-        wishes=tuple(map(parse_wish, said["require"])),
-        moves=parse_moves(said["move"]),
+        raw=apply_setting_overrides({**raw, **given}, pairs),
+        fears=tuple(map(parse_fault_profile, said["fear"])),
+        wishes=tuple(map(parse_constraint, said["require"])),
+        moves=parse_settings_to_vary(said["move"]),
         typed=tuple(typed),
         seed=seed,
         file=file,
@@ -188,22 +189,24 @@ def _said_in(table: object, own: dict[str, list[str]]) -> dict[str, list[str]]:
     """What a file's [choose] says, where no option says it."""
     known = ", ".join(own)
     if not isinstance(table, dict) or not table.keys() <= own.keys():
-        raise wrong("choose", table, f"a table of {known}")
+        raise invalid_value("choose", table, f"a table of {known}")
     for name, values in table.items():
         if not isinstance(values, list) or not all(isinstance(one, str) for one in values):
-            raise wrong(
+            raise invalid_value(
                 f"choose.{name}", values, f'a list of texts, as --{name} takes them: ["..."]'
             )
     return {name: given or table.get(name, []) for name, given in own.items()}
 
 
 # ---- while it runs -------------------------------------------------------------------------------
-def _raced(question: Question, engine: Engine, what: str = "") -> tuple[Trials, Standing]:
+def _raced(
+    question: TuningQuestion, engine: Engine, what: str = ""
+) -> tuple[CandidateTrials, Standing]:
     """Run the settings of a question."""
-    from capray.choose.question import settings_of
-    from capray.choose.trials import Trials
+    from capray.choose.question import enumerate_candidates
+    from capray.choose.trials import CandidateTrials
 
-    trials, told = Trials(question, settings_of(question)), _Told(what)
+    trials, told = CandidateTrials(question, enumerate_candidates(question)), _Told(what)
     return trials, trials.race(engine, told.bar, lambda now: told.look(trials, now))
 
 
@@ -215,12 +218,12 @@ class _Told:
 
         self.bar, self.began, self.what = Progress(), time.monotonic(), what
 
-    def look(self, trials: Trials, standing: Standing) -> None:
+    def look(self, trials: CandidateTrials, standing: Standing) -> None:
         """All settings have had as many runs."""
-        from capray.choose.question import names_of
+        from capray.choose.question import name_candidates
 
         self.bar.close()
-        _, names = names_of([trials.settings[one] for one in standing.left], trials.settings)
+        _, names = name_candidates([trials.settings[one] for one in standing.left], trials.settings)
         runs = f"{standing.runs} run{'s' * (standing.runs > 1)} of each"
         first = f"{', '.join(names[:3])}{' ...' if len(names) > 3 else ''}"
         spent = time.monotonic() - self.began
@@ -228,13 +231,13 @@ class _Told:
 
 
 # ---- the answer ----------------------------------------------------------------------------------
-def print_answer(answer: Answer, page: Path | None = None) -> None:
+def print_answer(answer: Recommendation, page: Path | None = None) -> None:
     """Print the answer, a line with what it gives up for each setting, and what none can do."""
     from rich.console import Console
     from rich.text import Text
 
     from capray.choose.recommendation import DASH
-    from capray.theme import TERMINAL, encodes
+    from capray.theme import TERMINAL, can_encode
 
     console = Console(file=sys.stdout, highlight=False, soft_wrap=True, markup=False)
     bold, faint = TERMINAL["answer"], TERMINAL["faint"]
@@ -250,7 +253,7 @@ def print_answer(answer: Answer, page: Path | None = None) -> None:
         lines += [Text(), *_text(answer.jitter)]
     lines += [Text(), *_text(_foot(answer, page), faint)]
     for line in lines:
-        if not encodes(console.encoding, DASH):
+        if not can_encode(console.encoding, DASH):
             line.plain = line.plain.replace(DASH, "-")
         console.print(line)
 
@@ -259,10 +262,10 @@ def _text(said: str, style: str = "") -> list[Text]:
     """A paragraph as lines, also in a file; none of nothing."""
     from rich.text import Text
 
-    return [Text(line, style) for line in wrapped(said, min(WIDTH, columns())) if line]
+    return [Text(line, style) for line in wrap_line(said, min(WIDTH, columns())) if line]
 
 
-def _table(answer: Answer) -> list[Text]:
+def _table(answer: Recommendation) -> list[Text]:
     """The settings with their columns, what each gives up, and the run that shows it."""
     from rich.text import Text
 
@@ -279,7 +282,7 @@ def _table(answer: Answer) -> list[Text]:
     widths = [max(map(len, column)) + 3 - (every or columns() < WIDTH) for column in cells]
     longest = max(answer.named.split(" / "), key=len)
     wide = max(len(longest) + 2, *(len(line.name) for line in answer.lines))
-    named = wrapped(answer.named, wide)
+    named = wrap_line(answer.named, wide)
 
     def row(name: str, cells: Sequence[str], style: str = "") -> Text:
         said = "".join(f"{cell:>{width}}" for cell, width in zip(cells, widths))
@@ -296,12 +299,12 @@ def _table(answer: Answer) -> list[Text]:
     return out
 
 
-def _gives_up(line: Line) -> str:
+def _gives_up(line: SettingRow) -> str:
     said = [f"no better than {line.than}"] if line.than else []
     return "; ".join([*said, f"gives up {line.gives_up}"] if line.gives_up else said)
 
 
-def _foot(answer: Answer, page: Path | None) -> str:
+def _foot(answer: Recommendation, page: Path | None) -> str:
     runs = max(line.runs for line in answer.lines)
     typical = f", the most typical of {runs} runs" if runs > 1 else ""
     said = f"These are the numbers of seed {answer.seed}{typical}."
@@ -313,7 +316,7 @@ def _foot(answer: Answer, page: Path | None) -> str:
     return f"{said} {'Add --out DIR for a page.' if page is None else f'Open it: {page}'}"
 
 
-def _print_json(answer: Answer, trials: Trials) -> None:
+def _print_json(answer: Recommendation, trials: CandidateTrials) -> None:
     """A line for each setting, best first, then the answer in words."""
     for line in answer.lines:
         setting = trials.settings[line.number]
@@ -335,7 +338,9 @@ def _print_json(answer: Answer, trials: Trials) -> None:
     print(json.dumps(whole | more | lines))
 
 
-def _write_page(answer: Answer, whole: Answer, trials: Trials, out: Path) -> Path:
+def _write_page(
+    answer: Recommendation, whole: Recommendation, trials: CandidateTrials, out: Path
+) -> Path:
     from capray.choose.page import choice_page
 
     out.mkdir(parents=True, exist_ok=True)

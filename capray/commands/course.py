@@ -15,8 +15,8 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from capray.commands.terminal.wrap_and_progress import show_line
-from capray.errors import Failed, InputError, wrong
+from capray.commands.terminal.wrap_and_progress import show_progress_line
+from capray.errors import InputError, TrialsFailed, invalid_value
 
 if TYPE_CHECKING:
     from capray.browser.course.exercise import Exercise
@@ -49,11 +49,11 @@ def course(
             "grade: --grade and what was handed in go together: --grade ann.py bob.txt"
         )
     if out is not None and out.exists() and not out.is_dir():
-        raise wrong("out", str(out), "a folder")
-    carry_out(folder, new, out, handed_in or (), seed, schedules)
+        raise invalid_value("out", str(out), "a folder")
+    run_course_command(folder, new, out, handed_in or (), seed, schedules)
 
 
-def carry_out(
+def run_course_command(
     folder: Path,
     new: bool,
     out: Path | None,
@@ -84,7 +84,9 @@ def _begin(folder: Path) -> None:
     try:
         copytree(OURS, folder, ignore=ignore_patterns("__pycache__", "sample.py", "ruff.toml"))
     except OSError as error:
-        raise wrong("folder", str(folder), f"a new folder, for --new ({error.strerror})") from None
+        raise invalid_value(
+            "folder", str(folder), f"a new folder, for --new ({error.strerror})"
+        ) from None
     print(f"{folder} is new: it has capray's own exercises, to change or to copy", file=sys.stderr)
 
 
@@ -96,37 +98,39 @@ def _read(folder: Path) -> list[Exercise]:
 
     folders = folders_in(folder)
     if len({*map(name_of, folders)}) < len(folders):
-        raise wrong("folder", str(folder), "exercises whose names differ by more than a number")
+        raise invalid_value(
+            "folder", str(folder), "exercises whose names differ by more than a number"
+        )
     exercises = []
     for one in folders:
-        show_line(f"{one}: its answers are tried")
+        show_progress_line(f"{one}: its answers are tried")
         exercises.append(read_exercise(one, made))
     return exercises
 
 
 def _write_page(exercises: Sequence[Exercise], out: Path) -> Path:
     from capray.browser.packaging.engine_bundle import engine_files
-    from capray.browser.packaging.pinned_packages import NoEngine
-    from capray.browser.pages import own_page
+    from capray.browser.packaging.pinned_packages import EngineBuildError
+    from capray.browser.pages import render_editor_page
 
     try:
-        engine = engine_files(show_line)
-    except NoEngine as why:
-        raise Failed(f"the page needs capray's engine for browsers: {why}") from None
-    _write(out, {**engine, "index.html": own_page(exercises)})
+        engine = engine_files(show_progress_line)
+    except EngineBuildError as why:
+        raise TrialsFailed(f"the page needs capray's engine for browsers: {why}") from None
+    _write(out, {**engine, "index.html": render_editor_page(exercises)})
     return out / "index.html"
 
 
-def write_touchable(out: Path) -> bool:
+def write_interactive_pages(out: Path) -> bool:
     """Write the pages of a gallery that run in their reader's browser. Returns whether it could;
     where not, it says why."""
     from capray.browser.packaging.engine_bundle import engine_files
-    from capray.browser.packaging.pinned_packages import NoEngine
+    from capray.browser.packaging.pinned_packages import EngineBuildError
     from capray.browser.pages import gallery_pages
 
     try:
-        engine = engine_files(show_line)
-    except NoEngine as why:
+        engine = engine_files(show_progress_line)
+    except EngineBuildError as why:
         print(f"Films alone, without the engine to touch them: {why}", file=sys.stderr)
         return False
     _write(out, {**engine, **gallery_pages()})
@@ -134,20 +138,20 @@ def write_touchable(out: Path) -> bool:
 
 
 def _write(out: Path, files: Mapping[str, str | bytes]) -> None:
-    from capray.atomic_write import not_written, replace_file
+    from capray.atomic_write import make_write_error, replace_file
 
     try:
         out.mkdir(parents=True, exist_ok=True)
         for name, content in files.items():
             replace_file(out / name, content)
     except OSError as error:
-        raise not_written("out", error) from None
+        raise make_write_error("out", error) from None
 
 
 def _grade(
     exercises: Sequence[Exercise], given: Sequence[str], seed: int | None, schedules: int
 ) -> None:
-    """Print a line for each answer. Raises Failed where any has not passed."""
+    """Print a line for each answer. Raises TrialsFailed where any has not passed."""
     from secrets import randbelow
 
     from capray.browser.course.grading import grade
@@ -158,7 +162,7 @@ def _grade(
     names = [f"link {at}" if "://" in one else one for at, one in enumerate(given, 1)]
     failed = 0
     for name, (exercise, code) in zip(names, answers):
-        show_line(f"{name} is graded")
+        show_progress_line(f"{name} is graded")
         found = grade(exercise, code, seed, schedules)
         failed += bool(found.says)
         cells = [name.ljust(max(map(len, names))), "failed" if found.says else "passed"]
@@ -166,21 +170,23 @@ def _grade(
         line = "  ".join(cells).rstrip()
         print("".join(one if one.isprintable() else " " for one in line), flush=True)
     if failed:
-        raise Failed(f"{failed} of {len(given)} did not pass")
+        raise TrialsFailed(f"{failed} of {len(given)} did not pass")
 
 
 def _answer(exercises: Sequence[Exercise], given: str) -> tuple[Exercise, str]:
     """What was handed in, and for which exercise: the one that its link names, or whose class it
     has."""
-    from capray.browser.course.grading import handed_in
+    from capray.browser.course.grading import read_submission
 
-    code, name = handed_in(given)
+    code, name = read_submission(given)
     fitting = [one for one in exercises if one.name == name] if name else list(exercises)
     if len(fitting) > 1:
         fitting = [one for one in fitting if _last_class(one.code) == _last_class(code)]
     if len(fitting) != 1:
         names = ", ".join(one.name for one in exercises)
-        raise wrong("grade", given[:60], f"an answer to {names}; name the folder of its exercise")
+        raise invalid_value(
+            "grade", given[:60], f"an answer to {names}; name the folder of its exercise"
+        )
     return fitting[0], code
 
 

@@ -16,16 +16,16 @@ from pathlib import Path
 
 import msgspec
 
-from capray.commands.report import draw_study, keep_figures
+from capray.commands.report import draw_study, store_custom_figures
 from capray.commands.support.script_runner import main, parser, run, run_script
-from capray.errors import wrong
-from capray.studies.framework.answers import say
+from capray.errors import invalid_value
+from capray.studies.framework.answers import print_answers
 from capray.studies.framework.study import (
     STUDIES,
     Study,
-    mistakes_named,
     module_of,
-    read,
+    read_study_results,
+    report_user_errors,
     study_named,
 )
 from capray.sweep.grid import Sweep
@@ -59,9 +59,9 @@ def run_experiment(name: str, options: list[str]) -> None:
     with its own exit status."""
     if Path(name).is_file():
         sys.argv = [f"capray experiment {name}", *options]
-        start(name_of_file(Path(name)))
+        start(import_name_of_study(Path(name)))
     if "/" in name:
-        raise wrong("experiment", name, "a file that is there")
+        raise invalid_value("experiment", name, "a file that is there")
     if ":" in name:
         sys.argv = [f"capray experiment {name}", *options]
         start(name)
@@ -72,19 +72,23 @@ def run_experiment(name: str, options: list[str]) -> None:
     path = scripts().get(name)
     if path is None:
         known = sorted({*STUDIES, *scripts()})
-        raise wrong("experiment", name, "one of " + ", ".join(known) + ", or a file of your own")
+        raise invalid_value(
+            "experiment", name, "one of " + ", ".join(known) + ", or a file of your own"
+        )
     sys.argv = [str(path), *options]
     sys.path.insert(0, str(path.parent))  # as Python does for a script that is named on its line
     runpy.run_path(str(path), run_name="__main__")
 
 
-def name_of_file(path: Path) -> str:
+def import_name_of_study(path: Path) -> str:
     """What a study in a file is called: its module, found from now on. Raises InputError where that
     is another one's name."""
     sys.path.insert(0, str(path.resolve().parent))
     spec = find_spec(path.stem) if path.suffix == ".py" and "." not in path.stem else None
     if spec is None or spec.origin is None or not path.samefile(spec.origin):
-        raise wrong("experiment", str(path), "a file mine.py with a name that no other module has")
+        raise invalid_value(
+            "experiment", str(path), "a file mine.py with a name that no other module has"
+        )
     return f"{path.stem}:STUDY"
 
 
@@ -102,7 +106,7 @@ def parse_request(name: str, words: Sequence[str] | None = None) -> tuple[Study,
     given = options.parse_args(words)
     asked = given.seeds
     given.seeds = study.seeds[given.scale] if asked is None else asked
-    with mistakes_named(name):
+    with report_user_errors(name):
         sweep = study.sweep(given)
     if asked is None and given.scale == "default" and sweep.seeds != USUAL_SEEDS:
         given.seeds = sweep.seeds  # the study's own sweep says so
@@ -126,9 +130,9 @@ def run_study(name: str) -> None:
         run(sweep, given)
         return
     digest, rows, directory = run_script(sweep, given)
-    found = read(directory)
-    keep_figures(directory, **found.page.figures)
+    found = read_study_results(directory)
+    store_custom_figures(directory, **found.page.figures)
     page = draw_study(found, directory)
-    say(found.answers, study.columns, given.json)
+    print_answers(found.answers, study.columns, given.json)
     last = f"{len(rows)} trials, digest {digest}\nOpen it: {page}"
     print(last, file=sys.stderr if given.json else sys.stdout)

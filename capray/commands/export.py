@@ -11,11 +11,11 @@ from __future__ import annotations
 from collections.abc import Sequence
 from pathlib import Path
 
-from capray import atomic_write as files
-from capray.errors import InputError, duration_us, wrong
+from capray import atomic_write
+from capray.errors import InputError, duration_us, invalid_value
 from capray.record.history import write_history
 from capray.record.record import Record
-from capray.record.shiviz import shiviz
+from capray.record.shiviz import format_shiviz_log
 from capray.scenario.scenario import Scenario
 from capray.sweep.import_runs import FOLDER, record_of, runs_of
 from capray.sweep.replay import replay, scenario_of_row
@@ -32,16 +32,16 @@ def trace_window(text: str | None, scenario: Scenario) -> tuple[int, int]:
         return start, end
     parts = text.split(",")
     if len(parts) != 2:
-        raise wrong("trace", text, "FROM,TO such as 9.9s,11s")
+        raise invalid_value("trace", text, "FROM,TO such as 9.9s,11s")
     start, end = (duration_us(part.strip(), "trace") for part in parts)
     if start >= end:
-        raise wrong("trace", text, "a window that begins before it ends")
+        raise invalid_value("trace", text, "a window that begins before it ends")
     return start, end
 
 
 def write_file(path: Path, text: str) -> None:
     """A file, or an InputError in one line."""
-    files.write_file("file", path, text)
+    atomic_write.write_file("file", path, text)
 
 
 def save_history(path: Path, record: Record) -> None:
@@ -49,7 +49,7 @@ def save_history(path: Path, record: Record) -> None:
     try:
         write_history(path, record.history)
     except OSError as error:
-        raise files.not_written("history", error) from None
+        raise atomic_write.make_write_error("history", error) from None
 
 
 def export_trial(
@@ -64,7 +64,9 @@ def export_trial(
     manifest, row = results.manifest(), _row(results.ordered(), key)
     if manifest["kind"] == "recorded":
         if log is not None:
-            raise wrong("shiviz", str(log), "a simulated trial: a recorded run holds no messages")
+            raise invalid_value(
+                "shiviz", str(log), "a simulated trial: a recorded run holds no messages"
+            )
         place = {name: row[name] for name in ("label", "nodes", "duration", "seed")}
         runs = runs_of(manifest)
         run = next(one for one in runs if all(getattr(one, at) == place[at] for at in place))
@@ -73,7 +75,7 @@ def export_trial(
         traced = None if log is None else trace_window(window, scenario_of_row(manifest, row))
         record = replay(manifest, row, traced)
         if log is not None:
-            write_file(log, shiviz(record))
+            write_file(log, format_shiviz_log(record))
     if history is not None:
         save_history(history, record)
     return str(row["key"])
@@ -86,5 +88,5 @@ def _row(rows: Sequence[Row], key: str | None) -> Row:
     if found is None:
         some = ", ".join(repr(str(row["key"])) for row in rows[:MOST_KEYS])
         some += ", ..." * (len(rows) > MOST_KEYS)
-        raise wrong("trial", key or "", f"the key of one of the {len(rows)} trials: {some}")
+        raise invalid_value("trial", key or "", f"the key of one of the {len(rows)} trials: {some}")
     return found

@@ -17,12 +17,12 @@ from typing import TYPE_CHECKING, Annotated, NamedTuple
 import typer
 
 from capray.atomic_write import replace_file
-from capray.commands.course import write_touchable
-from capray.commands.terminal.wrap_and_progress import show_line
-from capray.errors import InputError, wrong
+from capray.commands.course import write_interactive_pages
+from capray.commands.terminal.wrap_and_progress import show_progress_line
+from capray.errors import InputError, invalid_value
 
 if TYPE_CHECKING:
-    from capray.play.site.gallery import Measured
+    from capray.play.site.gallery import HeadlineFigure
 
 AFTER_LESSON = {
     "report.html": "See it measured",
@@ -50,17 +50,17 @@ def gallery(
 ) -> None:
     """Write the lesson, all incidents as films, and what was measured as pages to share."""
     if out.exists() and not out.is_dir():
-        raise wrong("out", str(out), "a folder")
+        raise invalid_value("out", str(out), "a folder")
     if url and not url.startswith(("https://", "http://")):
-        raise wrong("url", url, "an address such as https://example.org/capray")
+        raise invalid_value("url", url, "an address such as https://example.org/capray")
     if results is not None and not (results / "manifest.json").exists():
-        raise wrong("results", str(results), "a results directory")
+        raise invalid_value("results", str(results), "a results directory")
     if url:
-        from capray.report.figures.files import EXTRA, can_picture
+        from capray.report.figures.files import EXTRA, has_kaleido
 
-        if not can_picture():
+        if not has_kaleido():
             raise InputError(f"url: the pictures that it leads to need {EXTRA}")
-    print(build(out, results, url, touch and write_touchable(out)))
+    print(build(out, results, url, touch and write_interactive_pages(out)))
 
 
 def build(out: Path, results: Path | None, url: str, touch: bool = False) -> Path:
@@ -68,10 +68,10 @@ def build(out: Path, results: Path | None, url: str, touch: bool = False) -> Pat
     first page."""
     from concurrent.futures import ProcessPoolExecutor
 
-    from capray.play.site import front_demo as clicks
+    from capray.play.site import front_demo
     from capray.play.site.gallery import index_page
     from capray.play.site.incidents import incidents
-    from capray.play.site.share_card import card
+    from capray.play.site.share_card import render_share_card
 
     out.mkdir(parents=True, exist_ok=True)
     jobs = [Job(name, str(out), url, touch) for name in incidents()]
@@ -79,13 +79,22 @@ def build(out: Path, results: Path | None, url: str, touch: bool = False) -> Pat
         # nothing else is done meanwhile, so the first error ends all that has not begun
         cards = dict(zip(incidents(), _counted(pool.map(write_incident, jobs), len(jobs))))
     write_lesson(out, touch)
-    told = clicks.story()
-    replace_file(out / clicks.PICTURE, card(told))
-    measured = write_measured(out, results)
+    told = front_demo.load_demo_story()
+    replace_file(out / front_demo.PICTURE, render_share_card(told))
+    measured = write_sweep_report(out, results)
     if url:
         write_previews(out, list(cards))
     page = out / "index.html"
-    replace_file(page, index_page(cards, clicks.clicks(told, touch), measured, cut_notes(), touch))
+    replace_file(
+        page,
+        index_page(
+            cards,
+            front_demo.render_front_demo(told, touch),
+            measured,
+            describe_sample_partition(),
+            touch,
+        ),
+    )
     return page
 
 
@@ -103,34 +112,34 @@ def write_incident(job: Job) -> str:
     from capray.play.site.gallery import incident_card
     from capray.play.site.incident_page import incident_page, player_file, player_page
     from capray.play.site.incidents import file_of
-    from capray.play.site.share_card import card
-    from capray.play.site.story_presentation import telling_of
+    from capray.play.site.share_card import render_share_card
+    from capray.play.site.story_presentation import load_presentation
 
-    told, out = telling_of(file_of(job.name)), Path(job.out)
-    replace_file(out / f"{job.name}.svg", card(told))
+    told, out = load_presentation(file_of(job.name)), Path(job.out)
+    replace_file(out / f"{job.name}.svg", render_share_card(told))
     replace_file(out / player_file(job.name), player_page(told, job.touch))
     page = incident_page(told, job.url, f"{job.name}.png", job.touch)
     replace_file(out / f"{job.name}.html", page)
     return incident_card(told)
 
 
-def cut_notes() -> str:
+def describe_sample_partition() -> str:
     """What the first page's command says of its small store."""
-    from capray.commands.support.narrate_story import run_here
-    from capray.commands.support.trial_options import Cut, named_trial
-    from capray.report.prose.trial import in_words, trial_of
+    from capray.commands.support.narrate_story import simulate_in_process
+    from capray.commands.support.trial_options import FaultOptions, trial_from_options
+    from capray.report.prose.trial import describe_trial, summarize_trial
 
-    cut = Cut("leader-minority", lasts="20s")
-    trial = named_trial(
+    cut = FaultOptions("leader-minority", lasts="20s")
+    trial = trial_from_options(
         None, "", None, cut, None, [], policy="capray.play.site.sample_policy:Notes"
     )
-    return in_words(trial_of(run_here(trial.scenario, trial.seed)))
+    return describe_trial(summarize_trial(simulate_in_process(trial.scenario, trial.seed)))
 
 
 def _counted(cards: Iterator[str], count: int) -> Iterator[str]:
     """The cards as they come, counted on a terminal."""
     for number, card in enumerate(cards, 1):
-        show_line(f"{number} of {count} incidents")
+        show_progress_line(f"{number} of {count} incidents")
         yield card
 
 
@@ -148,21 +157,23 @@ def write_previews(out: Path, names: list[str]) -> None:
 
 def write_lesson(out: Path, touch: bool = False) -> None:
     """Write the lesson's page."""
-    from capray.play.films.build_stage import stage_of
-    from capray.play.player_page import page
+    from capray.play.films.build_stage import build_stage_from_file
+    from capray.play.player_page import render_player_page
 
     after = AFTER_LESSON | ({"play.html": "Now break it your own way"} if touch else {})
-    shown = stage_of(None, [], [], {}).show()
-    replace_file(out / "lesson.html", page(shown, after, "" if touch else "capray play"))
+    shown = build_stage_from_file(None, [], [], {}).show()
+    replace_file(
+        out / "lesson.html", render_player_page(shown, after, "" if touch else "capray play")
+    )
 
 
-def write_measured(out: Path, results: Path | None) -> Measured:
+def write_sweep_report(out: Path, results: Path | None) -> HeadlineFigure:
     """Write the page of a sweep. Returns its main figure."""
     from capray.commands.report import draw
-    from capray.play.site.gallery import Measured
+    from capray.play.site.gallery import HeadlineFigure
     from capray.report.figures.static.canvas import PAGE
-    from capray.report.figures.static.headline_dots import draw_cut
-    from capray.report.pages.sweep_page import shown_cut
+    from capray.report.figures.static.headline_dots import draw_headline_dots
+    from capray.report.pages.sweep_page import summarize_default_partition
     from capray.report.prose.headline import headline
     from capray.sweep.results import Results
 
@@ -170,10 +181,12 @@ def write_measured(out: Path, results: Path | None) -> Measured:
         page = draw(directory)
         replace_file(out / "report.html", page.read_bytes())
         found = Results(directory)
-        cut = shown_cut(found.ordered(), found.manifest())
-    replace_file(out / "headline.svg", draw_cut(cut))
-    wide, narrow = (draw_cut(cut, one, PAGE, titled=False, clicks=False) for one in (True, False))
-    return Measured(headline(cut)[0], wide, narrow)
+        cut = summarize_default_partition(found.ordered(), found.manifest())
+    replace_file(out / "headline.svg", draw_headline_dots(cut))
+    wide, narrow = (
+        draw_headline_dots(cut, one, PAGE, titled=False, clicks=False) for one in (True, False)
+    )
+    return HeadlineFigure(headline(cut)[0], wide, narrow)
 
 
 @contextmanager
@@ -187,10 +200,10 @@ def _sweep(results: Path | None) -> Iterator[Path]:
         if found is not None:
             copytree(found, copy)
         else:
-            from capray.engines.engine import Where
-            from capray.studies.partition_sweep import main_job
+            from capray.engines.engine import EngineConfig
+            from capray.studies.partition_sweep import build_partition_sweep
             from capray.sweep.run import run_sweep
 
-            show_line("no results here: a small sweep is run for the main figure")
-            run_sweep(main_job("ci"), copy, Where(engine="local"))
+            show_progress_line("no results here: a small sweep is run for the main figure")
+            run_sweep(build_partition_sweep("ci"), copy, EngineConfig(engine="local"))
         yield copy

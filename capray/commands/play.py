@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 
 from capray.atomic_write import replace_file
-from capray.errors import refuse_unwritable
+from capray.errors import require_writable
 
 if TYPE_CHECKING:
     from capray.play.films.side_by_side_stage import Stage
@@ -52,25 +52,25 @@ def play(
 ) -> None:
     """Touch a cluster: write, read, cut and heal on a page of this machine, and see why it answers
     as it does."""
-    from capray.play.films.build_stage import stage_of
-    from capray.play.player_page import page as page_of
+    from capray.play.films.build_stage import build_stage_from_file
+    from capray.play.player_page import render_player_page
     from capray.play.site.incidents import incidents, story_file
 
-    refuse_unwritable(page=page)
+    require_writable(page=page)
     given = {"nodes": nodes, "seed": seed, "link": link}
     setup = {name: value for name, value in given.items() if value is not None}
     named = story.stem if story is not None and story.stem in incidents() else ""
     story = story_file(story)
-    stage = stage_of(story, policy, set_, setup, variant)
+    stage = build_stage_from_file(story, policy, set_, setup, variant)
     if why:
-        from capray.commands.why import turns_of
+        from capray.commands.why import find_decisive_moments
 
-        stage.turns = turns_of(stage)
+        stage.turns = find_decisive_moments(stage)
     shown = stage.show()  # what cannot be told ends here, in one line
     if page is None:
         _serve(stage, port, browser)
     else:
-        replace_file(page, page_of(shown, command=f"capray play {named}".strip()))
+        replace_file(page, render_player_page(shown, command=f"capray play {named}".strip()))
         print(page)
 
 

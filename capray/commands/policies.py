@@ -14,10 +14,10 @@ from typing import Any
 import msgspec
 
 from capray.errors import show_us
-from capray.policies import POLICIES, load, registered
+from capray.policies import POLICIES, entry_point_policies, load
 from capray.replica.messages import Settings
 from capray.replica.replica import Replica
-from capray.replica.validation import accepted
+from capray.replica.validation import describe_accepted_values
 
 
 def settings_table(policy: type[Replica]) -> list[dict[str, Any]]:
@@ -36,7 +36,7 @@ def settings_table(policy: type[Replica]) -> list[dict[str, Any]]:
         elif choices and all(isinstance(choice, str) for choice in choices):
             accepts = " | ".join(choices)
         else:
-            accepts = accepted(kind).removeprefix("a ")
+            accepts = describe_accepted_values(kind).removeprefix("a ")
         said = [one.description for one in described if isinstance(one, msgspec.Meta)]
         meaning = next(filter(None, said), lines.get(name, ""))
         rows.append({"setting": name, "default": default, "accepts": accepts, "meaning": meaning})
@@ -53,10 +53,10 @@ def _meanings(settings: type[Settings]) -> dict[str, str]:
 
 def show_policies(name: str | None, as_json: bool) -> None:
     """Print one policy, or all.  Raises InputError for an unknown one."""
-    for one in [name] if name else [*POLICIES, *registered()]:
+    for one in [name] if name else [*POLICIES, *entry_point_policies()]:
         policy = load(one)
         if as_json:
-            said = {"policy": one, "claims": policy.claims, "source": source(policy)}
+            said = {"policy": one, "claims": policy.claims, "source": policy_source_note(policy)}
             print(json.dumps({**said, "settings": settings_table(policy)}))
         else:
             show(one, policy)
@@ -69,13 +69,13 @@ def show_policies(name: str | None, as_json: bool) -> None:
 
 def show(name: str, policy: type[Replica]) -> None:
     """One policy for a reader, a line a setting."""
-    print(name, f"  {policy.claims}", f"  {source(policy)}", sep="\n")
+    print(name, f"  {policy.claims}", f"  {policy_source_note(policy)}", sep="\n")
     rows = settings_table(policy)
     if not rows:
         print("    (no settings)")
     for row in rows:
         print(
-            f"    {row['setting']} = {typed(row['default'])}   ({row['accepts']})  {meaning(row)}"
+            f"    {row['setting']} = {format_default(row['default'])}   ({row['accepts']})  {meaning(row)}"
         )
     print()
 
@@ -88,14 +88,14 @@ def meaning(row: dict[str, Any]) -> str:
     return re.sub(r"; (microseconds|us)(?=[,;]|$)", "", text)
 
 
-def typed(default: Any) -> str:
+def format_default(default: Any) -> str:
     """A default as a user would type it."""
     if default is None or default == ():
         return "none"
     return str(default).lower() if isinstance(default, bool) else str(default)
 
 
-def source(policy: type[Replica]) -> str:
+def policy_source_note(policy: type[Replica]) -> str:
     """What a policy follows: the first sentences of its module, to the end of a line."""
     first = (sys.modules[policy.__module__].__doc__ or "").strip().split("\n\n")[0]
     whole = re.match(r"(?s).*?\.(?=\n|$)", first)

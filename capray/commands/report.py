@@ -16,19 +16,19 @@ from typing import Any
 from msgspec.structs import asdict
 
 from capray.atomic_write import replace_file
-from capray.commands.terminal.fault_notes import asked_of, fault_notes
-from capray.errors import InputError, wrong
+from capray.commands.terminal.fault_notes import extract_fault_details, fault_notes
+from capray.errors import InputError, invalid_value
 from capray.record.record import Record
 from capray.report.pages.html import LESSON
-from capray.report.pages.run_page import ToldStory, write_run
-from capray.report.partition_summary import opens_with
+from capray.report.pages.run_page import StorySection, write_run
+from capray.report.partition_summary import default_size_and_duration
 from capray.studies.framework.answers import as_csv
-from capray.studies.framework.study import Studied, draw_read, read
+from capray.studies.framework.study import StudyResults, read_study_results, write_study_report
 from capray.studies.pbs import page as pbs
-from capray.sweep.grid import plain_names
-from capray.sweep.import_runs import shown_runs
+from capray.sweep.grid import variant_display_names
+from capray.sweep.import_runs import first_run_per_label
 from capray.sweep.replay import replay, scenario_of_row
-from capray.sweep.results import Results, Row, placed
+from capray.sweep.results import Results, Row, require_coordinates
 from capray.sweep.run import traced_window
 from capray.theme import database_name
 
@@ -36,7 +36,7 @@ WHY = "why.json"  # beside a single trial: what `capray why` found out about it
 FEW = 16  # variants of a study that are shown second by second
 
 
-def chosen_trials(
+def replay_featured_trials(
     manifest: dict[str, Any], rows: Collection[Row], known: dict[str, Record] | None = None
 ) -> list[tuple[str, Record]]:
     """One trial of each variant, as the page shows it second by second: the lowest seed at the size
@@ -50,11 +50,11 @@ def _chosen(
     manifest: dict[str, Any], rows: Collection[Row], known: dict[str, Record] | None
 ) -> Iterator[tuple[Row, str, Record]]:
     known = {} if known is None else known
-    opened = opens_with(manifest, rows)
+    opened = default_size_and_duration(manifest, rows)
 
     def far(row: Row) -> tuple[Any, ...]:
         us = row.get("duration_us") or 0
-        return *distance(row["nodes"], row["duration"], us, opened), row["seed"]
+        return *distance_from_featured(row["nodes"], row["duration"], us, opened), row["seed"]
 
     chosen: dict[str, Row] = {}
     for row in rows:
@@ -67,10 +67,10 @@ def _chosen(
             print(f"not drawn: {error}", file=sys.stderr)
             continue
         known[row["record"]] = record
-        yield row, plain_names(manifest, row["nodes"]).get(label, label), record
+        yield row, variant_display_names(manifest, row["nodes"]).get(label, label), record
 
 
-def distance(
+def distance_from_featured(
     nodes: int, length: str, duration_us: int, opened: tuple[int, str]
 ) -> tuple[bool, int, int, int]:
     """How far a point is from the one that the page speaks of; else from a cut of 20 s, or a longer
@@ -84,14 +84,14 @@ def _traced(manifest: dict[str, Any], row: Row) -> Record:
     return replay(manifest, row, traced_window(scenario_of_row(manifest, row)))
 
 
-def draw_study(found: Studied, directory: Path) -> Path:
+def draw_study(found: StudyResults, directory: Path) -> Path:
     """Draw the page of a study's directory, with a trial of each variant where these are few.
     Returns the page's path."""
-    from capray.report.pages.trial_section import single_section
+    from capray.report.pages.trial_section import trial_section
 
     few = found.page.trials and len(found.manifest["spec"]["variants"]) <= FEW
-    trials = chosen_trials(found.manifest, found.rows) if few else []
-    return draw_read(found, directory, single_section(trials))
+    trials = replay_featured_trials(found.manifest, found.rows) if few else []
+    return write_study_report(found, directory, trial_section(trials))
 
 
 def save_figures(
@@ -105,13 +105,13 @@ def save_figures(
     >>> [file.name for file in save_figures("results/mine")][:2]
     ['allowed.csv', 'headline.csv']
     """
-    from capray.report.figures.files import PICTURES, Look, write_pictures
+    from capray.report.figures.files import PICTURES, PictureFormat, write_pictures
 
     for one in formats:
         if one not in PICTURES:
-            raise wrong("format", one, "one of " + ", ".join(PICTURES))
+            raise invalid_value("format", one, "one of " + ", ".join(PICTURES))
     if width and not 100 <= width <= 5000:
-        raise wrong("width", width, "100 to 5000 points; 72 are an inch")
+        raise invalid_value("width", width, "100 to 5000 points; 72 are an inch")
     results = Results(Path(directory))
     drawn, numbers = _figures(results, width)
     folder = results.path / "figures"
@@ -119,7 +119,7 @@ def save_figures(
     folder.mkdir(exist_ok=True)
     for name, text in numbers.items():
         replace_file(folder / f"{name}.csv", text)
-    why = write_pictures(wanted, Look(width, font))
+    why = write_pictures(wanted, PictureFormat(width, font))
     if why:
         raise InputError(why)
     return sorted([*wanted, *(folder / f"{name}.csv" for name in numbers)])
@@ -130,19 +130,19 @@ def _figures(results: Results, width: float) -> tuple[dict[str, Any], dict[str, 
     import plotly.graph_objects as go
 
     from capray.report.figures.files import POINT
-    from capray.report.figures.for_print import printed_figures
+    from capray.report.figures.for_print import build_print_figures
 
     manifest = results.manifest()
     own = {
         name.removesuffix(".figure.json"): go.Figure(json.loads(text))
-        for name, text in kept_figures(results.path)
+        for name, text in load_custom_figures(results.path)
     }
     if manifest["spec"].get("study"):
-        found = read(results.path)
+        found = read_study_results(results.path)
         return {**own, **found.page.figures}, {"answers": as_csv(found.answers)}
     if manifest["kind"] == "pbs":
         return {**own, **pbs.figures(results)}, {}
-    drawn, numbers = printed_figures(results.rows(), manifest, round(width * POINT))
+    drawn, numbers = build_print_figures(results.rows(), manifest, round(width * POINT))
     return {**own, **drawn}, numbers
 
 
@@ -154,30 +154,34 @@ def keep_lesson(directory: Path) -> None:
 
 @cache
 def _lesson() -> str:
-    from capray.play.films.build_stage import stage_of
-    from capray.play.player_page import page
+    from capray.play.films.build_stage import build_stage_from_file
+    from capray.play.player_page import render_player_page
 
-    return page(stage_of(None, [], [], {}).show(), {"report.html": "See it measured"})
+    return render_player_page(
+        build_stage_from_file(None, [], [], {}).show(), {"report.html": "See it measured"}
+    )
 
 
-def _told_story(manifest: dict[str, Any]) -> ToldStory | None:
+def _told_story(manifest: dict[str, Any]) -> StorySection | None:
     """What a run's directory says of the story that was run, if it was one. Its steps are told
     where somebody asks for something in them."""
     kept = manifest.get("told")
     if not kept:
         return None
-    from capray.play.player_page import web
+    from capray.play.player_page import read_web_asset
     from capray.play.site.key_moments import films_of, is_busy
-    from capray.play.site.story_page import tables
-    from capray.play.site.story_presentation import telling_of_raw
+    from capray.play.site.story_page import render_story_tables
+    from capray.play.site.story_presentation import presentation_from_dict
 
-    told = telling_of_raw(kept["story"], Path(kept["name"]))
+    told = presentation_from_dict(kept["story"], Path(kept["name"]))
     busy = any(is_busy(film) for side in told.sides for film in films_of(side.shown))
-    steps = "" if busy else f"<style>{web('story.css')}</style>{tables(told)}"
-    return ToldStory(told.title, told.line, steps)
+    steps = (
+        "" if busy else f"<style>{read_web_asset('story.css')}</style>{render_story_tables(told)}"
+    )
+    return StorySection(told.title, told.line, steps)
 
 
-def keep_figures(directory: Path, **drawn: Any) -> None:
+def store_custom_figures(directory: Path, **drawn: Any) -> None:
     """Keep a script's own figures (plotly's, by name) beside its results: `draw` puts them on the
     page, before those of any sweep."""
     (directory / "figures").mkdir(parents=True, exist_ok=True)
@@ -186,8 +190,8 @@ def keep_figures(directory: Path, **drawn: Any) -> None:
         replace_file(file, figure.to_json())
 
 
-def kept_figures(directory: Path) -> list[tuple[str, str]]:
-    """What `keep_figures` kept, by name: plotly's JSON."""
+def load_custom_figures(directory: Path) -> list[tuple[str, str]]:
+    """What `store_custom_figures` kept, by name: plotly's JSON."""
     return [
         (path.name, path.read_text(encoding="utf-8"))
         for path in sorted((directory / "figures").glob("*.figure.json"))
@@ -199,7 +203,7 @@ def draw(
     known: dict[str, Record] | None = None,
     ended: Callable[[], None] = lambda: None,
 ) -> Path:
-    """Draw the figures and the report of a results directory. `known`: as `chosen_trials` has it;
+    """Draw the figures and the report of a results directory. `known`: as `replay_featured_trials` has it;
     `ended` returns when the manifest has the digest of a sweep whose trials are there. Returns the
     page's path.
 
@@ -210,19 +214,22 @@ def draw(
 
     directory = Path(directory)
     results = Results(directory)
-    manifest, rows = results.manifest(), placed(results.ordered(), directory)
+    manifest, rows = results.manifest(), require_coordinates(results.ordered(), directory)
     if not len(rows):
         accepts = "a results directory with at least one finished trial"
-        raise wrong("directory", str(directory), accepts)
+        raise invalid_value("directory", str(directory), accepts)
     if manifest["spec"].get("study"):
-        return draw_study(read(directory), directory)
+        return draw_study(read_study_results(directory), directory)
     if manifest["kind"] == "pbs":
         return pbs.draw(directory)
     keep_lesson(directory)
     shown = list(_chosen(manifest, rows, known)) if manifest["kind"] in ("run", "sweep") else []
     trials = [(title, record) for _, title, record in shown]
     scenarios = [scenario_of_row(manifest, row) for row, _, _ in shown]
-    asked = [asked_of(scenario, record) for scenario, (_, _, record) in zip(scenarios, shown)]
+    asked = [
+        extract_fault_details(scenario, record)
+        for scenario, (_, _, record) in zip(scenarios, shown)
+    ]
     notes = [
         note if len(shown) == 1 else f"{title}: {note}"
         for scenario, (_, title, record) in zip(scenarios, shown)
@@ -237,13 +244,13 @@ def draw(
         write_run(row, manifest, (name, record), page, notes, asked[0], told, why)
         return page
     if manifest["kind"] == "recorded":
-        trials = list(shown_runs(manifest, directory))
+        trials = list(first_run_per_label(manifest, directory))
 
     def at_last() -> dict[str, Any]:
         ended()
         return results.manifest()
 
-    own = kept_figures(directory)
+    own = load_custom_figures(directory)
     write_report(rows, manifest, trials, page, own, notes, at_last, asked)
     return page
 
@@ -254,10 +261,10 @@ def _why_section(directory: Path, row: Row, record: Record) -> str:
         return ""
     import msgspec
 
-    from capray.report.prose.trial import trial_of
+    from capray.report.prose.trial import summarize_trial
     from capray.why import Why
     from capray.why.figure import why_section
 
     found = msgspec.json.decode((directory / WHY).read_bytes(), type=Why)
     # else it is another trial's, which stood here
-    return why_section(trial_of(record), found) if found.record == row["record"] else ""
+    return why_section(summarize_trial(record), found) if found.record == row["record"] else ""

@@ -18,13 +18,13 @@ from pathlib import Path
 from typing import Any
 
 from capray.commands.terminal.stdout import print_table
-from capray.engines.engine import Where
-from capray.errors import InputError, wrong
-from capray.measures.measure import as_known_to
+from capray.engines.engine import EngineConfig
+from capray.errors import InputError, invalid_value
+from capray.measures.measure import downgrade_row
 from capray.sweep.grid import sweep_of
-from capray.sweep.import_runs import measured_again
-from capray.sweep.provenance import changed_sources, code_digest, made_of
-from capray.sweep.results import SOURCES, Results, Row, Rows, digest, in_order
+from capray.sweep.import_runs import remeasure_runs
+from capray.sweep.provenance import build_provenance, changed_sources, code_digest
+from capray.sweep.results import SOURCES, LazyRows, Results, Row, digest, sort_rows_by_key
 from capray.sweep.run import run_sweep
 
 Manifest = dict[str, Any]
@@ -40,7 +40,7 @@ def reproduce_directory(directory: Path, engine: str, address: str | None, as_js
         accepts = (
             "a complete results directory; this one has no digest yet: run its command again first"
         )
-        raise wrong("directory", str(directory), accepts)
+        raise invalid_value("directory", str(directory), accepts)
     _same_sources(manifest, directory)
     there = results.ordered()
     with rerun(manifest, directory, engine or manifest["engine"], address) as rows:
@@ -77,7 +77,7 @@ def _same_sources(manifest: Manifest, directory: Path) -> None:
     policies = [one["policy"] for one in spec.get("variants", [spec.get("scenario", {})])]
     theirs = f"PYTHONPATH={shlex.quote(str(directory / SOURCES))} takes theirs"
     try:
-        here = made_of(policies, spec).get(SOURCES, {})
+        here = build_provenance(policies, spec).get(SOURCES, {})
     except InputError as error:
         raise InputError(f"{error}; the results carry its source: {theirs}") from None
     digests = {name: code_digest(text) for name, text in here.items()}
@@ -88,7 +88,7 @@ def _same_sources(manifest: Manifest, directory: Path) -> None:
         )
 
 
-def _tell(manifest: Manifest, there: Rows, differences: list[dict[str, Any]]) -> None:
+def _tell(manifest: Manifest, there: LazyRows, differences: list[dict[str, Any]]) -> None:
     """What differs, for a person: a table, and whether the directory agrees with itself."""
     if digest(there) != manifest["digest"]:
         print(
@@ -115,11 +115,11 @@ def rerun(
     if manifest["kind"] == "run":
         yield [_one_again(manifest, engine, address)]
     elif manifest["kind"] == "recorded":
-        yield measured_again(manifest, directory)
+        yield remeasure_runs(manifest, directory)
     elif manifest["kind"] == "pbs":
-        yield in_order(rerun_batches(manifest, engine, address))
+        yield sort_rows_by_key(rerun_batches(manifest, engine, address))
     else:
-        sweep, where = sweep_of(manifest), Where(engine=engine, address=address)
+        sweep, where = sweep_of(manifest), EngineConfig(engine=engine, address=address)
         with tempfile.TemporaryDirectory() as folder:
             with closing(Progress()) as progress:
                 _, rows = run_sweep(sweep, Path(folder) / "again", where, progress=progress)
@@ -127,12 +127,12 @@ def rerun(
 
 
 def _one_again(manifest: dict[str, Any], engine: str, address: str | None) -> Row:
-    from capray.commands.run import only, row_of
+    from capray.commands.run import row_of, simulate_single_trial
     from capray.sweep.replay import scenario_of_row
 
     scenario, seed = scenario_of_row(manifest, {}), manifest["spec"]["seed"]
-    where = Where(engine=engine, address=address, in_flight=1)
-    record = only(scenario, seed, where)
+    where = EngineConfig(engine=engine, address=address, in_flight=1)
+    record = simulate_single_trial(scenario, seed, where)
     return row_of(scenario, seed, record, manifest["spec"].get("measures", ()))
 
 
@@ -151,7 +151,7 @@ def row_differences(there: Iterable[Row], now: Iterable[Row]) -> Iterator[dict[s
             words = ("present" if one else "absent" for one in (old, new))
             yield {"key": key, "column": "(row)", **dict(zip(("there", "now"), words))}
             continue
-        new = as_known_to(old.keys(), new)
+        new = downgrade_row(old.keys(), new)
         for column in sorted({*old, *new}):
             was, now_is = old.get(column), new.get(column)
             if was != now_is and not column.startswith("wall_"):

@@ -15,24 +15,24 @@ from typing import Any
 
 import msgspec
 
-from capray.commands.terminal.wrap_and_progress import show_line
-from capray.engines.engine import Where
-from capray.errors import Failed
+from capray.commands.terminal.wrap_and_progress import show_progress_line
+from capray.engines.engine import EngineConfig
+from capray.errors import TrialsFailed
 from capray.scenario.scenario import Scenario
 from capray.scenario.stories.story import story_from_dict
 from capray.searching.api import search
 from capray.searching.claims import claim_named
-from capray.searching.counterexample import Find, earlier
+from capray.searching.counterexample import Counterexample, recheck_counterexamples
 from capray.searching.evaluate import RUNS, run
-from capray.searching.generate import read
+from capray.searching.generate import parse_scenario_quietly
 from capray.searching.guided_search import Search
-from capray.searching.story_conversion import given_by
+from capray.searching.story_conversion import search_base_from_story
 
 STRONGEST = ("linearizable", "no-lost-writes")  # what people take for granted
 EVERY_S = 0.2  # of the line in a terminal
 
 
-class Line:
+class SearchProgress:
     """How far it is: one line in a terminal, nothing elsewhere."""
 
     def __init__(self, policy: str) -> None:
@@ -45,33 +45,37 @@ class Line:
         self.tried, self.state = tried, state
         now = time.monotonic()
         if state.found:
-            show_line(f"{self.policy}: {tried} schedules; makes a find small: {state.found}")
+            show_progress_line(
+                f"{self.policy}: {tried} schedules; makes a find small: {state.found}"
+            )
         elif now - self.shown > EVERY_S:
             self.shown = now
             newest = state.leads[-1].states[0] if state.leads else "none"
             states = f"{len(state.seen)} states, the newest: {newest}"
-            show_line(f"{self.policy}: {tried} schedules, {states}")
+            show_progress_line(f"{self.policy}: {tried} schedules, {states}")
 
 
-def search_and_tell(
+def search_and_print(
     raw: dict[str, Any],
     claims: Sequence[str],
     budget: str,
-    where: Where,
+    where: EngineConfig,
     out: Path | None,
     as_json: bool,
     **asked: Any,
 ) -> None:
-    """Search around a scenario, and print each find when it is there. Raises Failed where there are
+    """Search around a scenario, and print each find when it is there. Raises TrialsFailed where there are
     any."""
     policy = raw.get("policy", Scenario().policy)
     story = story_from_dict(raw)
-    asked |= {name: value for name, value in given_by(story).items() if name != "policy"}
+    asked |= {
+        name: value for name, value in search_base_from_story(story).items() if name != "policy"
+    }
     claims = claims or [story.claim] * bool(story.claim)
     out = out or Path("results") / f"search-{policy.replace(':', '.')}"
-    line = Line(policy)
+    line = SearchProgress(policy)
 
-    def found(find: Find) -> None:
+    def found(find: Counterexample) -> None:
         if as_json:
             print(json.dumps(msgspec.to_builtins(find)), flush=True)
             return
@@ -86,24 +90,26 @@ def search_and_tell(
 
     for name in claims:  # a slip is told first
         claim_named(name)
-    for file, said in () if as_json else earlier(out):
+    for file, said in () if as_json else recheck_counterexamples(out):
         print(f"found earlier: {file} {said}", flush=True)
     finds = search(policy, claims, budget, where=where, out=out, tell=line, found=found, **asked)
     tried = f"{line.tried} schedules"
     if finds:
         broken = "1 claim is" if len(finds) == 1 else f"{len(finds)} claims are"
-        raise Failed(f"{broken} broken, after {tried}")
+        raise TrialsFailed(f"{broken} broken, after {tried}")
     if not as_json:
         print(f"{policy}: nothing found in {tried}")
         if not claims and line.state is not None and line.state.judged:
             print(_what_held(line.state.judged, line.tried))
 
 
-def _ends_badly(find: Find) -> bool:
+def _ends_badly(find: Counterexample) -> bool:
     """Whether a find has one of the ends that `capray why` explains."""
-    from capray.why.bad_outcomes import ends_of
+    from capray.why.bad_outcomes import count_bad_outcomes
 
-    return find.claim != RUNS and bool(ends_of(run(read(find.scenario), find.seed).record))
+    return find.claim != RUNS and bool(
+        count_bad_outcomes(run(parse_scenario_quietly(find.scenario), find.seed).record)
+    )
 
 
 def _what_held(judged: Mapping[str, int], tried: int) -> str:

@@ -15,11 +15,11 @@ import msgspec
 import typer
 
 from capray.commands.support import options
-from capray.commands.terminal.wrap_and_progress import show_line
+from capray.commands.terminal.wrap_and_progress import show_progress_line
 
 if TYPE_CHECKING:
     from capray.commands.support.trial_options import NamedTrial
-    from capray.play.films.side_by_side_stage import Stage, Turn
+    from capray.play.films.side_by_side_stage import DecisiveMoment, Stage
     from capray.record.record import Record
     from capray.scenario.scenario import Scenario
     from capray.why import Why
@@ -55,16 +55,16 @@ def why(
     json_: options.Json = False,
 ) -> None:
     """Say why a trial ended badly: when that was decided, and what happened then."""
-    from capray.commands.support.trial_options import Cut, named_trial
-    from capray.errors import refuse_unwritable
-    from capray.report.figures.files import ending
+    from capray.commands.support.trial_options import FaultOptions, trial_from_options
+    from capray.errors import require_writable
+    from capray.report.figures.files import resolve_file_format
 
-    cut = Cut(partition, at, for_, on, tuple(fear))
+    cut = FaultOptions(partition, at, for_, on, tuple(fear))
     fields = {"policy": policy, "nodes": nodes, "link": link, "disk": disk}
-    trial = named_trial(scenario, variant, seed, cut, rate, set_, **fields)
-    refuse_unwritable(figure=figure)
+    trial = trial_from_options(scenario, variant, seed, cut, rate, set_, **fields)
+    require_writable(figure=figure)
     if figure is not None:
-        ending(figure, drawn_here=True)
+        resolve_file_format(figure, drawn_here=True)
     explain(trial, end, figure, out, json_)
 
 
@@ -73,10 +73,15 @@ def explain(
 ) -> None:
     """Find it out, write what was asked for, and print the answer."""
     from capray.commands.report import WHY
-    from capray.commands.run import RunRequest, keep, manifest_of, only
+    from capray.commands.run import (
+        RunRequest,
+        manifest_of,
+        simulate_single_trial,
+        write_results_directory,
+    )
     from capray.sweep.results import Results
     from capray.why import why as why_of
-    from capray.why.explain import in_sentences
+    from capray.why.explain import explain_bad_outcome
 
     request = RunRequest(
         scenario=trial.scenario,
@@ -89,55 +94,57 @@ def explain(
     names = trial.story.node_names() if trial.story else ()
     found = why_of(trial.scenario, trial.seed, end, _show_progress, names)
     if found is not None and (figure or out):
-        record = only(trial.scenario, trial.seed, request.where)
+        record = simulate_single_trial(trial.scenario, trial.seed, request.where)
         if figure is not None:
             _draw(trial.scenario, record, found, figure)
         if out is not None:
-            keep(request, record, out, {WHY: msgspec.json.encode(found)})
+            write_results_directory(request, record, out, {WHY: msgspec.json.encode(found)})
     if as_json:
         print(json.dumps(msgspec.to_builtins(found)))
     elif found is None:
         nothing = f"This trial has no such end: {end}" if end else "Nothing bad happened here"
         print(nothing + (", so nothing is drawn." if figure or out else "."))
     else:
-        print(*in_sentences(found), sep="\n")
+        print(*explain_bad_outcome(found), sep="\n")
         for page in filter(None, (figure, out and out / "report.html")):
             print(f"Open it: {page}")
 
 
 def _draw(scenario: Scenario, record: Record, found: Why, file: Path) -> None:
     """Write the trial with the line below it, as a page or a picture."""
-    from capray.report.figures.files import PICTURES, write_drawn
-    from capray.report.prose.trial import trial_of
+    from capray.report.figures.files import PICTURES, write_svg_or_html
+    from capray.report.prose.trial import summarize_trial
     from capray.theme import database_name
     from capray.why.figure import draw_why, why_page
 
     name = database_name(scenario.policy, scenario.settings, scenario.nodes)
     is_picture = file.suffix.lower().removeprefix(".") in PICTURES
-    write_drawn((draw_why if is_picture else why_page)(trial_of(record), found, name), file)
+    write_svg_or_html(
+        (draw_why if is_picture else why_page)(summarize_trial(record), found, name), file
+    )
 
 
-def turns_of(stage: Stage) -> list[Turn]:
+def find_decisive_moments(stage: Stage) -> list[DecisiveMoment]:
     """When it was decided how each store's story ends, where it ends badly."""
-    from capray.play.films.side_by_side_stage import Turn, scenes_of, with_steps
+    from capray.play.films.side_by_side_stage import DecisiveMoment, parse_scenes, with_steps
     from capray.why import why as why_of
-    from capray.why.explain import in_sentences
+    from capray.why.explain import explain_bad_outcome
 
     turns = []
     for store in stage.stores:
-        story = with_steps(store.story, scenes_of(stage.lines)[1])
+        story = with_steps(store.story, parse_scenes(stage.lines)[1])
         found = why_of(story.scenario(), story.seed, tick=_show_progress, names=story.node_names())
         if found is not None and found.turn is not None:
-            says = f"{store.title}: {in_sentences(found)[1]}"
-            turns.append(Turn(at=found.turn[1].at, says=says))
-    show_line("")
+            says = f"{store.title}: {explain_bad_outcome(found)[1]}"
+            turns.append(DecisiveMoment(at=found.turn[1].at, says=says))
+    show_progress_line("")
     return turns
 
 
 def _show_progress(at: int, runs: int) -> None:
     """One line that is written over in a terminal; elsewhere one for each moment."""
-    from capray.why.explain import show_at
+    from capray.why.explain import format_moment
 
-    line = f"{runs} repetitions, the newest from {show_at(at)}"
-    if not show_line(line):
+    line = f"{runs} repetitions, the newest from {format_moment(at)}"
+    if not show_progress_line(line):
         print(line, file=sys.stderr)

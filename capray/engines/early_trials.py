@@ -23,7 +23,7 @@ from queue import Empty, SimpleQueue
 from tempfile import TemporaryFile
 from threading import Thread
 
-from capray.engines.trial_jobs import Ending, Job, Then, attempt, tune
+from capray.engines.trial_jobs import Ending, Job, Then, attempt_trial, relax_gc
 
 LATER = 10  # how nice the children are: Ray's start comes first
 MOST_S = 15.0  # then Ray starts, however many points there are
@@ -31,7 +31,9 @@ NUMBER = struct.Struct("I")
 Pipe = tuple[Connection, Connection]  # to read, and to write
 
 
-def run_ahead(jobs: list[Job], then: Then | None, start: Callable[[], None]) -> Iterator[Ending]:
+def run_while_ray_starts(
+    jobs: list[Job], then: Then | None, start: Callable[[], None]
+) -> Iterator[Ending]:
     """Do jobs in their order, and yield what became of each. When those of the first seed are done,
     call `start`, and go on until it is; not where no job is left."""
     count = len(os.sched_getaffinity(0)) if sys.platform == "linux" else 0
@@ -90,10 +92,10 @@ def _work(jobs: list[Job], then: Then, numbers: int, at: int, pipes: list[Pipe])
     for stream in (0, 1, 2):  # as in a Ray task: what a policy prints is not shown
         os.dup2(nobody, stream)
     os.nice(LATER)
-    tune()
+    relax_gc()
     while number := os.read(numbers, NUMBER.size):
         key, scenario, seed = jobs[NUMBER.unpack(number)[0]]
-        told.send((key, attempt(scenario, seed, then), 0))
+        told.send((key, attempt_trial(scenario, seed, then), 0))
 
 
 def _read(told: Connection, ended: SimpleQueue[Ending]) -> None:

@@ -13,12 +13,12 @@ from typing import Any, Self
 
 import msgspec
 
-from capray.errors import InputError, duration_us, show_us, wrong
+from capray.errors import InputError, duration_us, invalid_value, show_us
 from capray.record.record import Operation, Record
 from capray.scenario.faults import Fault
 from capray.scenario.latency.distributions import AnyDistribution
 from capray.scenario.links import Link
-from capray.scenario.membership_changes import unknown_change
+from capray.scenario.membership_changes import unsupported_change_problems
 from capray.scenario.scenario import Scenario, from_dict
 from capray.scenario.workload import LEADER, Workload
 from capray.simulation.net.network import Network
@@ -30,8 +30,8 @@ CRASHES = ("crash-process", "crash-host")
 STEP_US = 1_000  # time moves in such steps while an answer is awaited
 
 
-class Hand:
-    """What is done by hand to one trial, wherever its nodes are: here (`ByHand`), or on actors."""
+class InteractiveTrial:
+    """What is done by hand to one trial, wherever its nodes are: here (`LocalInteractiveTrial`), or on actors."""
 
     def _network(self) -> Network:
         raise NotImplementedError
@@ -76,7 +76,7 @@ class Hand:
         return dict(self._network().roles)
 
 
-class ByHand(Hand):
+class LocalInteractiveTrial(InteractiveTrial):
     """One trial driven by hand, in this process: the engine `local`."""
 
     def __init__(self, scenario: Scenario, seed: int) -> None:
@@ -107,7 +107,7 @@ class ByHand(Hand):
         """Nothing to end."""
 
 
-class HandDriven:
+class ActorInteractiveTrial:
     """The same on actors of its own: each call is the network actor's. `address`: of a running Ray
     cluster; None starts one here."""
 
@@ -172,7 +172,7 @@ class Cluster:
         free = ("members", "service_us", "clock_offset_us", "clock_drift_ppm", "trace_us")
         for name in scenario or {}:
             if name not in free:
-                raise wrong("scenario", name, "the further fields " + ", ".join(free))
+                raise invalid_value("scenario", name, "the further fields " + ", ".join(free))
         if isinstance(link, dict):
             link = from_dict({"link": link, "nodes": nodes}).link_used
         if isinstance(disk, dict):
@@ -191,11 +191,11 @@ class Cluster:
         self.seed = seed
         self.now = 0
         if engine == "local":
-            self.engine = ByHand(self.scenario, seed)
+            self.engine = LocalInteractiveTrial(self.scenario, seed)
         elif engine == "actors":
-            self.engine = HandDriven(self.scenario, seed, address)  # type: ignore[assignment]
+            self.engine = ActorInteractiveTrial(self.scenario, seed, address)  # type: ignore[assignment]
         else:
-            raise wrong("engine", engine, "local or actors")
+            raise invalid_value("engine", engine, "local or actors")
         self.active: dict[int, Fault] = {}  # faults that were begun by hand and not ended
         self.since: dict[int, int] = {}
         self.engine.advance(0)
@@ -205,7 +205,9 @@ class Cluster:
         """A client beside `node` writes. Time passes until it is answered, or its deadline is over:
         then the operation is `info`."""
         if value is None:
-            raise wrong("value", value, "anything but None, which means that a key has no value")
+            raise invalid_value(
+                "value", value, "anything but None, which means that a key has no value"
+            )
         return self._ask(node, "write", key, value)
 
     def read(self, node: int, key: str) -> Operation:
@@ -218,11 +220,11 @@ class Cluster:
         Raises InputError where the policy's clients cannot."""
         f = self.scenario.policy_class.deletes(self.scenario.policy_settings)
         if f not in ("delete", "remove"):
-            raise wrong(
+            raise invalid_value(
                 "delete", key, f"no key: {self.scenario.policy}'s clients, as set, cannot delete"
             )
         if (f == "remove") != (element is not None):
-            raise wrong(
+            raise invalid_value(
                 "element",
                 element,
                 "an element of the set" if f == "remove" else "None: the key is no set",
@@ -232,7 +234,7 @@ class Cluster:
     def _ask(self, node: int, f: str, key: str, value: Any) -> Operation:
         self._check(node)
         if not isinstance(key, str):
-            raise wrong("key", key, "a string")
+            raise invalid_value("key", key, "a string")
         self.now, operation = self.engine.ask(self.now, node, f, key, value, STEP_US)
         return operation
 
@@ -251,7 +253,7 @@ class Cluster:
         fault = _lasting(fault).numbered(scenario.nodes, scenario.regions)
         for problem in [
             *fault.problems(scenario.nodes, scenario.regions),
-            *unknown_change([fault], scenario.policy, changes),
+            *unsupported_change_problems([fault], scenario.policy, changes),
         ]:
             raise InputError(problem)
         number = self.engine.begin_fault(self.now, fault)
@@ -264,7 +266,7 @@ class Cluster:
     def end(self, number: int) -> None:
         """A fault ends now."""
         if self.active.pop(number, None) is None:
-            raise wrong(
+            raise invalid_value(
                 "fault",
                 number,
                 "the number of a fault under way: "
@@ -307,7 +309,7 @@ class Cluster:
     def _strike(self, node: int, kind: str, state: str, *kinds: str) -> Cluster:
         """A fault of this node's begins, unless one of these kinds is under way there."""
         if self._under_way(node, *kinds) is not None:
-            raise wrong("node", node, f"a node that is {state}")
+            raise invalid_value("node", node, f"a node that is {state}")
         self._check(node)
         self.begin(Fault(kind=kind, nodes=(node,)))
         return self
@@ -325,13 +327,13 @@ class Cluster:
     def _end_of(self, node: int, accepts: str, *kinds: str) -> Cluster:
         number = self._under_way(node, *kinds)
         if number is None:
-            raise wrong("node", node, accepts)
+            raise invalid_value("node", node, accepts)
         self.end(number)
         return self
 
     def _check(self, node: int) -> None:
         if not isinstance(node, int) or not 0 <= node < self.scenario.nodes:
-            raise wrong("node", node, f"a whole number from 0 to {self.scenario.nodes - 1}")
+            raise invalid_value("node", node, f"a whole number from 0 to {self.scenario.nodes - 1}")
 
     # ---- what there is to see --------------------------------------------------------------------
     def data(self, key: str) -> dict[int, Any]:

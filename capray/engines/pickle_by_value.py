@@ -25,7 +25,7 @@ import msgspec
 
 from capray.errors import InputError
 from capray.scenario.fault_kinds import KINDS
-from capray.scenario.faults import RECEIVED, own_kind
+from capray.scenario.faults import RECEIVED, load_user_fault_kind
 from capray.scenario.scenario import Scenario
 
 INSTALLED: Final = {"site-packages", "dist-packages"}  # folders' names
@@ -39,7 +39,7 @@ FIELD: Final = {  # what msgspec.field takes -> where a FieldInfo has it
 _packed: dict[Any, bytes] = {}
 
 
-def is_own(module: ModuleType | None) -> bool:
+def is_user_module(module: ModuleType | None) -> bool:
     """Whether a module is the user's: a notebook, a script, a file that is not installed."""
     if module is None or module.__name__ == "__main__":
         return True
@@ -54,7 +54,7 @@ def pack(one: Any) -> bytes:
     """A class or a function as bytes; empty for one that every process finds by its name. Raises
     InputError where it holds what cannot travel."""
     if one not in _packed:
-        own = is_own(sys.modules.get(one.__module__))
+        own = is_user_module(sys.modules.get(one.__module__))
         _packed[one] = _by_value(one) if own else b""
     return _packed[one]
 
@@ -67,7 +67,7 @@ def unpack(data: bytes) -> Any:
     return one
 
 
-class Carried:
+class PortableFunction:
     """A function of the user's own, which goes to other processes as bytes."""
 
     def __init__(self, function: Any) -> None:
@@ -80,16 +80,16 @@ class Carried:
         return unpack, (pack(self.function),)
 
 
-def carried(function: Any) -> Any:
+def make_portable(function: Any) -> Any:
     """A function in a form that every process understands."""
-    own = function is not None and is_own(sys.modules.get(function.__module__))
-    return Carried(function) if own else function
+    own = function is not None and is_user_module(sys.modules.get(function.__module__))
+    return PortableFunction(function) if own else function
 
 
 def _sent(scenario: Scenario) -> tuple[Any, ...]:
     """How pickle makes a scenario anew: its fields, its policy, and faults of the user's own."""
     kinds = {fault.kind for fault in scenario.faults} - KINDS.keys()
-    faults = {kind: pack(own_kind(kind)) for kind in kinds}
+    faults = {kind: pack(load_user_fault_kind(kind)) for kind in kinds}
     return _received, (msgspec.structs.asdict(scenario), pack(scenario.policy_class), faults)
 
 
@@ -109,7 +109,9 @@ copyreg.pickle(Scenario, _sent)  # from now on
 def _by_value(one: Any) -> bytes:
     from ray import cloudpickle
 
-    own = {module.__name__: module for module in list(sys.modules.values()) if is_own(module)}
+    own = {
+        module.__name__: module for module in list(sys.modules.values()) if is_user_module(module)
+    }
     own.pop("__main__", None)  # goes by value anyhow
     for module in own.values():
         cloudpickle.register_pickle_by_value(module)
@@ -134,7 +136,7 @@ def _pickler() -> Any:
 
     class Pickler(cloudpickle.CloudPickler):  # type: ignore[misc]
         def reducer_override(self, one: Any) -> Any:
-            if isinstance(one, STRUCT) and is_own(sys.modules.get(one.__module__)):
+            if isinstance(one, STRUCT) and is_user_module(sys.modules.get(one.__module__)):
                 return _parts(one)
             if isinstance(one, msgspec.Meta):
                 given = {name: getattr(one, name) for name in dir(one) if name[0] != "_"}

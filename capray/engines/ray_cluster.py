@@ -21,7 +21,7 @@ import ray
 from ray.job_config import JobConfig
 
 from capray.engines import pickle_by_value  # noqa: F401 (registers how a scenario is pickled)
-from capray.errors import InputError, wrong
+from capray.errors import InputError, invalid_value
 
 HEAD_GONE_S = 30.0  # half of what Ray waits (gcs_rpc_server_reconnect_timeout_s)
 LOOK_EVERY_S = 5.0
@@ -55,13 +55,16 @@ def start_ray(address: str | None = None) -> None:
             # not a cluster that happens to run here
             _patiently(
                 lambda: ray.init(
-                    address="local", include_dashboard=False, job_config=OwnFirst(), **options
+                    address="local",
+                    include_dashboard=False,
+                    job_config=SameCaprayJobConfig(),
+                    **options,
                 )
             )
         else:
             _knock(address)
             if not address.startswith("ray://"):
-                options["job_config"] = OwnFirst()
+                options["job_config"] = SameCaprayJobConfig()
             ray.init(address=address, **options)
     except Exception as error:  # noqa: BLE001  Ray raises bare Exceptions too, where a machine is too busy to start it
         raise _refusal(address, _cause(error)[:160]) from None
@@ -71,7 +74,7 @@ def start_ray(address: str | None = None) -> None:
         threading.Thread(target=_watch_head, args=(_joined,), daemon=True).start()
 
 
-class OwnFirst(JobConfig):  # type: ignore[misc]
+class SameCaprayJobConfig(JobConfig):  # type: ignore[misc]
     """A job whose workers import the capray that this process runs. Ray has them look in the working
     directory first, where the sources of another one may lie: those of a clone, beside the installed
     package."""
@@ -114,9 +117,11 @@ def _refusal(address: str | None, cause: str) -> InputError:
     home = os.path.expanduser("~")
     if os.path.join(home, ".ray") in cause:
         accepts = f"a folder that can be written, for Ray keeps its token there ({cause})"
-        return wrong("HOME", home, f"{accepts}; or --engine local, which needs no Ray")
+        return invalid_value("HOME", home, f"{accepts}; or --engine local, which needs no Ray")
     if address is not None:
-        return wrong("address", address, f"the address of a running Ray cluster, or auto ({cause})")
+        return invalid_value(
+            "address", address, f"the address of a running Ray cluster, or auto ({cause})"
+        )
     return InputError(
         f"engine: Ray does not start on this machine ({cause}); --engine local needs none"
     )
@@ -190,7 +195,7 @@ def machines() -> list[dict[str, Any]]:
     )
 
 
-class Roll:
+class MachineMonitor:
     """The machines of a cluster that were alive when it was last asked."""
 
     def __init__(self) -> None:
@@ -209,7 +214,7 @@ class Roll:
         self.alive = alive
 
 
-def machine_for(placement: str, number: int) -> Any:
+def node_actor_scheduling(placement: str, number: int) -> Any:
     """Where Ray should start the node actor of that number: on this process's machine (`pack`), or
     on the machines in turn, this one last (`spread`)."""
     from ray.util.scheduling_strategies import NodeAffinitySchedulingStrategy

@@ -1,7 +1,7 @@
 """One trial, tried in this process, and what is made of its record: a job is done alike on every
 engine.
 
-Decides: that a trial which fails by itself ends with a `Failure`, and stops no other.
+Decides: that a trial which fails by itself ends with a `TrialFailure`, and stops no other.
 May not know: Ray, how many trials run at once.
 """
 
@@ -14,8 +14,8 @@ from typing import Any, Final
 
 import msgspec
 
-from capray.engines.watchdog import watched
-from capray.errors import Failure, error_text
+from capray.engines.watchdog import watch_for_stall
+from capray.errors import TrialFailure, error_text
 from capray.record.record import Record
 from capray.scenario.scenario import Scenario
 from capray.simulation.trial import RARELY, Trial
@@ -32,43 +32,43 @@ MOST_RIDERS: Final = 100
 
 
 Job = tuple[int, Scenario, int]  # (the caller's key, scenario, seed)
-Outcome = Any  # a trial's record (or what `then` makes of it), or its Failure
+Outcome = Any  # a trial's record (or what `then` makes of it), or its TrialFailure
 Ending = tuple[int, Outcome, int]  # (the job's key, outcome, rounds on the actors)
 Then = Callable[[Scenario, Record], Any]
 Tell = Callable[[int, int], None]  # how far a trial is: its virtual time, and that of its end
 
 
-def tune() -> None:
+def relax_gc() -> None:
     """Have this process collect garbage rarely."""
     gc.set_threshold(*RARELY)
 
 
-def attempt(
+def attempt_trial(
     scenario: Scenario, seed: int, then: Then | None = None, tell: Tell | None = None
 ) -> Outcome:
-    """A trial's record (or what `then` makes of it), or its Failure. `scenario` must be resolved.
+    """A trial's record (or what `then` makes of it), or its TrialFailure. `scenario` must be resolved.
     A `then` with a method `whole` runs the trial itself, to look into it on its way."""
     try:
         if (whole := getattr(then, "whole", None)) is not None:
             return whole(scenario, seed)
         trial, end = Trial(scenario, seed), scenario.end_us
-        with watched(lambda: trial.now):
+        with watch_for_stall(lambda: trial.now):
             if tell is not None:
                 for part in range(1, PARTS):
                     trial.advance(end * part // PARTS)
                     tell(trial.now, end)
             trial.advance(end)
-        return apply_then(scenario, trial.record(), then)
+        return apply_postprocess(scenario, trial.record(), then)
     except (Exception, SystemExit) as error:  # noqa: BLE001 (a policy's own: whatever it raises is the trial's result, not the sweep's)
-        return Failure(error_text(error))
+        return TrialFailure(error_text(error))
 
 
-def apply_then(scenario: Scenario, record: Record, then: Then | None) -> Outcome:
-    """What `then` makes of a record, or the Failure that it ended with."""
+def apply_postprocess(scenario: Scenario, record: Record, then: Then | None) -> Outcome:
+    """What `then` makes of a record, or the TrialFailure that it ended with."""
     try:
         return record if then is None else then(scenario, record)
     except Exception as error:  # noqa: BLE001 (a record that cannot be measured must not stop the others)
-        return Failure(error_text(error))
+        return TrialFailure(error_text(error))
 
 
 def run_local(
@@ -76,22 +76,22 @@ def run_local(
 ) -> Iterator[Ending]:
     """Engine `local`: one trial after another in this process."""
     before = gc.get_threshold()
-    tune()
+    relax_gc()
     try:
         for key, scenario, seed in jobs:
-            yield key, attempt(scenario, seed, then, tell), 0
+            yield key, attempt_trial(scenario, seed, then, tell), 0
     finally:
         gc.set_threshold(*before)
 
 
 # ---- which trials go first, and which both ways ---------------------------------------------------
-def cost(scenario: Scenario) -> float:
+def estimate_trial_cost(scenario: Scenario) -> float:
     """What a trial is expected to cost: nodes x (operations and a heartbeat a second) x seconds;
     only the proportions matter."""
     return scenario.hosts * (1.0 + scenario.workload.rate) * scenario.end_us
 
 
-def compared(jobs: list[Job], known: Collection[str] = ()) -> list[Job]:
+def pick_cross_checked_jobs(jobs: list[Job], known: Collection[str] = ()) -> list[Job]:
     """The trials that also run on the actors: one of each policy that is not `known` yet, and those that
     ride along. Of each of its settings that is the cheapest with a fault, under the last seed; which
     setting it is, differs from run to run. Large clusters are left out where there are smaller ones."""
@@ -99,7 +99,9 @@ def compared(jobs: list[Job], known: Collection[str] = ()) -> list[Job]:
     largest = max(LARGEST, min((job[1].hosts for job in jobs), default=0))
     fitting = [job for job in jobs if job[2] == last and job[1].hosts <= largest]
     chosen: dict[str, dict[bytes, Job]] = {}
-    for job in sorted(fitting, key=lambda job: (not job[1].faults, cost(job[1]), job[0])):
+    for job in sorted(
+        fitting, key=lambda job: (not job[1].faults, estimate_trial_cost(job[1]), job[0])
+    ):
         settings = msgspec.json.encode(job[1].settings, order="deterministic")
         chosen.setdefault(job[1].policy, {}).setdefault(settings, job)
     ones = [random.choice(list(of.values())) for name, of in chosen.items() if name not in known]
@@ -113,12 +115,18 @@ def _riding_along(ones: list[Job], jobs: list[Job]) -> list[Job]:
         return []
     hosts, end_us = max(job[1].hosts for job in ones), max(job[1].end_us for job in ones)
     first, taken = min(seed for _, _, seed in jobs), {key for key, _, _ in ones}
-    left = COMPARED * sum(cost(job[1]) for job in jobs) - sum(cost(job[1]) for job in ones)
+    left = COMPARED * sum(estimate_trial_cost(job[1]) for job in jobs) - sum(
+        estimate_trial_cost(job[1]) for job in ones
+    )
     riders: list[Job] = []
     for job in random.sample(jobs, len(jobs)):
         key, scenario, seed = job
-        fits = scenario.hosts <= hosts and scenario.end_us <= end_us and cost(scenario) <= left
+        fits = (
+            scenario.hosts <= hosts
+            and scenario.end_us <= end_us
+            and estimate_trial_cost(scenario) <= left
+        )
         if fits and seed != first and key not in taken and len(riders) < MOST_RIDERS:
             riders.append(job)
-            left -= cost(scenario)
+            left -= estimate_trial_cost(scenario)
     return riders

@@ -26,7 +26,7 @@ class NeverEnds(Exception):
     timers that are due at once for ever."""
 
 
-def used_s(thread: int) -> float:
+def thread_cpu_time_s(thread: int) -> float:
     """The processor time of a thread, in seconds; of the whole process where the system tells no
     more."""
     if not hasattr(time, "pthread_getcpuclockid"):
@@ -57,7 +57,7 @@ class Watchdog:
 
     def begin(self) -> None:
         """What follows, in this thread, is watched."""
-        self.began = used_s(threading.get_ident())
+        self.began = thread_cpu_time_s(threading.get_ident())
         self.thread = threading.get_ident()
 
     def end(self) -> None:
@@ -81,7 +81,7 @@ class Watchdog:
                 thread = self.thread
                 if thread is None:
                     continue
-                used = used_s(thread)
+                used = thread_cpu_time_s(thread)
                 seen = self.progress()
                 if seen != self.seen:
                     self.seen, self.began = seen, used
@@ -102,7 +102,7 @@ if hasattr(os, "register_at_fork"):
 
 
 @contextmanager
-def watched(progress: Callable[[], object]) -> Iterator[None]:
+def watch_for_stall(progress: Callable[[], object]) -> Iterator[None]:
     """What is done within is watched (see Watchdog)."""
     if without_threads is not None:
         without_threads(progress)

@@ -9,7 +9,7 @@ import re
 from collections.abc import Mapping
 from typing import NamedTuple
 
-from capray.measures.inputs.phases import column
+from capray.measures.inputs.phases import metric_column_name
 
 
 class Definition(NamedTuple):
@@ -17,7 +17,7 @@ class Definition(NamedTuple):
 
     measure: str
     of: str  # H: history and faults alone; V: versions that replicas applied; C: counters
-    # What it is, and who says so: `defined` finds both in the file's docstring.
+    # What it is, and who says so: `definitions_from_docstring` finds both in the file's docstring.
     text: str = ""
     source: str = ""
     how: str = "share"  # how a value of it is written: share, us, count, word
@@ -39,11 +39,13 @@ class Definition(NamedTuple):
     was: tuple[str, ...] = ()
 
 
-def defined(words: str | None, *definitions: Definition, since: str = "") -> tuple[Definition, ...]:
+def definitions_from_docstring(
+    words: str | None, *definitions: Definition, since: str = ""
+) -> tuple[Definition, ...]:
     """The definitions of a file, with their texts from its docstring: `measure: text [source]`, the
     next lines indented. `since`: of all of them.
 
-    >>> defined("gap: the longest time without an ok [a paper]", Definition("gap", "H"))[0][2:4]
+    >>> definitions_from_docstring("gap: the longest time without an ok [a paper]", Definition("gap", "H"))[0][2:4]
     ('the longest time without an ok', 'a paper')
     """
     found = re.findall(r"^(\w+): (.*(?:\n +.*)*)", words or "", re.MULTILINE)
@@ -53,7 +55,7 @@ def defined(words: str | None, *definitions: Definition, since: str = "") -> tup
         text, _, source = texts.get(one.measure, (one.text, "", one.source))
         name = one.measure + "_us" * (one.how == "us")
         kinds = ("read", "write") if "{kind}" in one.line else ("",) if one.line else ()
-        lines = {one.line.format(kind=kind): column(name, kind=kind) for kind in kinds}
+        lines = {one.line.format(kind=kind): metric_column_name(name, kind=kind) for kind in kinds}
         added = one.since or since
         whole.append(one._replace(text=text, source=source, lines=lines or one.lines, since=added))
     return tuple(whole)

@@ -20,11 +20,11 @@ import msgspec
 
 from capray.checkers import CHECKERS
 from capray.checkers.check import check
-from capray.errors import duration_us, show_us, wrong
-from capray.measures.inputs.leadership_spans import leading, reigns_of
-from capray.measures.inputs.replica_values import held_at
+from capray.errors import duration_us, invalid_value, show_us
+from capray.measures.inputs.leadership_spans import leaders_at, leadership_spans
+from capray.measures.inputs.replica_values import replica_values_at
 from capray.measures.measure import current_name
-from capray.measures.service.leaders import leaderless
+from capray.measures.service.leaders import leaderless_spans
 from capray.record.record import Operation, Record
 
 COMPARED = {
@@ -59,7 +59,7 @@ _LAST = re.compile(
 _HOLDS = re.compile(r"(?P<node>\S+) holds (?P<key>\S+) *= *(?P<value>.+)")
 
 
-class Seen(NamedTuple):
+class MeasuredRecord(NamedTuple):
     """A record with its measures, as sentences see it."""
 
     record: Record
@@ -67,7 +67,7 @@ class Seen(NamedTuple):
     names: Sequence[str]  # of the nodes
 
 
-class Judged(msgspec.Struct, frozen=True, kw_only=True):
+class ExpectationResult(msgspec.Struct, frozen=True, kw_only=True):
     """A sentence, whether it holds, and what was found."""
 
     expect: str
@@ -75,7 +75,7 @@ class Judged(msgspec.Struct, frozen=True, kw_only=True):
     found: str
 
 
-def judge(sentence: str, seen: Seen, at_us: int | None = None) -> Judged:
+def judge(sentence: str, seen: MeasuredRecord, at_us: int | None = None) -> ExpectationResult:
     """Does a sentence hold of a record; where it is about an instant, at `at_us`?
 
     Raises InputError for what is no sentence.
@@ -83,11 +83,11 @@ def judge(sentence: str, seen: Seen, at_us: int | None = None) -> Judged:
     for form, answer in FORMS:
         if parts := form.fullmatch(sentence.strip()):
             holds, found = answer(parts, seen, at_us)
-            return Judged(expect=sentence, holds=holds, found=found)
-    raise wrong("expect", sentence, SENTENCES)
+            return ExpectationResult(expect=sentence, holds=holds, found=found)
+    raise invalid_value("expect", sentence, SENTENCES)
 
 
-def answered(operation: Operation) -> str:
+def classify_response(operation: Operation) -> str:
     """What a client got: ok, refused (it did not happen) or no answer (nobody can say)."""
     if operation.type == "ok":
         return "ok"
@@ -95,28 +95,30 @@ def answered(operation: Operation) -> str:
     return "refused" if is_told else "no answer"
 
 
-def judge_answer(expect: str, operation: Operation) -> Judged:
+def judge_answer(expect: str, operation: Operation) -> ExpectationResult:
     """Does an answer come as expected: a word of `answered`, `not ok`, or what was read?"""
-    word = answered(operation)
+    word = classify_response(operation)
     found = word
     if word == "ok" and operation.f in READS:
-        found = show_held(READS[operation.f](operation.result))
+        found = format_stored_value(READS[operation.f](operation.result))
     if expect in ("ok", "refused", "no answer", "not ok"):
         holds = word == expect or (expect == "not ok" and word != "ok")
         holds = holds or (expect == "refused" and operation.error == UNSENT)
     elif operation.f in READS:
         holds = word == "ok" and found == _tidy(expect)
     else:
-        raise wrong("expect", expect, f"ok, refused, no answer or not ok, of a {operation.f}")
-    return Judged(expect=expect, holds=holds, found=found)
+        raise invalid_value(
+            "expect", expect, f"ok, refused, no answer or not ok, of a {operation.f}"
+        )
+    return ExpectationResult(expect=expect, holds=holds, found=found)
 
 
-def show_held(value: Any) -> str:
+def format_stored_value(value: Any) -> str:
     """A value, or siblings, as expectations write them."""
     if value is None or value == []:
         return NOTHING
     if isinstance(value, (list, tuple)):
-        return ",".join(sorted(show_held(one) for one in value))
+        return ",".join(sorted(format_stored_value(one) for one in value))
     return str(value)
 
 
@@ -131,10 +133,10 @@ def _tidy(text: str) -> str:
 Answer = tuple[bool, str]
 
 
-def _consistency(parts: re.Match[str], seen: Seen, at_us: int | None) -> Answer:
+def _consistency(parts: re.Match[str], seen: MeasuredRecord, at_us: int | None) -> Answer:
     history: Sequence[Operation] = seen.record.history
     if parts["level"] in OF_SESSIONS:
-        history = by_visitor(history)
+        history = regroup_by_session(history)
     verdict = check(history, parts["level"])
     level, status = parts["level"], verdict.status
     found = {"valid": level, "invalid": f"not {level}"}.get(status, "unknown: budget spent")
@@ -144,7 +146,7 @@ def _consistency(parts: re.Match[str], seen: Seen, at_us: int | None) -> Answer:
     return holds, found
 
 
-def by_visitor(history: Sequence[Operation]) -> Sequence[Operation]:
+def regroup_by_session(history: Sequence[Operation]) -> Sequence[Operation]:
     """Operations asked one after another, at whichever server, as one client's session. A named
     client's operations are its session. Where any overlap, sessions stay as they are: those of
     clients beside their servers."""
@@ -161,13 +163,13 @@ def by_visitor(history: Sequence[Operation]) -> Sequence[Operation]:
     ]
 
 
-def _lost(parts: re.Match[str], seen: Seen, at_us: int | None) -> Answer:
+def _lost(parts: re.Match[str], seen: MeasuredRecord, at_us: int | None) -> Answer:
     lost = seen.measurement.get("lost_writes")
     some = parts["no"] is None
     return lost is not None and (lost > 0) == some, f"{'unknown' if lost is None else lost} lost"
 
 
-def _last(parts: re.Match[str], seen: Seen, at_us: int | None) -> Answer:
+def _last(parts: re.Match[str], seen: MeasuredRecord, at_us: int | None) -> Answer:
     node = None if parts["node"] is None else node_number(parts["node"], seen.names)
     f = {"send": "append"}.get(parts["f"], parts["f"])
     asked = [
@@ -181,28 +183,28 @@ def _last(parts: re.Match[str], seen: Seen, at_us: int | None) -> Answer:
     return judged.holds, judged.found
 
 
-def _holds(parts: re.Match[str], seen: Seen, at_us: int | None) -> Answer:
-    held = held_at(seen.record, parts["key"], seen.record.end if at_us is None else at_us)
+def _holds(parts: re.Match[str], seen: MeasuredRecord, at_us: int | None) -> Answer:
+    held = replica_values_at(seen.record, parts["key"], seen.record.end if at_us is None else at_us)
     if held is None:
         return False, "this policy does not tell what its replicas hold"
     node = node_number(parts["node"], seen.names)
-    shown = show_held(held[node]) if node in held else "no replica of it there, or down"
+    shown = format_stored_value(held[node]) if node in held else "no replica of it there, or down"
     return shown == _tidy(parts["value"]), shown
 
 
-def _leads(parts: re.Match[str], seen: Seen, at_us: int | None) -> Answer:
-    leaders = leading(seen.record, seen.record.end - 1 if at_us is None else at_us)
+def _leads(parts: re.Match[str], seen: MeasuredRecord, at_us: int | None) -> Answer:
+    leaders = leaders_at(seen.record, seen.record.end - 1 if at_us is None else at_us)
     named = ",".join(seen.names[node] for node in leaders) or "nobody"
     return node_number(parts["node"], seen.names) in leaders, f"{named} leads"
 
 
-def _leader_within(parts: re.Match[str], seen: Seen, at_us: int | None) -> Answer:
+def _leader_within(parts: re.Match[str], seen: MeasuredRecord, at_us: int | None) -> Answer:
     """From an instant on, or each time that there is none."""
     record = seen.record
     if record.roles is None:
         return False, "this policy has no leaders"
-    first = min((begins for begins, _, _ in reigns_of(record)), default=record.end)
-    alone = dict.fromkeys([(0, first), *leaderless(record)])
+    first = min((begins for begins, _, _ in leadership_spans(record)), default=record.end)
+    alone = dict.fromkeys([(0, first), *leaderless_spans(record)])
     if at_us is not None:
         alone = {(at_us, until): None for since, until in alone if since <= at_us < until}
     since, until = max(alone, key=lambda span: span[1] - span[0], default=(0, 0))
@@ -212,7 +214,7 @@ def _leader_within(parts: re.Match[str], seen: Seen, at_us: int | None) -> Answe
     return holds, f"a leader after {show_us(until - since)}"
 
 
-def _all_answer(parts: re.Match[str], seen: Seen, at_us: int | None) -> Answer:
+def _all_answer(parts: re.Match[str], seen: MeasuredRecord, at_us: int | None) -> Answer:
     """In the end: by the last reads, or else each node's last request. A node that is down is not
     meant; one whose connection was reset is there."""
     history = seen.record.history
@@ -223,7 +225,7 @@ def _all_answer(parts: re.Match[str], seen: Seen, at_us: int | None) -> Answer:
     return not silent, f"{', '.join(silent) or 'nobody'} does not"
 
 
-def _measure(parts: re.Match[str], seen: Seen, at_us: int | None) -> Answer:
+def _measure(parts: re.Match[str], seen: MeasuredRecord, at_us: int | None) -> Answer:
     given, compared, text = parts.groups()
     name = current_name(given)
     column = name if name in seen.measurement else f"{name}_us"
@@ -231,7 +233,7 @@ def _measure(parts: re.Match[str], seen: Seen, at_us: int | None) -> Answer:
     if column not in seen.measurement:
         known = [one.removesuffix("_us") for one in seen.measurement]
         close = ", ".join(get_close_matches(name, known, 3)) or "availability, lost_writes"
-        raise wrong("expect", name, f"a measure, such as {close}")
+        raise invalid_value("expect", name, f"a measure, such as {close}")
     value = seen.measurement[column]
     if value is None and seen.measurement.get(column.removesuffix("_us") + "_censored"):
         return compared in (">", ">=", "!="), "not within the trial"
@@ -262,7 +264,7 @@ def _wanted(text: str, like: Any, column: str) -> Any:
     try:
         return float(text)
     except ValueError:
-        raise wrong(f"expect {column}", text, "a number") from None
+        raise invalid_value(f"expect {column}", text, "a number") from None
 
 
 def show_measure(column: str, value: Any) -> str:
@@ -282,10 +284,12 @@ def node_number(name: str, names: Sequence[str]) -> int:
         return list(names).index(name)
     if name.isdecimal() and int(name) < len(names):
         return int(name)
-    raise wrong("node", name, ", ".join(names))
+    raise invalid_value("node", name, ", ".join(names))
 
 
-FORMS: tuple[tuple[re.Pattern[str], Callable[[re.Match[str], Seen, int | None], Answer]], ...] = (
+FORMS: tuple[
+    tuple[re.Pattern[str], Callable[[re.Match[str], MeasuredRecord, int | None], Answer]], ...
+] = (
     (re.compile(rf"(?P<not>not )?(?P<level>{'|'.join(map(re.escape, CHECKERS))})"), _consistency),
     (re.compile(r"(?P<no>no )?acknowledged writes? (?:is|are) lost"), _lost),
     (_LAST, _last),

@@ -16,8 +16,8 @@ from string import Template
 
 import msgspec
 
-from capray import theme as look
-from capray.play.films.side_by_side_stage import Shown
+from capray import theme
+from capray.play.films.side_by_side_stage import PlayerData
 
 # each after those that it imports
 MODULES = (
@@ -40,7 +40,9 @@ _EXPORT = re.compile(r"^export (?=(async )?(function|const|class|let)\b)", re.MU
 _EXPORTED = re.compile(r"^export \{[^}]*\};\n", re.MULTILINE)
 
 
-def page(shown: Shown, after: Mapping[str, str] = {}, command: str = "capray play") -> str:
+def render_player_page(
+    shown: PlayerData, after: Mapping[str, str] = {}, command: str = "capray play"
+) -> str:
     """A page that plays these films; `shown.live`: and asks its server for others. `after`: pages
     beside it to which the last step leads, with what each link says; `command`: that it proposes,
     if any."""
@@ -53,10 +55,10 @@ def page(shown: Shown, after: Mapping[str, str] = {}, command: str = "capray pla
         .replace("</", "<\\/")
         .replace("<!--", "<\\u0021--")
     )
-    return Template(web("page.html")).substitute(
+    return Template(read_web_asset("page.html")).substitute(
         POLICY=ALLOWED + ("; connect-src 'self'" if shown.live else ""),
         TITLE=html.escape(shown.title),
-        STYLE=f"{look.css()}\n{web('style.css')}",
+        STYLE=f"{theme.css()}\n{read_web_asset('style.css')}",
         SHOWN=data,
         AFTER=" ".join(links),
         SCRIPT=script(),
@@ -73,10 +75,11 @@ def _packed(data: bytes) -> bytes:
 def script() -> str:
     """The modules as one: their names differ, so what one imports of another is simply there."""
     return "\n".join(
-        _EXPORTED.sub("", _EXPORT.sub("", _IMPORT.sub("", web(f"{name}.js")))) for name in MODULES
+        _EXPORTED.sub("", _EXPORT.sub("", _IMPORT.sub("", read_web_asset(f"{name}.js"))))
+        for name in MODULES
     )
 
 
-def web(name: str) -> str:
+def read_web_asset(name: str) -> str:
     """A file of web/."""
     return (files("capray.play") / "web" / name).read_text(encoding="utf-8")

@@ -16,10 +16,10 @@ from typing import Any
 
 import msgspec
 
-from capray.errors import wrong
+from capray.errors import invalid_value
 from capray.play.films.side_by_side_stage import Stage
-from capray.play.player_page import page
-from capray.play.player_requests import answer
+from capray.play.player_page import render_player_page
+from capray.play.player_requests import handle_page_request
 
 HOME = "127.0.0.1"
 MOST_BYTES = 1_000_000  # of a request
@@ -37,7 +37,7 @@ class Server(ThreadingHTTPServer):
             super().__init__((HOME, port), Handler)
         except (OSError, OverflowError) as error:
             why = getattr(error, "strerror", None) or "ports end at 65535"
-            raise wrong("port", port, f"one that is free ({why})") from None
+            raise invalid_value("port", port, f"one that is free ({why})") from None
 
     @property
     def url(self) -> str:
@@ -65,7 +65,7 @@ class Handler(BaseHTTPRequestHandler):
             return
         with self.server.busy:
             shown = self.server.stage.show()
-        text = page(msgspec.structs.replace(shown, live=True))
+        text = render_player_page(msgspec.structs.replace(shown, live=True))
         self._say(HTTPStatus.OK, "text/html", text.encode())
 
     def do_POST(self) -> None:
@@ -78,7 +78,9 @@ class Handler(BaseHTTPRequestHandler):
             return
         question = self.rfile.read(int(size))
         with self.server.busy:
-            status, kind, body, failure = answer(self.server.stage, self.path, question)
+            status, kind, body, failure = handle_page_request(
+                self.server.stage, self.path, question
+            )
         if failure:
             print(failure, file=sys.stderr)
             body += b" (the terminal says where)"

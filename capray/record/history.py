@@ -3,7 +3,7 @@
 
 Decides: what a well-formed history is.
 May not know: models, checkers, engines.
-The way of a file: rows.py makes a table of it, names.py gives its columns our names, events.py
+The way of a file: record/importers/read_table.py makes a table of it, record/importers/column_roles.py gives its columns our names, record/importers/jepsen_events.py
 makes operations of events. Lines that are written as ours are read at once.
 """
 
@@ -22,26 +22,30 @@ import msgspec
 from msgspec import UNSET
 
 from capray.atomic_write import replace_file
-from capray.errors import InputError, note
-from capray.record.importers.column_roles import renamed
-from capray.record.importers.column_table import Table
+from capray.errors import InputError, warn_input
+from capray.record.importers.column_roles import normalize_columns
+from capray.record.importers.column_table import ColumnTable
 from capray.record.importers.field_aliases import EXTRAS
-from capray.record.importers.interval_rows import end_unknown, operations_of, since_1970_us
+from capray.record.importers.interval_rows import (
+    clear_info_completion,
+    convert_epoch_times_to_us,
+    rows_to_operations,
+)
 from capray.record.importers.jepsen_events import (
     ASK_NOTHING,
-    events_of,
+    events_to_operations,
+    format_edn_history,
     is_nemesis,
     is_set,
     numbered_processes,
-    operations,
 )
-from capray.record.importers.outcome_aliases import outcome
+from capray.record.importers.outcome_aliases import parse_outcome
 from capray.record.importers.read_table import read_table
-from capray.record.importers.timestamps import since_1970
-from capray.record.importers.transactions import completed
-from capray.record.memory_guard import BYTES_A_FOREIGN_LINE, refuse_too_long
+from capray.record.importers.timestamps import detect_epoch_unit
+from capray.record.importers.transactions import fill_transaction_columns
+from capray.record.memory_guard import BYTES_A_FOREIGN_LINE, require_enough_memory
 from capray.record.record import Operation
-from capray.text_files import ending, read_text, whole
+from capray.text_files import coerce_integer, file_extension, read_text
 
 
 class _Sparse(Operation, kw_only=True):
@@ -102,7 +106,7 @@ def read_file(path: str | Path, columns: Mapping[str, str] = NO_COLUMNS) -> Hist
     return history
 
 
-def read_together(
+def read_merged_history(
     paths: Sequence[str | Path], columns: Mapping[str, str] = NO_COLUMNS
 ) -> HistoryFile:
     """The logs of one run as one history, whose `line` counts on from file to file. Processes of
@@ -146,8 +150,8 @@ def write_history(path: str | Path, ops: Sequence[Operation]) -> None:
     True
     """
     path = Path(path)
-    if ending(path) == ".edn":
-        data = events_of(ops).encode()
+    if file_extension(path) == ".edn":
+        data = format_edn_history(ops).encode()
     else:
         data = msgspec.json.Encoder().encode_lines([_json_row(op) for op in ops])
     packed = path.suffix.lower() == ".gz"
@@ -207,20 +211,20 @@ def _take_turns(former: Operation, op: Operation, where: Where, before: int, i: 
 def _read(path: str | Path, columns: Mapping[str, str]) -> HistoryFile:
     path = _within(Path(path)) if Path(path).is_dir() else path
     text = read_text(path)
-    refuse_too_long(text, path)
+    require_enough_memory(text, path)
     ops = None if columns else _as_ours(text)
     if ops is None:
-        refuse_too_long(text, path, BYTES_A_FOREIGN_LINE)
+        require_enough_memory(text, path, BYTES_A_FOREIGN_LINE)
         with warnings.catch_warnings(record=True) as notes:  # above a refusal they help nobody
             warnings.simplefilter("always")
             history = _read_foreign(text, str(path), columns)
         for one in notes:
             warnings.warn(one.message, stacklevel=2)
         return history
-    since_1970_us(ops)
+    convert_epoch_times_to_us(ops)
     for op in ops:
         if op.type == "info":
-            end_unknown(op)
+            clear_info_completion(op)
     _answers_in_place(ops)
     lines: list[int] = []
     history = HistoryFile(ops, lambda i: (lines or _written_lines(text, lines))[i], {})
@@ -249,7 +253,7 @@ def _as_ours(text: str) -> list[Operation] | None:
     except msgspec.MsgspecError:
         return None
     is_plain = all(f == f.strip().lstrip(":") for f in {op.f for op in ops})
-    if not is_plain or since_1970(min(op.invoke for op in ops)) in ("s", "ns"):
+    if not is_plain or detect_epoch_unit(min(op.invoke for op in ops)) in ("s", "ns"):
         return None
     if '"result"' not in text:
         _note_no_results(ops)
@@ -259,13 +263,13 @@ def _as_ours(text: str) -> list[Operation] | None:
 
 
 def _read_foreign(text: str, file: str, columns: Mapping[str, str]) -> HistoryFile:
-    table, called = renamed(read_table(text, file), columns, file)
-    table = completed(table)
+    table, called = normalize_columns(read_table(text, file), columns, file)
+    table = fill_transaction_columns(table)
     if _are_events(table):
         _refuse_single_times(table, called.get("time", "time"), file)
-        ops, places = operations(table, file, called)
+        ops, places = events_to_operations(table, file, called)
     else:
-        ops, places = operations_of(table, file, called)
+        ops, places = rows_to_operations(table, file, called)
         if "result" not in table.columns:
             _note_no_results(ops)
         _answers_in_place(ops)
@@ -279,14 +283,16 @@ def _read_foreign(text: str, file: str, columns: Mapping[str, str]) -> HistoryFi
 
 def _note_no_results(ops: Sequence[Operation]) -> None:
     if any(op.f in ASK_NOTHING and op.value is None for op in ops):
-        note("no field has what reads found (result): those without are taken to have found null")
+        warn_input(
+            "no field has what reads found (result): those without are taken to have found null"
+        )
 
 
-def _refuse_single_times(table: Table, clock: str, file: str) -> None:
+def _refuse_single_times(table: ColumnTable, clock: str, file: str) -> None:
     """Raise InputError where a line is a whole operation with one time, and no event."""
     if not {"time", "process", "f"} <= table.columns.keys():
         return
-    if any(outcome(kind) == "invoke" for kind in table.given("type")):
+    if any(parse_outcome(kind) == "invoke" for kind in table.given("type")):
         return
     if "duration" in table.columns:
         raise InputError(
@@ -299,7 +305,7 @@ def _refuse_single_times(table: Table, clock: str, file: str) -> None:
     )
 
 
-def _are_events(table: Table) -> bool:
+def _are_events(table: ColumnTable) -> bool:
     """Whether a line is an invocation or a completion; else it is an operation, with both."""
     there = table.columns.keys()
     return (
@@ -307,7 +313,7 @@ def _are_events(table: Table) -> bool:
     )
 
 
-def _names(table: Table) -> dict[int, str]:
+def _names(table: ColumnTable) -> dict[int, str]:
     """The names of processes by the numbers that they got."""
     if table.numbers("process") is not None:
         return {}
@@ -317,7 +323,7 @@ def _names(table: Table) -> dict[int, str]:
     return {
         number: name
         for number, name in zip(numbered_processes(clients), clients)
-        if isinstance(name, str) and not isinstance(whole(name), int)
+        if isinstance(name, str) and not isinstance(coerce_integer(name), int)
     }
 
 

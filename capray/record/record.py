@@ -109,7 +109,7 @@ class TraceEvent(msgspec.Struct, frozen=True, array_like=True):
     dropped: str | None
 
 
-class VisitorPlace(msgspec.Struct, frozen=True, array_like=True):
+class ClientPlacement(msgspec.Struct, frozen=True, array_like=True):
     """A client that knows several servers: its group's name, and the node on whose side of a cut it
     stands (-1: outside of every cut)."""
 
@@ -177,7 +177,7 @@ class Record(msgspec.Struct, kw_only=True):
     trace: list[TraceEvent] = []
     roles: list[tuple[int, int, str]] | None = None
     whole: list[tuple[int, int, int]] = []
-    visitors: list[VisitorPlace] = []
+    visitors: list[ClientPlacement] = []
     members: list[MemberEvent] = []
     regions: tuple[str, ...] = ()
 

@@ -20,7 +20,7 @@ from __future__ import annotations
 import json
 from typing import NamedTuple
 
-from capray.errors import show_us, wrong
+from capray.errors import invalid_value, show_us
 from capray.record.record import FaultWindow, Operation, Record
 
 REGEX = r"(?<event>.*)\n(?<host>\S*) (?<clock>{.*})"
@@ -38,10 +38,10 @@ class Event(NamedTuple):
     text: str
 
 
-def shiviz(record: Record) -> str:
+def format_shiviz_log(record: Record) -> str:
     """The file's text.  Raises InputError where the record carries no trace."""
     if not record.trace:
-        raise wrong("trace", "(none)", "a window of time in which the trial sent messages")
+        raise invalid_value("trace", "(none)", "a window of time in which the trial sent messages")
     clocks: dict[str, dict[str, int]] = {}
     sent: dict[int, dict[str, int]] = {}
     lines = [REGEX, ""]

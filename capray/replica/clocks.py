@@ -15,7 +15,7 @@ NEVER_US: Final = 1 << 62  # later than all times
 LONG_AGO_US: Final = -(1 << 62)  # before all times, however a clock was set
 
 
-class Elapsed:
+class MonotonicClock:
     """The clock that only counts: `now`, minus how far it was set ahead.
 
     A policy of an earlier version may have an attribute of this name. So it is no property, which

@@ -19,7 +19,7 @@ from mypy_extensions import i64
 MASK = 0xFFFFFFFFFFFFFFFF
 GAMMA = 0x9E3779B97F4A7C15
 COMPILED: Final = not __file__.endswith(".py")
-# In a browser plain Python stands in for numpy (browser/stand_in): nothing is drawn in blocks.
+# In a browser plain Python stands in for numpy (browser/runtime/numpy_shim): nothing is drawn in blocks.
 ONE_BY_ONE: Final = not hasattr(np, "__version__")
 IN_BLOCKS: Final = not (COMPILED or ONE_BY_ONE)
 
@@ -65,7 +65,7 @@ _30, _27, _31 = np.uint64(30), np.uint64(27), np.uint64(31)
 _FIRST, _SECOND = np.uint64(0xBF58476D1CE4E5B9), np.uint64(0x94D049BB133111EB)
 
 
-def outputs(state: int | Outputs, count: int) -> Outputs:
+def generate_outputs(state: int | Outputs, count: int) -> Outputs:
     """The `count` (at most MOST) outputs that follow a state, as unsigned 64-bit integers: `mix`
     of state + GAMMA, state + 2 GAMMA, ...; for a column of states a row each."""
     z: Outputs = (np.uint64(state) if isinstance(state, int) else state) + _STEPS[:count]
@@ -74,7 +74,7 @@ def outputs(state: int | Outputs, count: int) -> Outputs:
     return z ^ (z >> _31)
 
 
-def advanced(state: int, count: int) -> int:
+def advance_state(state: int, count: int) -> int:
     """A stream's state after `count` more outputs."""
     return (state + GAMMA * count) & MASK
 
@@ -106,9 +106,9 @@ class Stream:
             if len(_blocks) == KEPT:
                 _blocks.clear()
             count = min(MOST, self.given - ALONE + BLOCK)
-            block = _blocks[self.state] = outputs(self.state, count)[::-1].tolist()
+            block = _blocks[self.state] = generate_outputs(self.state, count)[::-1].tolist()
         self.given += len(block)
-        self.state = advanced(self.state, len(block))
+        self.state = advance_state(self.state, len(block))
         self.ahead = block.copy()
         return self.ahead.pop()
 

@@ -38,11 +38,11 @@ class Doing(msgspec.Struct, frozen=True, array_like=True, gc=False):
     lacks: str = ""
 
 
-def called(node: int) -> str:
+def node_placeholder(node: int) -> str:
     """A node as `says` writes it."""
     return f"{{{node}}}"
 
 
-def without(nodes: int, bits: int) -> tuple[int, ...]:
+def nodes_not_in_mask(nodes: int, bits: int) -> tuple[int, ...]:
     """The nodes of a cluster whose bits are not set."""
     return tuple(node for node in range(nodes) if not bits >> node & 1)

@@ -65,7 +65,7 @@ def whole_jiffies(pause: int) -> int:
     return -(-pause // JIFFY_US) * JIFFY_US
 
 
-def runs_out(start: int, pause: int, boot: int) -> int:
+def timer_expires_at(start: int, pause: int, boot: int) -> int:
     """When a kernel's timer that was set at `start` for `pause` ends, on a host that booted `boot`
     microseconds before virtual time 0: Linux rounds the pause up to jiffies, and the end up to the
     grain (calc_index)."""
@@ -84,13 +84,13 @@ def _next_try(at: int, pause: int, most: int, not_before: int, boot: int, linear
     """The first instant at or after `not_before` of the tries that follow one another after `pause`
     (`linear` times more), 2 x `pause`, 4 x `pause`, ... (each pause at most `most`)."""
     pause = whole_jiffies(pause)
-    at = runs_out(at, pause, boot)
+    at = timer_expires_at(at, pause, boot)
     while at < not_before:
         if linear:
             linear -= 1
         else:
             pause = min(2 * pause, most)
-        at = runs_out(at, pause, boot)
+        at = timer_expires_at(at, pause, boot)
     return at
 
 
@@ -98,13 +98,13 @@ def retransmission_at(
     sent: int, not_before: int, first: int = RTO_FIRST_US, boot: int = 0, alone: bool = False
 ) -> int:
     """When a segment sent at `sent` and unanswered since is next retransmitted, at or after
-    `not_before`; `first` is the first time-out, `boot` as in `runs_out`. `alone`: no other was sent
+    `not_before`; `first` is the first time-out, `boot` as in `timer_expires_at`. `alone`: no other was sent
     before that; such a one is sent once more before the first time-out begins (tcp_output.c, tail
     loss probe)."""
     return _next_try(sent, first, RTO_MAX_US, not_before, boot, int(alone))
 
 
-def orphan_at(sent: int, not_before: int, first: int, boot: int = 0) -> int:
+def orphan_retransmission_at(sent: int, not_before: int, first: int, boot: int = 0) -> int:
     """The same for a client's closed socket with only this segment under way; -1: its system has
     given up by then."""
     begun = retransmission_at(sent, sent, first, boot, alone=True)
@@ -120,15 +120,15 @@ def abandoned_at(sent: int, timeout: int, first: int, boot: int = 0, alone: bool
     Twelve connections of a Linux 6.18 with 30 s ended 30.24 to 30.46 s after the sending, the lone
     segments among them no later than the others."""
     first = whole_jiffies(first)
-    at = begun = runs_out(sent, first, boot)
+    at = begun = timer_expires_at(sent, first, boot)
     pause = first if alone else 2 * first
     while at - begun < timeout:
-        at = runs_out(at, min(pause, timeout - (at - begun)), boot)
+        at = timer_expires_at(at, min(pause, timeout - (at - begun)), boot)
         pause = min(2 * pause, RTO_MAX_US)
     return at
 
 
-def lost_us(pause: int, is_lost: Callable[[], bool], lasts: int = GIVE_UP_US) -> int:
+def loss_delay_us(pause: int, is_lost: Callable[[], bool], lasts: int = GIVE_UP_US) -> int:
     """What lost segments add: each costs a retransmission time-out, the first `pause`, then
     doubling. None is lost that is sent after `lasts`."""
     extra = 0
@@ -138,7 +138,7 @@ def lost_us(pause: int, is_lost: Callable[[], bool], lasts: int = GIVE_UP_US) ->
     return extra
 
 
-def redial_at(started: int, not_before: int, boot: int = 0) -> int:
+def connect_retry_at(started: int, not_before: int, boot: int = 0) -> int:
     """When a connection being dialled since `started` is next tried, at or after `not_before`;
-    `boot` as in `runs_out`."""
+    `boot` as in `timer_expires_at`."""
     return _next_try(started, DIAL_FIRST_US, DIAL_MAX_US, not_before, boot, DIAL_LINEAR)

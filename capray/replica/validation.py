@@ -6,7 +6,7 @@ policy, the place and the value; whether a policy is told a connection's name.
 May not know: protocols, scenarios.
 
 A sent message that MESSAGES does not name shows only in a run: its sender tells of it, in the same
-words on every engine (`require_named`).
+words on every engine (`require_declared_message`).
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ from typing import Annotated, Any, Literal, Union, get_args, get_origin
 
 import msgspec
 
-from capray.errors import InputError, bounds_of, note
+from capray.errors import InputError, extract_violated_bound, warn_input
 from capray.replica.messages import Message, Notice, Settings
 from capray.replica.replica import Replica
 
@@ -41,7 +41,7 @@ CHANGEABLE: dict[type, str] = {
 }
 
 
-def accepted(kind: Any) -> str:
+def describe_accepted_values(kind: Any) -> str:
     """The values that a setting of this type takes, in words."""
     choices = get_args(kind)
     if get_origin(kind) is tuple:
@@ -49,11 +49,11 @@ def accepted(kind: Any) -> str:
     if get_origin(kind) is Literal:
         return "one of " + ", ".join(map(str, choices))
     if type(None) in choices:
-        return accepted(choices[0]) + ", or none"
+        return describe_accepted_values(choices[0]) + ", or none"
     return {int: "a whole number", float: "a number", bool: "true or false"}.get(kind, "text")
 
 
-def require_named(policy: str, messages: tuple[type[Message], ...], what: type) -> None:
+def require_declared_message(policy: str, messages: tuple[type[Message], ...], what: type) -> None:
     """Refuse a message that a policy sends, and its MESSAGES does not name.  Raises InputError."""
     if what not in messages:
         known = ", ".join(each.__name__ for each in messages) or "nothing"
@@ -63,16 +63,16 @@ def require_named(policy: str, messages: tuple[type[Message], ...], what: type) 
 
 
 @cache
-def takes_name(policy: Any, handler: str) -> bool:
+def takes_connection_name(policy: Any, handler: str) -> bool:
     """Whether a policy's `on_connected` or `on_disconnected` is told a connection's name."""
     return len(signature(getattr(policy, handler)).parameters) > 2
 
 
-def tell_of_connection(handler: Callable[..., None], peer: int, name: str) -> None:
+def call_connection_handler(handler: Callable[..., None], peer: int, name: str) -> None:
     """Call a replica's `on_connected` or `on_disconnected`, with the name if it takes one."""
     replica: Any = getattr(handler, "__self__", None)
     policy: Any = type(replica)
-    if name and takes_name(policy, handler.__name__):
+    if name and takes_connection_name(policy, handler.__name__):
         handler(peer, name)
     else:
         handler(peer)
@@ -89,9 +89,9 @@ def check(name: str, policy: Any) -> None:
     if problem:
         raise InputError(f"policy: {name!r} is not accepted; {problem}")
     if slip := _misspelt_handler(policy):
-        note(f"policy {name}: {slip}")
+        warn_input(f"policy {name}: {slip}")
     if field := _changeable_field(policy.MESSAGES):
-        note(
+        warn_input(
             f"policy {name}: {field} can be changed after it is sent, and then engines disagree;"
             " send a copy that nobody changes, or make it a tuple"
         )
@@ -223,7 +223,9 @@ def _default_problem(field: Any) -> str:
     """The mistake in the default of a setting; "": there is none."""
     name, annotated = field.name, get_origin(field.type) is Annotated
     kind = get_args(field.type)[0] if annotated else field.type
-    takes = "microseconds, a whole number" if name.endswith("_us") else accepted(kind)
+    takes = (
+        "microseconds, a whole number" if name.endswith("_us") else describe_accepted_values(kind)
+    )
     if field.required:
         return f"setting {name}: it has no default; it takes {takes}"
     made = field.default_factory
@@ -232,7 +234,7 @@ def _default_problem(field: Any) -> str:
         fits = msgspec.convert(msgspec.to_builtins(default), field.type) == default
         bounds = ""
     except (msgspec.ValidationError, TypeError, NotImplementedError) as error:
-        fits, bounds = False, bounds_of(error)
+        fits, bounds = False, extract_violated_bound(error)
     if fits and not (isinstance(default, bool) and kind is int):
         return ""
     return f"setting {name}: its default {default!r} is not accepted; it takes {takes}{bounds}"

@@ -19,14 +19,14 @@ from capray.report.plot_series import (
     Estimate,
     Row,
     by_seed,
+    clamp_interval,
     estimate,
-    estimate_of,
-    first_known,
-    healthy,
-    partitioned,
+    estimate_over_seeds,
+    first_measured_column,
+    healthy_rows,
+    measure_value,
+    partitioned_rows,
     share_linearizable,
-    value,
-    within,
 )
 
 WORST = ("availability_worst_node_during", "availability_worst_node")
@@ -41,7 +41,7 @@ WORST_BEFORE = "availability_worst_node_before"
 LARGEST = ("availability_during_largest", "availability_during_majority")
 
 
-class Place(NamedTuple):
+class CapPoint(NamedTuple):
     """A policy in the plane: x and y with their intervals, and the share of trials that were
     linearizable."""
 
@@ -55,17 +55,19 @@ class Place(NamedTuple):
         return self.linearizable is not None and self.linearizable.mean == 1
 
 
-def place(rows: Sequence[Row], before: bool = False) -> Place | None:
+def estimate_cap_point(rows: Sequence[Row], before: bool = False) -> CapPoint | None:
     """Where these trials of one policy stand, or stood before their cut, of which no verdict is
     known; None where a coordinate was not measured."""
-    stale = first_known(rows, *(BEFORE if before else STALE))
-    worst = WORST_BEFORE if before else first_known(rows, *WORST)
-    x = estimate_of(
-        by_seed(rows, lambda row: None if (share := value(row, stale)) is None else 1 - share)
+    stale = first_measured_column(rows, *(BEFORE if before else STALE))
+    worst = WORST_BEFORE if before else first_measured_column(rows, *WORST)
+    x = estimate_over_seeds(
+        by_seed(
+            rows, lambda row: None if (share := measure_value(row, stale)) is None else 1 - share
+        )
     )
     y = estimate(rows, worst)
     verdicts = None if before else share_linearizable(rows)
-    return None if x is None or y is None else Place(within(x), y, verdicts)
+    return None if x is None or y is None else CapPoint(clamp_interval(x), y, verdicts)
 
 
 def counterexamples(rows: Sequence[Row], deadline_us: int) -> list[str]:
@@ -73,9 +75,9 @@ def counterexamples(rows: Sequence[Row], deadline_us: int) -> list[str]:
     trial linearizable. A policy whose cuts touched nothing would be one; empty is what the theorem
     says."""
     cut: dict[tuple[str, int], list[Row]] = {}
-    for row in partitioned(rows, deadline_us):
+    for row in partitioned_rows(rows, deadline_us):
         cut.setdefault((row["label"], row["nodes"]), []).append(row)
-    places = {where: at for where, own in cut.items() if (at := place(own))}
+    places = {where: at for where, own in cut.items() if (at := estimate_cap_point(own))}
     return [
         f"{name} ({nodes} nodes)"
         for (name, nodes), at in places.items()
@@ -83,8 +85,12 @@ def counterexamples(rows: Sequence[Row], deadline_us: int) -> list[str]:
     ]
 
 
-def pair(own: Sequence[Row], deadline_us: int) -> tuple[Place | None, Place | None]:
+def estimate_cap_pair(
+    own: Sequence[Row], deadline_us: int
+) -> tuple[CapPoint | None, CapPoint | None]:
     """Healthy and partitioned. Without trials that were never cut, healthy is what the others were
     before their cut."""
-    during = place(partitioned(own, deadline_us))
-    return place(healthy(own)) or (during and place(own, before=True)), during
+    during = estimate_cap_point(partitioned_rows(own, deadline_us))
+    return estimate_cap_point(healthy_rows(own)) or (
+        during and estimate_cap_point(own, before=True)
+    ), during

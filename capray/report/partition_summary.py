@@ -15,8 +15,16 @@ from collections.abc import Iterable, Mapping, Sequence
 from typing import Any, NamedTuple
 
 from capray.errors import duration_us
-from capray.report.plot_series import BROKE, Estimate, Row, called, estimate, opened_at, value
-from capray.report.prose.policy_explanations import Facts, reason
+from capray.report.plot_series import (
+    BROKE,
+    Estimate,
+    Row,
+    estimate,
+    measure_value,
+    names_by_label,
+    pick_size_and_duration,
+)
+from capray.report.prose.policy_explanations import PartitionFacts, explain_behaviour
 from capray.sweep.partition_sides import side_sizes
 
 ALL = 0.95  # a side of which so many were answered counts as answered
@@ -31,7 +39,7 @@ GROUPS = LOST, TWO, ONE, BOTH = (  # what stands above the stores, in the figure
 NONE_DID, THEOREM = "no database.", "That is the CAP theorem."
 
 
-class Served(NamedTuple):
+class OutcomeShares(NamedTuple):
     """What became of requests of one kind. Shares of all that were asked; `wrong`: answered, but
     out of date or lost, and contained in `answered`."""
 
@@ -40,14 +48,14 @@ class Served(NamedTuple):
     asked: bool = True  # whether there was any
 
 
-class Side(NamedTuple):
+class SideSummary(NamedTuple):
     """The machines on one side of the cut, and what became of what was asked there; `measured`: the
     share that was answered."""
 
     machines: int
     measured: Estimate | None
-    writes: Served
-    reads: Served
+    writes: OutcomeShares
+    reads: OutcomeShares
 
     @property
     def answered(self) -> float | None:
@@ -55,7 +63,7 @@ class Side(NamedTuple):
         return None if self.measured is None else self.measured.mean
 
 
-class Store(NamedTuple):
+class DatabaseSummary(NamedTuple):
     """One store while the network was cut: means over seeds.
 
     `sides`: the smallest first, a single one where nothing was parted. `old`: the share of its
@@ -66,9 +74,9 @@ class Store(NamedTuple):
     label: str
     name: str
     policy: str
-    sides: tuple[Side, ...]
+    sides: tuple[SideSummary, ...]
     answered: float
-    before: Served
+    before: OutcomeShares
     old: Estimate | None
     lost: float
     truth: bool | None
@@ -99,14 +107,14 @@ class Store(NamedTuple):
         return [one for one in both if one[0]]
 
 
-class Cut(NamedTuple):
+class PartitionSummary(NamedTuple):
     """All stores at one size and one length of the cut, in the order of the figure; `length`:
     empty where nothing was cut; `forced`: the cut was longer than a client waits."""
 
     nodes: int
     length: str
     forced: bool
-    stores: tuple[Store, ...]
+    stores: tuple[DatabaseSummary, ...]
 
     @property
     def sides(self) -> tuple[int, ...]:
@@ -127,20 +135,20 @@ class Cut(NamedTuple):
         return tested and not any(store.group == BOTH for store in self.stores)
 
 
-def cut_at(
+def summarize_partition(
     rows: Sequence[Row],
     nodes: int,
     length: str,
     deadline_us: int,
-) -> Cut:
+) -> PartitionSummary:
     """The stores of that size under cuts of that length."""
     own = [row for row in rows if row["nodes"] == nodes and row["duration"] == length]
     lasted = max(float(row["duration_us"]) for row in own)
     stores = [
         _store([row for row in own if row["label"] == label], name)
-        for label, name in called(own).items()
+        for label, name in names_by_label(own).items()
     ]
-    return Cut(
+    return PartitionSummary(
         nodes,
         length if lasted else "",
         lasted > deadline_us,
@@ -148,18 +156,20 @@ def cut_at(
     )
 
 
-def _place(store: Store) -> tuple[int, float, float, str]:
+def _place(store: DatabaseSummary) -> tuple[int, float, float, str]:
     """Who lost most first, then who was most out of date, then who answered most."""
     return GROUPS.index(store.group), -(store.lost or store.stale), -store.answered, store.label
 
 
-def at_each_size(rows: Sequence[Row], length: str, deadline_us: int) -> list[Cut]:
+def summarize_each_size(
+    rows: Sequence[Row], length: str, deadline_us: int
+) -> list[PartitionSummary]:
     """The stores under cuts of that length, in clusters of each size that had one."""
     sizes = sorted({row["nodes"] for row in rows if row["duration"] == length})
-    return [cut_at(rows, nodes, length, deadline_us) for nodes in sizes]
+    return [summarize_partition(rows, nodes, length, deadline_us) for nodes in sizes]
 
 
-def every_cut(rows: Iterable[Row]) -> dict[int, list[str]]:
+def durations_by_size(rows: Iterable[Row]) -> dict[int, list[str]]:
     """The lengths of the cuts at each cluster size, the shortest first; `no cut` stands alone where
     nothing was cut at that size."""
     lengths_of: dict[int, dict[str, float]] = {}
@@ -172,7 +182,7 @@ def every_cut(rows: Iterable[Row]) -> dict[int, list[str]]:
     return out
 
 
-def opens_with(manifest: Mapping[str, Any], rows: Iterable[Row]) -> tuple[int, str]:
+def default_size_and_duration(manifest: Mapping[str, Any], rows: Iterable[Row]) -> tuple[int, str]:
     """The cluster size and the length of the cut that a page speaks of, while its sweep runs
     too."""
     there = {(row["nodes"], row["duration"]): float(row.get("duration_us") or 0) for row in rows}
@@ -184,14 +194,14 @@ def opens_with(manifest: Mapping[str, Any], rows: Iterable[Row]) -> tuple[int, s
         for length in grid["durations"]
         if length[:1].isdigit()  # others are drawn from the field, for each seed anew
     ]
-    opened = opened_at(asked) if asked else (0, "")
+    opened = pick_size_and_duration(asked) if asked else (0, "")
     if opened in there or not there:
         return opened
-    return opened_at([(nodes, length, us) for (nodes, length), us in there.items()])
+    return pick_size_and_duration([(nodes, length, us) for (nodes, length), us in there.items()])
 
 
 # ---- one store -----------------------------------------------------------------------------------
-def _store(rows: Sequence[Row], name: str) -> Store:
+def _store(rows: Sequence[Row], name: str) -> DatabaseSummary:
     """`rows`: its trials at one size and one length."""
     old = _known(rows, "stale_share_ordered_during", "stale_share_during")
     verdicts = {row.get("linearizable") for row in rows} - {None}
@@ -203,13 +213,13 @@ def _store(rows: Sequence[Row], name: str) -> Store:
     wrong = "invalid" in verdicts or lost or (old and old.mean) or _mean(rows, "lost_writes")
     truth = False if wrong else True if verdicts == {"valid"} else None
     sides = tuple(_side(rows, side, machines, old) for side, machines in _sides(rows))
-    return Store(
+    return DatabaseSummary(
         label=str(rows[0]["label"]),
         name=name,
         policy=str(rows[0].get("policy", "")),
         sides=sides,
         answered=_mean(rows, "availability_during") or 0.0,
-        before=Served(whole, whole * old_before),
+        before=OutcomeShares(whole, whole * old_before),
         old=old,
         lost=lost,
         truth=truth,
@@ -218,9 +228,9 @@ def _store(rows: Sequence[Row], name: str) -> Store:
     )
 
 
-def _why(rows: Sequence[Row], sides: Sequence[Side], truth: bool | None, lost: float) -> str:
+def _why(rows: Sequence[Row], sides: Sequence[SideSummary], truth: bool | None, lost: float) -> str:
     """Why a store did so while the network was cut in parts."""
-    facts = Facts(
+    facts = PartitionFacts(
         truth=truth,
         smaller=sides[0].answered or 0.0,
         reads=sides[-1].reads.answered,
@@ -229,7 +239,7 @@ def _why(rows: Sequence[Row], sides: Sequence[Side], truth: bool | None, lost: f
         no_leader_us=_mean(rows, "no_leader_us") or 0.0,
         oldest_us=_mean(rows, "staleness_max_ordered_us") or 0.0,
     )
-    return reason(str(rows[0].get("policy", "")), facts)
+    return explain_behaviour(str(rows[0].get("policy", "")), facts)
 
 
 def _known(rows: Sequence[Row], *columns: str) -> Estimate | None:
@@ -267,7 +277,7 @@ def _machines_asked(rows: Sequence[Row], nodes: int) -> int:
     return min(nodes - 1, max(1, round(nodes * few / every))) if every else (nodes - 1) // 2
 
 
-def _side(rows: Sequence[Row], side: str, machines: int, of_all: Estimate | None) -> Side:
+def _side(rows: Sequence[Row], side: str, machines: int, of_all: Estimate | None) -> SideSummary:
     """`of_all`: the share of all reads that were out of date, by the best measure there is."""
     where = f"during_{side}" if side else "during"
     old = _mean(rows, f"stale_share_ordered_{where}")
@@ -277,20 +287,20 @@ def _side(rows: Sequence[Row], side: str, machines: int, of_all: Estimate | None
         old = _mean(rows, f"stale_share_{where}") if near else of_all.mean
     shares = [_mean(rows, f"availability_{where}_{kind}") for kind in ("write", "read")]
     write, read = (share or 0.0 for share in shares)
-    return Side(
+    return SideSummary(
         machines=machines,
         measured=_known(rows, f"availability_{where}"),
-        writes=Served(write, min(write, _lost(rows, side)), shares[0] is not None),
-        reads=Served(read, read * (old or 0.0), shares[1] is not None),
+        writes=OutcomeShares(write, min(write, _lost(rows, side)), shares[0] is not None),
+        reads=OutcomeShares(read, read * (old or 0.0), shares[1] is not None),
     )
 
 
 def _lost_of_confirmed(rows: Sequence[Row]) -> float:
     """The share of the writes answered ok while cut that were lost."""
-    lost = sum(value(row, "lost_writes_during") or 0.0 for row in rows)
+    lost = sum(measure_value(row, "lost_writes_during") or 0.0 for row in rows)
     confirmed = sum(
-        (value(row, "operations_during_write") or 0.0)
-        * (1.0 if (share := value(row, "availability_during_write")) is None else share)
+        (measure_value(row, "operations_during_write") or 0.0)
+        * (1.0 if (share := measure_value(row, "availability_during_write")) is None else share)
         for row in rows
     )
     return min(1.0, lost / confirmed) if confirmed else 0.0

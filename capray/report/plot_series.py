@@ -15,16 +15,16 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from functools import cache
 from typing import Any, NamedTuple
 
-from capray import theme as look
+from capray import theme
 from capray.errors import duration_us, show_us
 from capray.measures.measure import definition_of
 from capray.sweep.stats import mean_interval, wilson_interval
-from capray.sweep.user_measures import GRID, is_own
+from capray.sweep.user_measures import GRID, is_user_measure
 
 Row = dict[str, Any]
 OF_RESULT = "of result"  # where two results are laid over one another: the column with a row's own
 BROKE = "what broke"  # the column with a point's faults beside its cut, in words
-percent = look.percent  # its place in earlier versions
+percent = theme.percent  # its place in earlier versions
 MINUTE_US = 60_000_000  # the length of the cut that is shown first: by then all have a new leader
 SHOWN_US = 20_000_000  # where there is no such cut, the nearest to this one
 DEFAULT_DEADLINE_US = 1_000_000  # capray.scenario.workload.Workload.deadline_us
@@ -61,7 +61,7 @@ class Point(NamedTuple):
     rows: list[Row]
 
 
-def ordered(rows: Iterable[Row], names: Sequence[str] = ()) -> list[Row]:
+def sort_rows(rows: Iterable[Row], names: Sequence[str] = ()) -> list[Row]:
     """The rows in a fixed order, whatever order they were finished in: labels as in `names` (the
     sweep's variants), others by name; then size, duration, seed."""
     place = {name: i for i, name in enumerate(names)}
@@ -78,7 +78,7 @@ def ordered(rows: Iterable[Row], names: Sequence[str] = ()) -> list[Row]:
     )
 
 
-def tidy(rows: Iterable[Row]) -> list[Row]:
+def normalize_rows(rows: Iterable[Row]) -> list[Row]:
     """The rows with every coordinate filled in. Where one label was cut in several shapes, the
     shape joins the label, and a trial without a cut stands for each of them."""
     rows = [_filled(row) for row in rows]
@@ -124,24 +124,24 @@ def labels(rows: Iterable[Row]) -> list[str]:
     return list(dict.fromkeys(row["label"] for row in rows))
 
 
-def called(rows: Iterable[Row]) -> dict[str, str]:
+def names_by_label(rows: Iterable[Row]) -> dict[str, str]:
     """What each label is called where people read: its plain name, or itself. A name that says how
     many machines there are says it for all sizes where the rows are of several."""
     names: dict[str, dict[str, None]] = {}
     for row in rows:
         names.setdefault(row["label"], {})[_name(row)] = None
-    return {label: name_for_all(list(own)) for label, own in names.items()}
+    return {label: merge_names_across_sizes(list(own)) for label, own in names.items()}
 
 
-def results_of(rows: Iterable[Row]) -> dict[str, str]:
+def result_by_label(rows: Iterable[Row]) -> dict[str, str]:
     """The result that each label's rows are of, where two are compared; else nothing."""
     return {row["label"]: row[OF_RESULT] for row in rows if OF_RESULT in row}
 
 
-def name_for_all(names: Sequence[str]) -> str:
+def merge_names_across_sizes(names: Sequence[str]) -> str:
     """One name for a store that is called otherwise at each size.
 
-    >>> name_for_all(["writing to all 3 machines", "writing to all 5 machines"])
+    >>> merge_names_across_sizes(["writing to all 3 machines", "writing to all 5 machines"])
     'writing to all machines'
     """
     parts = [re.split(r"(\d+)", name) for name in names]
@@ -161,10 +161,10 @@ def sizes(rows: Iterable[Row]) -> list[int]:
 def main_size(rows: Iterable[Row]) -> int:
     """The cluster size that figures open with; 0 without rows."""
     places = [(row["nodes"], row["duration"], row["duration_us"]) for row in rows]
-    return opened_at(places)[0] if places else 0
+    return pick_size_and_duration(places)[0] if places else 0
 
 
-def opened_at(places: Iterable[tuple[int, str, float]]) -> tuple[int, str]:
+def pick_size_and_duration(places: Iterable[tuple[int, str, float]]) -> tuple[int, str]:
     """The cluster size and the length of the cut that a page opens with, of all that there are
     (nodes, length, microseconds): the size with most lengths, of those the nearest to five
     machines; a minute, or else the length nearest to 20 s, of two the longer one."""
@@ -177,7 +177,7 @@ def opened_at(places: Iterable[tuple[int, str, float]]) -> tuple[int, str]:
     return nodes, min(own, key=lambda text: (not own[text], abs(own[text] - wanted), -own[text]))
 
 
-def line(rows: Iterable[Row], label: str, nodes: int) -> list[Point]:
+def build_series(rows: Iterable[Row], label: str, nodes: int) -> list[Point]:
     """The points of one line by duration, shortest first."""
     by_duration: dict[str, list[Row]] = {}
     for row in rows:
@@ -190,7 +190,7 @@ def line(rows: Iterable[Row], label: str, nodes: int) -> list[Point]:
     return sorted(points, key=lambda point: (point.duration_us, point.duration))
 
 
-def value(row: Row, column: str) -> float | None:
+def measure_value(row: Row, column: str) -> float | None:
     """A measure of one trial. In a trial without a cut there is no `during` and there are no sides:
     the same measure over the whole trial."""
     value = row.get(column)
@@ -199,7 +199,7 @@ def value(row: Row, column: str) -> float | None:
     return None if value is None or isinstance(value, str) else float(value)
 
 
-def narrow(rows: Iterable[Row], columns: Iterable[str]) -> list[Row]:
+def project_columns(rows: Iterable[Row], columns: Iterable[str]) -> list[Row]:
     """The rows with these columns alone (and, for a trial without a cut, what stands for them): a
     row of all measures takes some 30 kB. Who was served, on any side, is kept too."""
     kept = list(
@@ -214,7 +214,7 @@ def narrow(rows: Iterable[Row], columns: Iterable[str]) -> list[Row]:
             more = [
                 name
                 for name in there
-                if _WHO_WAS_SERVED.match(name) or is_own(name) or name.startswith(GRID)
+                if _WHO_WAS_SERVED.match(name) or is_user_measure(name) or name.startswith(GRID)
             ]
             whole = [_NARROWED.sub("", name) for name in more]
             named[there] = [*kept, *more, *whole]
@@ -241,12 +241,12 @@ def by_seed(rows: Iterable[Row], of: Callable[[Row], float | None]) -> dict[int,
 def estimate(rows: Iterable[Row], column: str) -> Estimate | None:
     """Mean and interval of a column over seeds; None where no trial has it. The interval ends where
     the measure does."""
-    estimated = estimate_of(by_seed(rows, lambda row: value(row, column)))
-    return estimated if estimated is None else within(estimated, *ends_of(column))
+    estimated = estimate_over_seeds(by_seed(rows, lambda row: measure_value(row, column)))
+    return estimated if estimated is None else clamp_interval(estimated, *measure_bounds(column))
 
 
 @cache
-def ends_of(column: str) -> tuple[float, float]:
+def measure_bounds(column: str) -> tuple[float, float]:
     """Between which values a measure can be: a share from 0 to 1, one of the user's own
     anywhere."""
     definition = definition_of(column)
@@ -255,7 +255,7 @@ def ends_of(column: str) -> tuple[float, float]:
     return 0.0, 1.0 if definition.how == "share" else math.inf
 
 
-def within(estimate: Estimate, least: float = 0.0, most: float = 1.0) -> Estimate:
+def clamp_interval(estimate: Estimate, least: float = 0.0, most: float = 1.0) -> Estimate:
     """An estimate whose interval stays where its measure can be."""
     low, high = (None if x is None else min(max(x, least), most) for x in estimate[1:3])
     return estimate._replace(low=low, high=high)
@@ -263,15 +263,15 @@ def within(estimate: Estimate, least: float = 0.0, most: float = 1.0) -> Estimat
 
 def best_estimate(rows: Sequence[Row], column: str) -> Estimate | None:
     """The same; where nobody knows a store's order of writes, by what its history alone shows."""
-    return estimate(rows, column) or estimate(rows, by_history(column))
+    return estimate(rows, column) or estimate(rows, history_only_column(column))
 
 
-def by_history(column: str) -> str:
+def history_only_column(column: str) -> str:
     """The column that asks the same of a history alone."""
     return column.replace("_ordered", "")
 
 
-def estimate_of(seeds: dict[int, list[float]]) -> Estimate | None:
+def estimate_over_seeds(seeds: dict[int, list[float]]) -> Estimate | None:
     """Mean and interval over seeds, each seed's trials averaged first; None without any."""
     if not seeds:
         return None
@@ -292,7 +292,7 @@ def share_linearizable(rows: Sequence[Row]) -> Estimate | None:
     return Estimate(good / len(verdicts), low, high, len(verdicts))
 
 
-def first_known(rows: Sequence[Row], *columns: str) -> str:
+def first_measured_column(rows: Sequence[Row], *columns: str) -> str:
     """The first of the columns that any row has a value in; the last where none has."""
     return next(
         (column for column in columns if any(row.get(column) is not None for row in rows)),
@@ -300,12 +300,12 @@ def first_known(rows: Sequence[Row], *columns: str) -> str:
     )
 
 
-def healthy(rows: Iterable[Row]) -> list[Row]:
+def healthy_rows(rows: Iterable[Row]) -> list[Row]:
     """The trials without a cut."""
     return [row for row in rows if not row["duration_us"]]
 
 
-def partitioned(rows: Iterable[Row], deadline_us: int) -> list[Row]:
+def partitioned_rows(rows: Iterable[Row], deadline_us: int) -> list[Row]:
     """The trials whose cut was longer than the clients' deadline."""
     return [row for row in rows if row["duration_us"] > deadline_us]
 
@@ -322,7 +322,7 @@ def deadline_of(manifest: Mapping[str, Any]) -> int:
     return DEFAULT_DEADLINE_US
 
 
-class LogLike(NamedTuple):
+class SymlogScale(NamedTuple):
     """A log-like scale that also shows 0: straight from 0 to `unit` (one step), then one step for
     each factor of `base`."""
 
@@ -335,12 +335,12 @@ class LogLike(NamedTuple):
         return 1 + math.log(x / self.unit, self.base)
 
     @classmethod
-    def of_durations(cls, durations_us: Iterable[float]) -> LogLike:
+    def of_durations(cls, durations_us: Iterable[float]) -> SymlogScale:
         """Doublings from the shortest cut on."""
         return cls(min((us for us in durations_us if us > 0), default=1_000_000), 2)
 
     @classmethod
-    def of_values(cls, values: Iterable[float], decades: int = 6) -> LogLike:
+    def of_values(cls, values: Iterable[float], decades: int = 6) -> SymlogScale:
         """Decades from the power of ten at or below the smallest value, at most so many below the
         largest."""
         known = [x for x in values if x > 0]
@@ -357,7 +357,7 @@ class LogLike(NamedTuple):
         return ticks
 
 
-def thinned(ticks: Sequence[tuple[float, str]], gap: float) -> list[tuple[float, str]]:
+def thin_ticks(ticks: Sequence[tuple[float, str]], gap: float) -> list[tuple[float, str]]:
     """Ticks (place, text) at least `gap` apart, the first and the last kept."""
     kept: list[tuple[float, str]] = []
     for tick in sorted(ticks):

@@ -17,7 +17,7 @@ from typing import NamedTuple
 from capray.measures.service.availability import quantile, share
 
 
-class Request(NamedTuple):
+class RequestOutcome(NamedTuple):
     """A request that was due: when (seconds), at which machine, `read` or `write`, and what became
     of it: `answered`, `stale`, `lost` or `missing`.
 
@@ -34,7 +34,7 @@ class Request(NamedTuple):
     group: str = ""
 
 
-class Row(NamedTuple):
+class OutcomeRow(NamedTuple):
     """What became of some requests, under a name."""
 
     label: str
@@ -63,7 +63,7 @@ class Row(NamedTuple):
         return bool(self.stale or self.lost or self.unread)
 
 
-def row_of(label: str, requests: Sequence[Request]) -> Row:
+def tally_requests(label: str, requests: Sequence[RequestOutcome]) -> OutcomeRow:
     """Count some requests."""
     answered = [one for one in requests if one.mark != "missing"]
     waits = sorted([one.wait_us for one in answered if one.wait_us is not None])
@@ -73,7 +73,7 @@ def row_of(label: str, requests: Sequence[Request]) -> Row:
         own = [one for one in requests if one.kind == kind]
         wrong = sum(one.mark in ("stale", "lost") or one.unread for one in own)
         by_kind[kind] = (len(own), sum(one.mark != "missing" for one in own), wrong)
-    return Row(
+    return OutcomeRow(
         label,
         asked=len(requests),
         answered=len(answered),
@@ -86,15 +86,15 @@ def row_of(label: str, requests: Sequence[Request]) -> Row:
     )
 
 
-class Rows(NamedTuple):
+class TrialRows(NamedTuple):
     """A trial's rows. `main`: the one that the sentence is about; `sides`: its parts."""
 
-    before: Row
-    main: Row
-    sides: list[Row]
-    after: Row
+    before: OutcomeRow
+    main: OutcomeRow
+    sides: list[OutcomeRow]
+    after: OutcomeRow
 
-    def shown(self) -> list[Row]:
+    def shown(self) -> list[OutcomeRow]:
         """Those that a table has: *before* only where it was not well, or waits grew."""
         rows = [self.main, *self.sides, self.after]
         return [row for row in [self.before, *rows] if row.asked]

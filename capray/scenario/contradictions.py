@@ -23,7 +23,7 @@ WHEN = ("kind", "at_us", "for_us", "period_us", "on_role", "on", "nth", "on_node
 MEANS = tuple(name for name in Fault.__struct_fields__ if name not in WHEN)
 
 
-def doubts(scenario: Scenario) -> Iterator[str]:
+def find_contradictions(scenario: Scenario) -> Iterator[str]:
     """Each contradiction in a sentence; of a scenario that is valid."""
     regions, settings = len(scenario.link_used.regions), scenario.policy_settings
     centres = getattr(settings, "datacenters", 1)
@@ -46,7 +46,7 @@ def doubts(scenario: Scenario) -> Iterator[str]:
             named = " (shape 'isolate' cuts nodes off)" if cut else ""
             yield (
                 f"fault {number}: {name.removesuffix('_us')} {value!r} is not looked at: a "
-                f"{fault.kind} takes {', '.join(looked_at(fault)).replace('_us', '')}{named}"
+                f"{fault.kind} takes {', '.join(fields_used_by(fault)).replace('_us', '')}{named}"
             )
         if fault.event == "role:leader" and not scenario.policy_class.has_leader:
             said = f"on {fault.on!r}" if fault.on else f"on_role {fault.on_role!r}"
@@ -87,7 +87,7 @@ def _written_twice(scenario: Scenario) -> Iterator[str]:
             )
 
 
-def looked_at(fault: Fault) -> tuple[str, ...]:
+def fields_used_by(fault: Fault) -> tuple[str, ...]:
     """The fields that say what this fault does."""
     found = fault.what.takes
     if fault.kind == "partition":
@@ -100,5 +100,5 @@ def _idle(fault: Fault) -> Iterator[tuple[str, Any]]:
     plain = Fault()
     for name in MEANS:
         value = getattr(fault, name)
-        if value != getattr(plain, name) and name not in looked_at(fault):
+        if value != getattr(plain, name) and name not in fields_used_by(fault):
             yield name, list(value) if isinstance(value, tuple) else value

@@ -1,7 +1,7 @@
 """What each kind of fault does when it begins. All that it did is undone when it ends.
 
 Decides: by which means a fault acts, which fields of the schedule it looks at, and whom it strikes.
-May not know: how the network and the nodes carry it out (simulation/active_fault.py).
+May not know: how the network and the nodes carry it out (simulation/net/active_fault.py).
 
 A new kind is a class here and a line in KINDS. One of the user's own is such a class anywhere:
 `kind = "module:Class"`, its fields being the schedule's `settings`.
@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, ClassVar, Protocol
 
 import msgspec
 
-from capray.errors import wrong
+from capray.errors import invalid_value
 from capray.scenario.membership_changes import CHANGES, change_problems
 from capray.scenario.partition_shapes import SHAPES, shape_problems
 
@@ -26,7 +26,7 @@ Regions = tuple[str, ...]
 
 class World(Protocol):
     """What a fault sees of a trial, and its means. Each is told at `ActiveFault`, which is one
-    (simulation/active_fault.py)."""
+    (simulation/net/active_fault.py)."""
 
     fault: Fault
     nodes: int
@@ -123,7 +123,9 @@ class _OfNodes(FaultKind, frozen=True):
     def problems(self, fault: Fault, count: int, regions: Regions) -> list[str]:
         if fault.nodes:
             return []
-        return [str(wrong("fault.nodes", [], f"the nodes that a {fault.kind} fault touches"))]
+        return [
+            str(invalid_value("fault.nodes", [], f"the nodes that a {fault.kind} fault touches"))
+        ]
 
 
 class Slow(_OfNodes, frozen=True):
@@ -135,7 +137,7 @@ class Slow(_OfNodes, frozen=True):
     def problems(self, fault: Fault, count: int, regions: Regions) -> list[str]:
         accepts = "a factor of 1 or more, and service_us of 0 or more"
         odd = fault.factor < 1 or fault.service_us < 0
-        found = [str(wrong("fault.factor", fault.factor, accepts))] if odd else []
+        found = [str(invalid_value("fault.factor", fault.factor, accepts))] if odd else []
         return super().problems(fault, count, regions) + found
 
     def begin(self, world: World) -> None:
@@ -170,24 +172,28 @@ class WorseLinks(FaultKind, frozen=True):
 
     def problems(self, fault: Fault, count: int, regions: Regions) -> list[str]:
         found = [
-            str(wrong(f"fault.{name}", getattr(fault, name), "a share from 0 up to, not with, 1"))
+            str(
+                invalid_value(
+                    f"fault.{name}", getattr(fault, name), "a share from 0 up to, not with, 1"
+                )
+            )
             for name in ("loss", "reordering", "duplication")
             if not 0 <= getattr(fault, name) < 1
         ]
         if fault.delay_us < 0 or fault.bandwidth < 0:
             least = min(fault.delay_us, fault.bandwidth)
-            found.append(str(wrong("fault.delay", least, "0 or more; so does bandwidth")))
+            found.append(str(invalid_value("fault.delay", least, "0 or more; so does bandwidth")))
         if fault.reordering and not fault.delay_us:
             accepts = "a delay beside it: how late the messages come that others overtake"
-            found.append(str(wrong("fault.reordering", fault.reordering, accepts)))
+            found.append(str(invalid_value("fault.reordering", fault.reordering, accepts)))
         if not (fault.loss or fault.delay_us or fault.duplication or fault.bandwidth):
             accepts = "one or more of loss, delay, duplication, bandwidth"
-            found.append(str(wrong("fault", "link", accepts)))
+            found.append(str(invalid_value("fault", "link", accepts)))
         if fault.shape == "majority":  # not said: all links, or those of `nodes`
             return found
         if fault.shape in SHAPES:
             accepts = "links such as 0-3 and 1>2, or groups such as 0|1,2"
-            return [str(wrong("fault.shape", fault.shape, accepts))]
+            return [str(invalid_value("fault.shape", fault.shape, accepts))]
         return found + shape_problems(fault.shape, count, regions)
 
     def begin(self, world: World) -> None:
@@ -202,8 +208,8 @@ class WorseLinks(FaultKind, frozen=True):
         )
 
 
-class Change(FaultKind, frozen=True):
-    """Members come and go (members.py)."""
+class MembershipChange(FaultKind, frozen=True):
+    """Members come and go (membership_changes.py)."""
 
     takes = ("nodes", "by")
     at_leader = True
@@ -224,5 +230,5 @@ KINDS: dict[str, type[FaultKind]] = {
     "skew": Skew,
     "link": WorseLinks,
     "disk-full": DiskFull,
-    **dict.fromkeys(CHANGES, Change),
+    **dict.fromkeys(CHANGES, MembershipChange),
 }

@@ -1,7 +1,7 @@
 """Events that set a fault off: a message is sent, a disk has what was written, a node takes a role.
 
 Decides: what such an event is called, and which names are refused.
-May not know: how it is noticed (simulation/network.py), what the fault then does.
+May not know: how it is noticed (simulation/net/network.py), what the fault then does.
 
     message:NAME  a node sends a message of this class to another: NAME is one of the policy's
                   MESSAGES. Sent, not received: the fault begins while that very message is on its
@@ -15,7 +15,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import TYPE_CHECKING
 
-from capray.errors import complaints
+from capray.errors import describe_failed_checks
 
 if TYPE_CHECKING:
     from capray.replica.messages import Message
@@ -48,10 +48,10 @@ def trigger_problems(fault: Fault, machines: int) -> list[str]:
             f"a node from 0 to {machines - 1}",
         ),
     ]
-    return complaints(checks, "fault.")
+    return describe_failed_checks(checks, "fault.")
 
 
-def unknown_messages(
+def unknown_message_problems(
     faults: Iterable[Fault], policy: str, messages: Iterable[type[Message]]
 ) -> list[str]:
     """Complaints about events that never come, since the policy has no such message."""
@@ -62,4 +62,4 @@ def unknown_messages(
         for fault in faults
         if fault.on.startswith(MESSAGE)
     ]
-    return complaints(checks, "fault.")
+    return describe_failed_checks(checks, "fault.")

@@ -1,7 +1,7 @@
 """What goes wrong, and when: the fault schedule, and the field's durations.
 
 Decides: what a fault's fields are, and which go together.
-May not know: which links a partition's text means (shapes.py), messages, policies.
+May not know: which links a partition's text means (partition_shapes.py), messages, policies.
 Sources of the durations: Turner et al., SIGCOMM 2010 (CENIC), and public incident reports.
 """
 
@@ -12,9 +12,9 @@ from typing import Any, cast
 
 import msgspec
 
-from capray.errors import InputError, complaints, show_us, wrong
+from capray.errors import InputError, describe_failed_checks, invalid_value, show_us
 from capray.replica.random_streams import Stream
-from capray.replica.user_modules import import_own
+from capray.replica.user_modules import import_user_module
 from capray.scenario.fault_kinds import KINDS, FaultKind
 from capray.scenario.fault_triggers import ROLE, trigger_problems
 from capray.scenario.latency.distributions import (
@@ -22,12 +22,12 @@ from capray.scenario.latency.distributions import (
     Constant,
     Lognormal,
     Mixture,
-    Part,
-    table,
+    MixtureComponent,
+    inverse_cdf_table,
 )
 from capray.scenario.membership_changes import NOBODY
-from capray.scenario.parse_settings import filled
-from capray.scenario.partition_shapes import NAMED, SHAPES, WHO_LEADS, members
+from capray.scenario.parse_settings import parse_settings_struct
+from capray.scenario.partition_shapes import NAMED, SHAPES, WHO_LEADS, resolve_nodes
 from capray.scenario.workload import LEADER
 
 FLAPPING_US = 2_000_000  # the shape's own period
@@ -40,7 +40,7 @@ class Fault(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=Tru
     user's own, with its `settings`. A partition and a `link` take `shape`: a shape's name, groups
     written out (`0,1|2,3,4`) or links (`0-3, 1>2`; in TOML also `links = ["0-3", "1>2"]`).
     `nodes`: numbers, regions (`dc:virginia`) or `leader`. `period_us`: it is there and gone by
-    turns, so long each. `on`: not at `at_us` but one lookahead after an event (triggers.py), the
+    turns, so long each. `on`: not at `at_us` but one lookahead after an event (fault_triggers.py), the
     `nth` from `at_us` on, at whichever node or at `on_node`. `on_role = "leader"` is `on =
     "role:leader"`.
     """
@@ -69,8 +69,8 @@ class Fault(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=Tru
     @property
     def what(self) -> FaultKind:
         """What it does.  Raises InputError for a kind that is none."""
-        own = KINDS.get(self.kind) or own_kind(self.kind)
-        return cast(FaultKind, filled(own, f"fault {self.kind}", self.settings))
+        own = KINDS.get(self.kind) or load_user_fault_kind(self.kind)
+        return cast(FaultKind, parse_settings_struct(own, f"fault {self.kind}", self.settings))
 
     @property
     def event(self) -> str:
@@ -119,7 +119,7 @@ class Fault(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=Tru
             ("nodes", nodes, apart, f"distinct nodes from 0 to {most - 1}"),
             ("period_us", period, period is None or period > 0, "more than 0 microseconds"),
         ]
-        found = complaints(checks, "fault.") + trigger_problems(self, machines or count)
+        found = describe_failed_checks(checks, "fault.") + trigger_problems(self, machines or count)
         try:
             return found + self.what.problems(self, count, regions)
         except InputError as error:
@@ -129,26 +129,30 @@ class Fault(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=Tru
 def _numbers(node: int | str, count: int, regions: tuple[str, ...]) -> tuple[int, ...]:
     if isinstance(node, int):
         return (node,)
-    found = (LEADER,) if node == WHO_LEADS else members(node, count, regions, LEADER)
+    found = (LEADER,) if node == WHO_LEADS else resolve_nodes(node, count, regions, LEADER)
     if not found:
         named = "".join(f", dc:{name}" for name in regions)
-        raise wrong("fault.nodes", node, f"nodes from 0 to {count - 1}, leader{named}")
+        raise invalid_value("fault.nodes", node, f"nodes from 0 to {count - 1}, leader{named}")
     return found
 
 
 RECEIVED: dict[str, type] = {}  # classes of the user's own that came with a scenario
 
 
-def own_kind(name: str) -> type[FaultKind]:
+def load_user_fault_kind(name: str) -> type[FaultKind]:
     """A class of the user's own, by `module:Class`.  Raises InputError."""
     if name in RECEIVED:
         return RECEIVED[name]
     module, _, attribute = name.partition(":")
     if not attribute:
-        raise wrong("fault.kind", name, f"one of {', '.join(KINDS)}, or module:Class of your own")
-    found = getattr(import_own("fault.kind", name, module), attribute, None)
+        raise invalid_value(
+            "fault.kind", name, f"one of {', '.join(KINDS)}, or module:Class of your own"
+        )
+    found = getattr(import_user_module("fault.kind", name, module), attribute, None)
     if not (isinstance(found, type) and issubclass(found, FaultKind)):
-        raise wrong("fault.kind", name, "a subclass of capray.scenario.fault_kinds.FaultKind")
+        raise invalid_value(
+            "fault.kind", name, "a subclass of capray.scenario.fault_kinds.FaultKind"
+        )
     return found
 
 
@@ -171,7 +175,7 @@ FIELD_DURATIONS: dict[str, AnyDistribution] = {
     "cenic-software": Lognormal(2.7 * MINUTE, 1.21),  # median 2.7 min, p95 19.9 min
     "incidents": Mixture(
         tuple(
-            Part(1, Constant(us))
+            MixtureComponent(1, Constant(us))
             for us in (43_000_000, 90_000_000, 18 * MINUTE, 60 * MINUTE, 120 * MINUTE, 300 * MINUTE)
         )
     ),
@@ -182,11 +186,11 @@ def draw_duration(name: str, seed: int) -> int:
     """One partition's duration in microseconds, from a named distribution of the field. Raises
     InputError for an unknown name."""
     if name not in FIELD_DURATIONS:
-        raise wrong("for", name, "a duration, or one of " + ", ".join(FIELD_DURATIONS))
+        raise invalid_value("for", name, "a duration, or one of " + ", ".join(FIELD_DURATIONS))
     if name == "incidents":  # a list, each as likely
         parts = FIELD_DURATIONS[name].parts  # type: ignore[union-attr]
         return int(parts[Stream(seed, "duration").below(len(parts))].of.value_us)  # type: ignore[union-attr]
-    return table(FIELD_DURATIONS[name]).draw(Stream(seed, "duration").bits())
+    return inverse_cdf_table(FIELD_DURATIONS[name]).draw(Stream(seed, "duration").bits())
 
 
 def describe(fault: Fault) -> str:

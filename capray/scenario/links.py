@@ -25,7 +25,7 @@ from typing import Any, Literal
 
 import msgspec
 
-from capray.errors import InputError, complaints, wrong
+from capray.errors import InputError, describe_failed_checks, invalid_value
 from capray.replica.messages import KINDS
 from capray.replica.tcp import RTO_MAX_US
 from capray.scenario.latency.distributions import (
@@ -35,12 +35,12 @@ from capray.scenario.latency.distributions import (
     Exponential,
     Lognormal,
     Mixture,
+    MixtureComponent,
     Pareto,
-    Part,
     Samples,
+    inverse_cdf_table,
     read_quantiles,
     read_samples,
-    table,
     without_ties,
 )
 
@@ -96,10 +96,10 @@ class Link(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True
 
     def lookahead_us(self, nodes: int) -> int:
         """The smallest one-way latency any link can give, at least 1 us."""
-        least = min(table(self.of_kind(kind)).least for kind in range(len(KIND_NAMES)))
+        least = min(inverse_cdf_table(self.of_kind(kind)).least for kind in range(len(KIND_NAMES)))
         # two nodes of each region, where there are so many, are every kind of pair
         count, size = min(nodes, 2 * max(1, len(self.regions))), max(1, len(self.regions))
-        own = {pair: table(one).least for pair, one in self.pairs().items()}
+        own = {pair: inverse_cdf_table(one).least for pair, one in self.pairs().items()}
         soonest = min(
             (
                 self.distance_us(a, b) + own.get((a % size, b % size), least)
@@ -133,7 +133,7 @@ class Link(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True
         drawn = {"latency": self.latency, **self.by_class}
         drawn |= {f"between.{name}": one for name, one in self.between.items()}
         unfit = [f"link.{name}: {said}" for name, one in drawn.items() for said in one.problems()]
-        return complaints(checks, "link.") + unfit
+        return describe_failed_checks(checks, "link.") + unfit
 
 
 def _ends(key: str, names: Sequence[str]) -> tuple[int, str, int] | None:
@@ -149,10 +149,24 @@ def _ends(key: str, names: Sequence[str]) -> tuple[int, str, int] | None:
     return None
 
 
-SSD_FIT = Mixture((Part(0.9122, Pareto(235, 10)), Part(0.0878, Exponential(1000 / 1.66))))
-DISK_WRITE_FIT = Mixture((Part(0.38, Pareto(1050, 1.51)), Part(0.62, Exponential(1000 / 0.183))))
-YMMR_WRITE_FIT = Mixture((Part(0.939, Pareto(3000, 3.5)), Part(0.061, Exponential(1000 / 0.0028))))
-YMMR_FIT = Mixture((Part(0.982, Pareto(1500, 3.8)), Part(0.018, Exponential(1000 / 0.0217))))
+SSD_FIT = Mixture(
+    (MixtureComponent(0.9122, Pareto(235, 10)), MixtureComponent(0.0878, Exponential(1000 / 1.66)))
+)
+DISK_WRITE_FIT = Mixture(
+    (MixtureComponent(0.38, Pareto(1050, 1.51)), MixtureComponent(0.62, Exponential(1000 / 0.183)))
+)
+YMMR_WRITE_FIT = Mixture(
+    (
+        MixtureComponent(0.939, Pareto(3000, 3.5)),
+        MixtureComponent(0.061, Exponential(1000 / 0.0028)),
+    )
+)
+YMMR_FIT = Mixture(
+    (
+        MixtureComponent(0.982, Pareto(1500, 3.8)),
+        MixtureComponent(0.018, Exponential(1000 / 0.0217)),
+    )
+)
 LAN_TAIL = Exponential(75)
 
 # name -> the link, and whose it is, as docs/scenarios.md shows it
@@ -192,7 +206,7 @@ DISKS: dict[str, AnyDistribution] = {
 def link_preset(name: str) -> Link:
     """A named link.  Raises InputError for an unknown name."""
     if name not in LINKS:
-        raise wrong("link", name, "one of " + ", ".join(LINKS) + ", or a table of its own")
+        raise invalid_value("link", name, "one of " + ", ".join(LINKS) + ", or a table of its own")
     return LINKS[name]
 
 
@@ -204,7 +218,9 @@ def region_names(link: Link) -> tuple[str, ...]:
 def disk_preset(name: str) -> AnyDistribution:
     """A named disk: the time of one synced write.  Raises InputError for an unknown name."""
     if name not in DISKS:
-        raise wrong("disk", name, "one of " + ", ".join(DISKS) + ", or a distribution of its own")
+        raise invalid_value(
+            "disk", name, "one of " + ", ".join(DISKS) + ", or a distribution of its own"
+        )
     return DISKS[name]
 
 
@@ -219,16 +235,19 @@ def load_files(distribution: AnyDistribution, field: str) -> AnyDistribution:
         return read_samples(distribution, field)
     if isinstance(distribution, Mixture):
         return Mixture(
-            tuple(Part(p.weight, load_files(p.of, field), p.plus_us) for p in distribution.parts)
+            tuple(
+                MixtureComponent(p.weight, load_files(p.of, field), p.plus_us)
+                for p in distribution.parts
+            )
         )
     return distribution
 
 
-def inlined(raw: Any, field: str = "") -> Any:
+def inline_sample_files(raw: Any, field: str = "") -> Any:
     """Plain data of a scenario with every file of measured times read in, so that what is stored of
     it stands alone. Raises InputError naming file and line."""
     if isinstance(raw, (list, tuple)):
-        return [inlined(item, field) for item in raw]
+        return [inline_sample_files(item, field) for item in raw]
     if not isinstance(raw, dict):
         return raw
     if raw.get("shape") in ("empirical", "samples") and ("file" in raw or "values" in raw):
@@ -238,4 +257,7 @@ def inlined(raw: Any, field: str = "") -> Any:
             raise InputError(f"{field}: {error}") from None
         read = msgspec.to_builtins(load_files(given, field))
         return {name: value for name, value in read.items() if value}
-    return {name: inlined(value, f"{field}.{name}".strip(".")) for name, value in raw.items()}
+    return {
+        name: inline_sample_files(value, f"{field}.{name}".strip("."))
+        for name, value in raw.items()
+    }

@@ -16,7 +16,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from typing import TYPE_CHECKING
 
-from capray.errors import complaints
+from capray.errors import describe_failed_checks
 
 if TYPE_CHECKING:
     from capray.scenario.faults import Fault
@@ -25,13 +25,13 @@ CHANGES = ("add", "remove", "replace", "wipe", "force-new-cluster")
 NOBODY = -1
 
 
-def outsiders(faults: Iterable[Fault], members: int, nodes: int) -> tuple[int, ...]:
+def initial_non_members(faults: Iterable[Fault], members: int, nodes: int) -> tuple[int, ...]:
     """The nodes that are no members at first: all beyond the first `members`. Where that is 0,
     those of whom a schedule first says that they are added, unless a cluster was forced to forget
     them.
 
     >>> from capray.scenario.faults import Fault
-    >>> outsiders([Fault(kind="remove", nodes=(1,)), Fault(kind="add", nodes=(3,), at_us=1)], 0, 4)
+    >>> initial_non_members([Fault(kind="remove", nodes=(1,)), Fault(kind="add", nodes=(3,), at_us=1)], 0, 4)
     (3,)
     """
     if members:
@@ -58,12 +58,14 @@ def change_problems(fault: Fault, count: int) -> list[str]:
         ("by", fault.by, newcomer or fault.kind != "replace", another),
         ("for", fault.for_us, fault.kind == "wipe" or not fault.for_us, lasting),
     ]
-    return complaints(checks, "fault.")
+    return describe_failed_checks(checks, "fault.")
 
 
-def unknown_change(faults: Sequence[Fault], policy: str, changes: tuple[str, ...]) -> list[str]:
+def unsupported_change_problems(
+    faults: Sequence[Fault], policy: str, changes: tuple[str, ...]
+) -> list[str]:
     """Complaints about changes that the policy has not."""
     known = f"the changes of members that {policy} has: {', '.join(changes) or 'none'}"
     unknown = {*CHANGES} - {*changes}
     checks = [("kind", fault.kind, fault.kind not in unknown, known) for fault in faults]
-    return complaints(checks, "fault.")
+    return describe_failed_checks(checks, "fault.")

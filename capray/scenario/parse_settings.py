@@ -11,10 +11,16 @@ from typing import Annotated, Any, cast, get_args, get_origin
 
 import msgspec
 
-from capray.errors import bounds_of, duration_us, note_bare, show_us, wrong
+from capray.errors import (
+    duration_us,
+    extract_violated_bound,
+    invalid_value,
+    show_us,
+    warn_unitless_duration,
+)
 from capray.replica.messages import Settings
 from capray.replica.replica import Replica
-from capray.replica.validation import accepted
+from capray.replica.validation import describe_accepted_values
 
 
 @lru_cache(maxsize=256)
@@ -27,10 +33,12 @@ def fields_of(struct: type[msgspec.Struct]) -> dict[str, Any]:
 def settings_of(policy: type[Replica], given: dict[str, Any]) -> Settings:
     """A policy's settings from what a user wrote. Raises InputError naming an unknown setting or a
     value that does not fit."""
-    return cast(Settings, filled(policy.Settings, policy.name, given))
+    return cast(Settings, parse_settings_struct(policy.Settings, policy.name, given))
 
 
-def filled(struct: type[msgspec.Struct], owner: str, given: dict[str, Any]) -> msgspec.Struct:
+def parse_settings_struct(
+    struct: type[msgspec.Struct], owner: str, given: dict[str, Any]
+) -> msgspec.Struct:
     """`settings_of` for any struct of settings; `owner`: whose they are, for the complaint."""
     fields = fields_of(struct)
     out: dict[str, Any] = {}
@@ -39,7 +47,7 @@ def filled(struct: type[msgspec.Struct], owner: str, given: dict[str, Any]) -> m
         if field is None:
             known = ", ".join(n.removesuffix("_us") for n in fields)
             takes = f"one of {owner}'s: {known}" if known else f"nothing: {owner} has no settings"
-            raise wrong("setting", name, takes)
+            raise invalid_value("setting", name, takes)
         kind = get_args(field.type)[0] if get_origin(field.type) is Annotated else field.type
         typed = _typed(value, kind)
         if field.name.endswith("_us") and typed is not None:
@@ -48,15 +56,19 @@ def filled(struct: type[msgspec.Struct], owner: str, given: dict[str, Any]) -> m
             try:
                 msgspec.convert(us, field.type)
             except msgspec.ValidationError as error:
-                least = show_us(int(bounds_of(error).split()[-1]))
-                raise wrong(f"setting {name}", value, f"at least {least}") from None
+                least = show_us(int(extract_violated_bound(error).split()[-1]))
+                raise invalid_value(f"setting {name}", value, f"at least {least}") from None
             if isinstance(bare, int) and field.name != name:
-                note_bare(f"setting {name}", bare)
+                warn_unitless_duration(f"setting {name}", bare)
             continue
         try:
             out[field.name] = msgspec.convert(typed, field.type, strict=False)
         except msgspec.ValidationError as error:
-            raise wrong(f"setting {name}", value, accepted(kind) + bounds_of(error)) from None
+            raise invalid_value(
+                f"setting {name}",
+                value,
+                describe_accepted_values(kind) + extract_violated_bound(error),
+            ) from None
     return struct(**out)
 
 

@@ -27,7 +27,7 @@ from typing import NamedTuple
 
 import msgspec
 
-from capray.errors import wrong
+from capray.errors import invalid_value
 from capray.replica import majority
 
 Pairs = tuple[tuple[int, int], ...]
@@ -39,7 +39,7 @@ LAG_US = 500_000  # as in the artifact, half an election time-out: the least of 
 REGION = ("dc:", "region:")
 
 
-class Cut(msgspec.Struct, frozen=True):
+class ResolvedPartition(msgspec.Struct, frozen=True):
     """A resolved shape: the sides (for measures), and the directed links that are blocked.
 
     `first`: the links that are blocked at once, where the others follow after LAG_US.
@@ -55,7 +55,7 @@ class Shape(NamedTuple):
     """A named shape: its cut for so many nodes, a leader, and the nodes that the fault names. What
     docs/faults.md says of it is the docstring of `cut`."""
 
-    cut: Callable[[int, int, tuple[int, ...]], Cut]
+    cut: Callable[[int, int, tuple[int, ...]], ResolvedPartition]
     least: int = 2  # nodes
     by_leader: bool = False  # it is placed by who leads when it comes
 
@@ -66,9 +66,9 @@ def _sides(count: int, one: Iterable[int]) -> Groups:
     return tuple(sorted(chosen)), tuple(node for node in range(count) if node not in chosen)
 
 
-def complete(groups: Groups) -> Cut:
+def complete_partition(groups: Groups) -> ResolvedPartition:
     """Nothing passes between the groups."""
-    return Cut(
+    return ResolvedPartition(
         groups,
         tuple(
             (a, b)
@@ -89,82 +89,84 @@ def _after(leader: int, count: int) -> Groups:
     return _sides(count, [(leader + 1 + i) % count for i in range(_small(count))])
 
 
-def _majority(count: int, leader: int, nodes: tuple[int, ...]) -> Cut:
+def _majority(count: int, leader: int, nodes: tuple[int, ...]) -> ResolvedPartition:
     """A minority without the leader, from the others."""
-    return complete(_after(leader, count))
+    return complete_partition(_after(leader, count))
 
 
-def _leader_minority(count: int, leader: int, nodes: tuple[int, ...]) -> Cut:
+def _leader_minority(count: int, leader: int, nodes: tuple[int, ...]) -> ResolvedPartition:
     """The leader and others of a minority, from the majority."""
-    return complete(_sides(count, [(leader + i) % count for i in range(_small(count))]))
+    return complete_partition(_sides(count, [(leader + i) % count for i in range(_small(count))]))
 
 
-def _halves(count: int, leader: int, nodes: tuple[int, ...]) -> Cut:
+def _halves(count: int, leader: int, nodes: tuple[int, ...]) -> ResolvedPartition:
     """The first half of the nodes from the others, wherever the leader is (Jepsen)."""
-    return complete(_sides(count, range(count // 2)))
+    return complete_partition(_sides(count, range(count // 2)))
 
 
-def _isolate(count: int, leader: int, nodes: tuple[int, ...]) -> Cut:
+def _isolate(count: int, leader: int, nodes: tuple[int, ...]) -> ResolvedPartition:
     """One node that does not lead, or those that the fault names."""
-    return complete(_sides(count, nodes or ((leader - 1) % count,)))
+    return complete_partition(_sides(count, nodes or ((leader - 1) % count,)))
 
 
-def _isolate_leader(count: int, leader: int, nodes: tuple[int, ...]) -> Cut:
+def _isolate_leader(count: int, leader: int, nodes: tuple[int, ...]) -> ResolvedPartition:
     """The leader alone."""
-    return complete(_sides(count, (leader,)))
+    return complete_partition(_sides(count, (leader,)))
 
 
-def _unplug(count: int, leader: int, nodes: tuple[int, ...]) -> Cut:
+def _unplug(count: int, leader: int, nodes: tuple[int, ...]) -> ResolvedPartition:
     """The leader's network cable is pulled, or those of the nodes that the fault names: clients that
     stand outside lose them too."""
     gone = nodes or (leader,)
     alone = [(node,) for node in gone if node < count]
     rest = tuple(node for node in range(count) if node not in gone)
     groups = tuple(group for group in (*alone, rest) if group) if alone else ()
-    return Cut(groups, complete(groups).blocked, unplugged=gone)
+    return ResolvedPartition(groups, complete_partition(groups).blocked, unplugged=gone)
 
 
-def _one_way(count: int, leader: int, nodes: tuple[int, ...]) -> Cut:
+def _one_way(count: int, leader: int, nodes: tuple[int, ...]) -> ResolvedPartition:
     """What a minority without the leader sends does not arrive; the other way all does."""
     sides = _after(leader, count)
-    return Cut(sides, tuple((a, b) for a in sides[0] for b in sides[1]))
+    return ResolvedPartition(sides, tuple((a, b) for a in sides[0] for b in sides[1]))
 
 
-def _flapping(count: int, leader: int, nodes: tuple[int, ...]) -> Cut:
+def _flapping(count: int, leader: int, nodes: tuple[int, ...]) -> ResolvedPartition:
     """As `majority`, cut and whole by turns, 2 s each unless `period` says otherwise."""
     return _majority(count, leader, nodes)
 
 
-def _none(count: int, leader: int, nodes: tuple[int, ...]) -> Cut:
+def _none(count: int, leader: int, nodes: tuple[int, ...]) -> ResolvedPartition:
     """Nobody."""
-    return Cut((), ())
+    return ResolvedPartition((), ())
 
 
 # ---- shapes in which some reach each other and others do not -------------------------------------
-def _bridge(count: int, leader: int, nodes: tuple[int, ...]) -> Cut:
+def _bridge(count: int, leader: int, nodes: tuple[int, ...]) -> ResolvedPartition:
     """Two halves do not reach each other, and one node reaches both (Jepsen)."""
     return _bridge_from(0, count)
 
 
-def _bridge_from(first: int, count: int) -> Cut:
+def _bridge_from(first: int, count: int) -> ResolvedPartition:
     middle = count // 2
     ring = [(first + i) % count for i in range(count)]
     left, right = tuple(ring[:middle]), tuple(ring[middle + 1 :])
     groups = tuple(group for group in (left, (ring[middle],), right) if group)
-    return Cut(groups, tuple(pair for a in left for b in right for pair in ((a, b), (b, a))))
+    return ResolvedPartition(
+        groups, tuple(pair for a in left for b in right for pair in ((a, b), (b, a)))
+    )
 
 
-def _bridge_leader_middle(count: int, leader: int, nodes: tuple[int, ...]) -> Cut:
+def _bridge_leader_middle(count: int, leader: int, nodes: tuple[int, ...]) -> ResolvedPartition:
     """As `bridge`, and the leader reaches both halves."""
     return _bridge_from((leader - count // 2) % count, count)
 
 
-def _bridge_leader_end(count: int, leader: int, nodes: tuple[int, ...]) -> Cut:
+def _bridge_leader_end(count: int, leader: int, nodes: tuple[int, ...]) -> ResolvedPartition:
     """As `bridge`, and the leader stands in one half."""
     return _bridge_from(leader, count)
 
 
-def _ring(count: int, leader: int, nodes: tuple[int, ...]) -> Cut:
+def _ring(count: int, leader: int, nodes: tuple[int, ...]) -> ResolvedPartition:
     """Every node reaches a majority, its nearest in the ring; no two the same one (Jepsen)."""
     reach = (majority(count)) // 2
     far = [
@@ -173,37 +175,37 @@ def _ring(count: int, leader: int, nodes: tuple[int, ...]) -> Cut:
         for b in range(count)
         if min((a - b) % count, (b - a) % count) > reach
     ]
-    return Cut(tuple((node,) for node in range(count)), tuple(far))
+    return ResolvedPartition(tuple((node,) for node in range(count)), tuple(far))
 
 
-def _quorum_loss(count: int, leader: int, nodes: tuple[int, ...]) -> Cut:
+def _quorum_loss(count: int, leader: int, nodes: tuple[int, ...]) -> ResolvedPartition:
     """Only one follower, the hub, reaches the others. (This one and the next two: Ng, Haridi and
     Carbone, "Omni-Paxos", EuroSys 2023.)"""
     hub = (leader + 1) % count
     return _but(count, [(hub, node) for node in range(count)])
 
 
-def _constrained_election(count: int, leader: int, nodes: tuple[int, ...]) -> Cut:
+def _constrained_election(count: int, leader: int, nodes: tuple[int, ...]) -> ResolvedPartition:
     """As `quorum-loss`, but nobody reaches the leader; the hub loses it half a second before the
     other links are cut, so that its log is behind."""
     hub = (leader + 1) % count
     cut = _but(count, [(hub, node) for node in range(count) if node != leader])
-    return Cut(cut.groups, cut.blocked, ((hub, leader), (leader, hub)))
+    return ResolvedPartition(cut.groups, cut.blocked, ((hub, leader), (leader, hub)))
 
 
-def _chain(count: int, leader: int, nodes: tuple[int, ...]) -> Cut:
+def _chain(count: int, leader: int, nodes: tuple[int, ...]) -> ResolvedPartition:
     """Each node reaches its neighbours in a row, at one end of which the leader stands."""
     return _but(count, [((leader + i) % count, (leader + i + 1) % count) for i in range(count - 1)])
 
 
-def _hanging_leader(count: int, leader: int, nodes: tuple[int, ...]) -> Cut:
+def _hanging_leader(count: int, leader: int, nodes: tuple[int, ...]) -> ResolvedPartition:
     """The leader reaches a single follower, one more node nobody, and the others each other. (This one
     and the next: Howard and Abraham, 2020.)"""
     core = [(leader + i) % count for i in range(1, count - 1)]
     return _but(count, [(leader, core[0]), *((a, b) for a in core for b in core)])
 
 
-def _hanging_followers(count: int, leader: int, nodes: tuple[int, ...]) -> Cut:
+def _hanging_followers(count: int, leader: int, nodes: tuple[int, ...]) -> ResolvedPartition:
     """A majority reach each other, the leader among them; each other node reaches one of these."""
     most = majority(count)
     core = [(leader + i) % count for i in range(most)]
@@ -211,16 +213,16 @@ def _hanging_followers(count: int, leader: int, nodes: tuple[int, ...]) -> Cut:
     return _but(count, [*hanging, *((a, b) for a in core for b in core)])
 
 
-def _but(count: int, kept: Iterable[tuple[int, int]]) -> Cut:
+def _but(count: int, kept: Iterable[tuple[int, int]]) -> ResolvedPartition:
     """Every link is cut but these, which stay both ways."""
     stay = {pair for a, b in kept for pair in ((a, b), (b, a))}
-    return of_links(
+    return partition_from_links(
         count,
         [(a, b) for a in range(count) for b in range(count) if a != b and (a, b) not in stay],
     )
 
 
-def of_links(count: int, blocked: Iterable[tuple[int, int]]) -> Cut:
+def partition_from_links(count: int, blocked: Iterable[tuple[int, int]]) -> ResolvedPartition:
     """A cut of single links.  Nodes that reach the same others, and are reached by them, stand on
     one side."""
     gone = frozenset(blocked)
@@ -229,7 +231,7 @@ def of_links(count: int, blocked: Iterable[tuple[int, int]]) -> Cut:
         hears = frozenset(peer for peer in range(count) if (peer, node) not in gone)
         reaches = frozenset(peer for peer in range(count) if (node, peer) not in gone)
         sides.setdefault((hears, reaches), []).append(node)
-    return Cut(tuple(map(tuple, sides.values())), tuple(sorted(gone)))
+    return ResolvedPartition(tuple(map(tuple, sides.values())), tuple(sorted(gone)))
 
 
 NAMED: dict[str, Shape] = {
@@ -264,7 +266,9 @@ def parse_groups(text: str) -> Groups | None:
         return None
 
 
-def members(text: str, count: int, regions: tuple[str, ...], leader: int) -> tuple[int, ...] | None:
+def resolve_nodes(
+    text: str, count: int, regions: tuple[str, ...], leader: int
+) -> tuple[int, ...] | None:
     """The nodes that a number, a region or `leader` stands for; None where it is none of them."""
     text = text.strip()
     if text.isdigit():
@@ -290,7 +294,7 @@ def _groups(text: str, count: int, regions: tuple[str, ...], leader: int = 0) ->
     placed = sum(WHO_LEADS in words for words in written) == 1
     groups: list[tuple[int, ...]] = []
     for words in written:
-        found = [members(word, count, regions, leader) for word in words if words != [REST]]
+        found = [resolve_nodes(word, count, regions, leader) for word in words if words != [REST]]
         if None in found:
             return None
         nodes = [node for one in found if one for node in one]
@@ -315,7 +319,7 @@ def _links(text: str, count: int, regions: tuple[str, ...], leader: int = 0) -> 
     found: list[tuple[int, int]] = []
     for link in text.split(","):
         one, arrow, other = link.partition(">") if ">" in link else link.partition("-")
-        ends = [members(end, count, regions, leader) for end in (one, other)]
+        ends = [resolve_nodes(end, count, regions, leader) for end in (one, other)]
         if not arrow or ends[0] is None or ends[1] is None:
             return None
         itself = WHO_LEADS in (one.strip(), other.strip())  # a leader has no link to itself
@@ -332,7 +336,7 @@ def resolve(
     leader: int,
     nodes: tuple[int, ...] = (),
     regions: tuple[str, ...] = (),
-) -> Cut:
+) -> ResolvedPartition:
     """The cut that a text means now.
 
     `leader` leads at this instant (0 for a policy without one); `nodes` are those that the fault
@@ -341,23 +345,23 @@ def resolve(
         return NAMED[shape].cut(count, leader, nodes)
     groups = _groups(shape, count, regions, leader) if "|" in shape else None
     if groups is not None:
-        return complete(groups)
-    return of_links(count, _links(shape, count, regions, leader) or ())
+        return complete_partition(groups)
+    return partition_from_links(count, _links(shape, count, regions, leader) or ())
 
 
-def joined(links: object, shape: object) -> str:
+def links_to_shape(links: object, shape: object) -> str:
     """The text of a fault's `links`, a list of such as `0-3`; `shape` is what stands beside it."""
     if shape is not None:
-        raise wrong("faults.shape", shape, "nothing where the fault has links")
+        raise invalid_value("faults.shape", shape, "nothing where the fault has links")
     if not isinstance(links, list) or not links or not all(isinstance(one, str) for one in links):
-        raise wrong("faults.links", links, 'a list of links: ["0-3", "1>2"]')
+        raise invalid_value("faults.links", links, 'a list of links: ["0-3", "1>2"]')
     return ", ".join(links)
 
 
 def shape_problems(shape: str, count: int, regions: tuple[str, ...] = ()) -> list[str]:
     """Complaints about a partition's text for `count` nodes."""
     accepts = _accepted(shape, count, regions)
-    return [str(wrong("partition", shape, accepts))] if accepts else []
+    return [str(invalid_value("partition", shape, accepts))] if accepts else []
 
 
 def _accepted(shape: str, count: int, regions: tuple[str, ...]) -> str:

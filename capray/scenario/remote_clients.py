@@ -12,12 +12,12 @@ from typing import Any, NamedTuple
 
 import msgspec
 
-from capray.clients import load_library, own_library
+from capray.clients import default_library, load_library
 from capray.clients.base import Library
-from capray.errors import complaints
+from capray.errors import describe_failed_checks
 from capray.replica.messages import Settings
 from capray.scenario.parse_settings import settings_of
-from capray.scenario.partition_shapes import Cut, Pairs
+from capray.scenario.partition_shapes import Pairs, ResolvedPartition
 
 MOST = 1000
 RATES = "operations a second, up to 100000, or 0 for none"
@@ -26,7 +26,7 @@ OUTSIDE = -1
 SIDES = {"minority": -2, "majority": -3}
 
 
-class Clients(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
+class ClientGroup(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
     """`count` clients alike, each on a machine of its own with the workload's requests.
 
     `beside`: on which side of a cut they stand: that of a node, by its number, or the `minority`'s
@@ -59,10 +59,10 @@ class Clients(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=T
             ("read_share", self.read_share, 0 <= (self.read_share or 0) <= 1, SHARES),
             ("count", self.count, 1 <= self.count <= MOST, f"a whole number from 1 to {MOST}"),
         ]
-        return complaints(checks, "clients.")
+        return describe_failed_checks(checks, "clients.")
 
 
-class Visitor(NamedTuple):
+class ClientHost(NamedTuple):
     """One client's machine."""
 
     group: str
@@ -74,26 +74,28 @@ class Visitor(NamedTuple):
     read_share: float | None = None  # the same
 
 
-def visitors(
-    groups: Iterable[Clients], members: tuple[int, ...], policy: str
-) -> tuple[Visitor, ...]:
+def build_client_hosts(
+    groups: Iterable[ClientGroup], members: tuple[int, ...], policy: str
+) -> tuple[ClientHost, ...]:
     """Each client's machine, in the order of the groups. `members`: the servers at first.
 
     Raises InputError.
     """
     found = []
     for group in groups:
-        library = load_library(group.library or own_library(policy))
+        library = load_library(group.library or default_library(policy))
         settings = settings_of(library, group.settings)
         stands = OUTSIDE if group.beside is None else group.beside
         beside = SIDES[stands] if isinstance(stands, str) else stands
         servers = group.knows or members
         load = group.rate, group.read_share
-        found += [Visitor(group.name, beside, servers, library, settings, *load)] * group.count
+        found += [ClientHost(group.name, beside, servers, library, settings, *load)] * group.count
     return tuple(found)
 
 
-def with_visitors(cut: Cut, beside: tuple[int, ...], nodes: int) -> Pairs:
+def blocked_links_with_clients(
+    cut: ResolvedPartition, beside: tuple[int, ...], nodes: int
+) -> Pairs:
     """The links that a cut between servers blocks, and those of clients that stand on its sides.
 
     A client on node a's side reaches a, and those that a reaches. Who is unplugged reaches nobody.

@@ -15,28 +15,39 @@ from typing import Any, Literal, get_args, get_origin
 
 import msgspec
 
-from capray.clients import load_library, own_library
+from capray.clients import default_library, load_library
 from capray.clients.messages import MESSAGES as CALLS
-from capray.clients.server_side import Served
+from capray.clients.server_side import RemoteCallAdapter
 from capray.clients.transactions.application import Application
-from capray.errors import InputError, complaint, complaints, note, show_us, wrong
-from capray.policies import load, newest
+from capray.errors import (
+    InputError,
+    describe_failed_checks,
+    invalid_value,
+    show_us,
+    translate_msgspec_error,
+    warn_input,
+)
+from capray.policies import load, load_uncached
 from capray.policies.common.transactions.messages import MESSAGES as SESSIONS
 from capray.replica.messages import Message, Settings
 from capray.replica.random_streams import Stream
 from capray.replica.replica import Replica
-from capray.scenario.contradictions import doubts
+from capray.scenario.contradictions import find_contradictions
 from capray.scenario.fault_kinds import KINDS
-from capray.scenario.fault_triggers import unknown_messages
+from capray.scenario.fault_triggers import unknown_message_problems
 from capray.scenario.faults import Fault
 from capray.scenario.latency.distributions import AnyDistribution
 from capray.scenario.links import Link, disk_preset, link_preset, load_files, region_names
-from capray.scenario.membership_changes import outsiders, unknown_change
+from capray.scenario.membership_changes import initial_non_members, unsupported_change_problems
 from capray.scenario.parse_settings import fields_of, settings_of
-from capray.scenario.remote_clients import Clients, Visitor, visitors
-from capray.scenario.toml_format import with_units
-from capray.scenario.transactions import applications, groups_of, transaction_problems
-from capray.scenario.workload import FOR_THE_NAMED, OF_LOGS, Ask, Workload
+from capray.scenario.remote_clients import ClientGroup, ClientHost, build_client_hosts
+from capray.scenario.toml_format import convert_units
+from capray.scenario.transactions import (
+    application_settings_by_host,
+    resolve_client_groups,
+    transaction_problems,
+)
+from capray.scenario.workload import FOR_THE_NAMED, OF_LOGS, ScheduledRequest, Workload
 
 DEFAULT_AFTER_US = 20_000_000
 DEFAULT_LOAD_US = 30_000_000
@@ -78,7 +89,9 @@ class Scenario(
     disk: str | AnyDistribution = "ssd"  # the time of one synced write
     workload: Workload = Workload()
     faults: tuple[Fault, ...] = ()
-    requests: tuple[Ask, ...] = ()  # what is asked beside the workload, each at its time
+    requests: tuple[
+        ScheduledRequest, ...
+    ] = ()  # what is asked beside the workload, each at its time
     duration_us: int = 0
     quiet_us: int = 5_000_000
     # what a cut does to messages: drop, deliver, hold, tcp; policy: tcp where the real system
@@ -90,7 +103,7 @@ class Scenario(
     # (from, to): messages sent then are kept for the space-time diagram
     trace_us: tuple[int, ...] = ()
     # who asks in place of a client beside each node: clients that know several servers
-    clients: tuple[Clients, ...] = ()
+    clients: tuple[ClientGroup, ...] = ()
     # what these do in place of single reads and writes (capray/clients/transactions/settings.py)
     transactions: dict[str, Any] = {}
 
@@ -111,14 +124,14 @@ class Scenario(
         scenario = msgspec.structs.replace(scenario, faults=tuple(faults))
         for said in scenario._problems():
             raise InputError(said)
-        for said in doubts(scenario):
-            note(said)
+        for said in find_contradictions(scenario):
+            warn_input(said)
         return scenario
 
     def _problems(self) -> Iterator[str]:
         """Complaints, each naming field, value and what it takes."""
         nodes, some = self.nodes, f"a whole number from 1 to {MAX_NODES}"
-        yield from complaints([("nodes", nodes, 1 <= nodes <= MAX_NODES, some)])
+        yield from describe_failed_checks([("nodes", nodes, 1 <= nodes <= MAX_NODES, some)])
         yield from self._timing_problems()
         for group in self.clients:
             yield from group.problems(nodes)
@@ -129,10 +142,12 @@ class Scenario(
         for fault in self.faults:
             yield from fault.problems(nodes, self.regions, self.hosts)
             yield from self._outlasts(fault)
-        yield from unknown_change(self.faults, self.policy, self.policy_class.member_changes)
-        yield from unknown_messages(self.faults, self.policy, self.messages)
+        yield from unsupported_change_problems(
+            self.faults, self.policy, self.policy_class.member_changes
+        )
+        yield from unknown_message_problems(self.faults, self.policy, self.messages)
         members = ("members", self.members, 0 <= self.members <= nodes, f"0 to {nodes}, the nodes")
-        yield from complaints([members])
+        yield from describe_failed_checks([members])
         found = self.policy_settings.problems(nodes)
         yield from [found] if isinstance(found, str) else found  # a list, but who has one forgets
         yield from transaction_problems(self)
@@ -151,7 +166,7 @@ class Scenario(
         traced = (
             len(trace) in (0, 2) and list(trace) == sorted(trace) and min(trace, default=0) >= 0
         )
-        return complaints(
+        return describe_failed_checks(
             [
                 ("cut_mode", mode, mode in CUT_MODES, f"one of {', '.join(CUT_MODES)}"),
                 (
@@ -192,14 +207,14 @@ class Scenario(
             ("delete_share", load.delete_share, deletes or not load.delete_share, unable),
             ("client_placement", load.client_placement, reached, outside),
         ]
-        return complaints(checks, "workload.")
+        return describe_failed_checks(checks, "workload.")
 
     def _outlasts(self, fault: Fault) -> list[str]:
         """A complaint where a fault does not end within the trial."""
         ends = fault.at_us + fault.for_us <= self.load_us and fault.at_us < self.load_us
         lasts = f"at {show_us(fault.at_us)} + for {show_us(fault.for_us)}"
         accepts = f"a fault that ends within the trial: {lasts} is after {show_us(self.load_us)}"
-        return complaints([("for", show_us(fault.for_us), ends, accepts)])
+        return describe_failed_checks([("for", show_us(fault.for_us), ends, accepts)])
 
     def _request_problems(self) -> Iterator[str]:
         """Complaints about what is asked beside the workload."""
@@ -215,7 +230,7 @@ class Scenario(
                 ("f", one.f, whose, named),
                 ("at", show_us(one.at_us), one.at_us <= self.load_us, soon),
             ]
-            yield from complaints(checks, "request.")
+            yield from describe_failed_checks(checks, "request.")
 
     def _too_long(self) -> list[str]:
         """A trial that no machine would end."""
@@ -224,7 +239,7 @@ class Scenario(
         load = f"{self.nodes} nodes x {self.workload.rate:g} a second"
         accepts = f"at most {show_us(most)} (366 days, or {MAX_OPERATIONS:,} operations: {load})"
         ends = self.load_us + self.quiet_us <= most
-        return complaints([("duration", show_us(self.load_us), ends, accepts)])
+        return describe_failed_checks([("duration", show_us(self.load_us), ends, accepts)])
 
     def _too_many_copies(self) -> list[str]:
         """A trial whose nodes hold more than a machine does."""
@@ -233,12 +248,14 @@ class Scenario(
         most = int(MAX_COPIES * 1_000_000 / written) if written else MAX_US
         all_of_it = f"{self.nodes} nodes x {self.workload.rate:g} a second, {copies} copies of each"
         accepts = f"at most {show_us(most)} ({MAX_COPIES:,} copies of what is written: {all_of_it})"
-        return complaints([("duration", show_us(self.load_us), self.load_us <= most, accepts)])
+        return describe_failed_checks(
+            [("duration", show_us(self.load_us), self.load_us <= most, accepts)]
+        )
 
     # ---- what follows from the fields (of a resolved scenario) -----------------------------------
     @cached_property
     def policy_class(self) -> type[Replica]:
-        return (newest if self.policy.startswith("__main__:") else load)(self.policy)
+        return (load_uncached if self.policy.startswith("__main__:") else load)(self.policy)
 
     @cached_property
     def policy_settings(self) -> Settings:
@@ -259,14 +276,14 @@ class Scenario(
         if self.keeps_logs:
             return (*OF_LOGS.values(), *answers)
         libraries = [visitor.library for visitor in self.visitors]
-        libraries = libraries or [load_library(own_library(self.policy))]
+        libraries = libraries or [load_library(default_library(self.policy))]
         adds = "cas" in answers and all(library.increments for library in libraries)
         return (*answers, "increment") if adds else answers
 
     @cached_property
-    def visitors(self) -> tuple[Visitor, ...]:
+    def visitors(self) -> tuple[ClientHost, ...]:
         """The machines of clients that know several servers."""
-        return visitors(groups_of(self), self.first_members, self.policy)
+        return build_client_hosts(resolve_client_groups(self), self.first_members, self.policy)
 
     @cached_property
     def hosts(self) -> int:
@@ -276,7 +293,7 @@ class Scenario(
     @cached_property
     def messages(self) -> tuple[type[Message], ...]:
         """All that travels."""
-        sessions = SESSIONS if applications(self) else ()
+        sessions = SESSIONS if application_settings_by_host(self) else ()
         return self.policy_class.MESSAGES + (CALLS if self.clients else ()) + sessions
 
     @cached_property
@@ -307,7 +324,7 @@ class Scenario(
                 library.deadline_us = self.workload.deadline_us
             return library
         replica = self.policy_class(host, self.nodes, self.policy_settings, stream)
-        return Served(replica) if self.clients else replica
+        return RemoteCallAdapter(replica) if self.clients else replica
 
     def places(self, src: int, dst: int) -> tuple[int, int]:
         """The nodes in whose regions two machines are: a visitor's is that of the node that it
@@ -348,7 +365,7 @@ class Scenario(
 
     @cached_property
     def outsiders(self) -> tuple[int, ...]:
-        return outsiders(self.faults, self.members, self.nodes)
+        return initial_non_members(self.faults, self.members, self.nodes)
 
     @cached_property
     def first_members(self) -> tuple[int, ...]:
@@ -440,16 +457,18 @@ def from_dict(raw: dict[str, Any]) -> Scenario:
     ):
         for field in (name, f"{name}_us"):
             if not isinstance(raw.get(field, []), (list, tuple)):
-                raise wrong(f"scenario.{field}", raw[field], f"a list, a {each}")
+                raise invalid_value(f"scenario.{field}", raw[field], f"a list, a {each}")
     for name in ("faults", "requests", "clients"):
         if isinstance(raw.get(name), dict):
-            raise wrong(f"[{name}]", "one table", f"[[{name}]], with two brackets, above each")
+            raise invalid_value(
+                f"[{name}]", "one table", f"[[{name}]], with two brackets, above each"
+            )
     try:
-        plain = with_units({**raw, "transactions": {}})  # those are settings, and names of rows
+        plain = convert_units({**raw, "transactions": {}})  # those are settings, and names of rows
         plain["transactions"] = raw.get("transactions", {})
         return msgspec.convert(plain, Scenario).resolved()
     except msgspec.ValidationError as error:
-        raise complaint("scenario", plain, str(error), _KNOWN, _CHOICES) from None
+        raise translate_msgspec_error("scenario", plain, str(error), _KNOWN, _CHOICES) from None
 
 
 _PARTS: dict[str, type[msgspec.Struct]] = {
@@ -457,8 +476,8 @@ _PARTS: dict[str, type[msgspec.Struct]] = {
     "workload": Workload,
     "link": Link,
     "faults": Fault,
-    "requests": Ask,
-    "clients": Clients,
+    "requests": ScheduledRequest,
+    "clients": ClientGroup,
 }
 _KNOWN: dict[str, list[str]] = {
     name: [field.removesuffix("_us") for field in part.__struct_fields__]

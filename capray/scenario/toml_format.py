@@ -13,10 +13,10 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
-from capray.errors import duration_us, note_bare, wrong
+from capray.errors import duration_us, invalid_value, warn_unitless_duration
 from capray.scenario.latency.regions import OPTIONS, read_regions
-from capray.scenario.partition_shapes import joined
-from capray.text_files import Unreadable, as_typed, ending, read_text
+from capray.scenario.partition_shapes import links_to_shape
+from capray.text_files import UnreadableFile, file_extension, normalize_typography, read_text
 
 _DURATION = re.compile(
     "rto|duration|quiet|service|at|for|period|delay|deadline|ttl|floor|value|low|high|mean|median"
@@ -31,11 +31,11 @@ _HISTORY = re.compile(r'\s*\[?\s*\{\s*(?::|.*"(?:process|invoke|client|op)"\s*:)
 _RATE = re.compile(r"([0-9]+(?:\.[0-9]+)?) *([kMG]?)(bit|B)(?:/s)?")
 
 
-def with_units(raw: Any, field: str = "") -> Any:
+def convert_units(raw: Any, field: str = "") -> Any:
     """Raw TOML with every duration (`at = "10s"`) turned into its field in microseconds (`at_us =
     10000000`), and a fault's `links` into its shape."""
     if isinstance(raw, list):
-        return [with_units(item, field) for item in raw]
+        return [convert_units(item, field) for item in raw]
     if not isinstance(raw, dict):
         return raw
     if isinstance(raw.get("regions"), (str, dict)):
@@ -47,33 +47,33 @@ def with_units(raw: Any, field: str = "") -> Any:
             out[name] = value
         elif _DURATION.fullmatch(name) and not isinstance(value, dict):
             if name + "_us" in raw:
-                raise wrong(field + name, value, f"one of {name} and {name}_us, not both")
+                raise invalid_value(field + name, value, f"one of {name} and {name}_us, not both")
             out[name + "_us"] = _microseconds(value, f"{field}{name}", say_bare=True)
         elif name == "nodes" and "faults" in field and isinstance(value, str):  # `dc:0`, `leader`
             out[name] = [value]
         elif name == "bandwidth":
-            out[name] = bytes_a_second(value, field + name)
+            out[name] = parse_bandwidth(value, field + name)
         elif name == "levels" and isinstance(value, dict):  # { QUORUM = 0.5 }
             out[name] = [list(pair) for pair in value.items()]
         elif name == "links":
-            out["shape"] = joined(value, raw.get("shape"))
+            out["shape"] = links_to_shape(value, raw.get("shape"))
         elif (name.endswith("_us") and isinstance(value, (str, list))) or name == "regions":
             out[name] = _microseconds(value, f"{field}{name}")
         elif name == "points" and isinstance(value, list):
             out[name] = [_timed(point, f"{field}{name}") for point in value]
         else:
-            out[name] = with_units(value, f"{field}{name}.")
+            out[name] = convert_units(value, f"{field}{name}.")
     return out
 
 
-def bytes_a_second(value: object, field: str) -> int:
+def parse_bandwidth(value: object, field: str) -> int:
     """`10Mbit`, `1MB`, or a whole number of bytes.  Raises InputError."""
     found = _RATE.fullmatch(value) if isinstance(value, str) else None
     if found:
         scale = {"": 1, "k": 1_000, "M": 1_000_000, "G": 1_000_000_000}[found[2]]
         return round(float(found[1]) * scale / (8 if found[3] == "bit" else 1))
     if not isinstance(value, int) or isinstance(value, bool):
-        raise wrong(field, value, "bits or bytes a second: 10Mbit, 500kbit, 1MB")
+        raise invalid_value(field, value, "bits or bytes a second: 10Mbit, 500kbit, 1MB")
     return value
 
 
@@ -91,7 +91,7 @@ def _microseconds(value: object, field: str, say_bare: bool = False) -> Any:
         return [_microseconds(item, field, say_bare) for item in value]
     if isinstance(value, int) and not isinstance(value, bool):
         if say_bare:
-            note_bare(field, value)
+            warn_unitless_duration(field, value)
         return value  # whether it may be negative, its field says
     if isinstance(value, str) and value.startswith("-"):
         return -duration_us(value[1:], field)
@@ -103,8 +103,8 @@ def read_toml(path: str | Path) -> dict[str, Any]:
     the command is given. Raises InputError naming the file and, where TOML gives it, the line."""
     try:
         text = read_text(path)
-    except Unreadable as error:
-        raise wrong("file", str(path), f"a readable TOML file ({error.problem})") from None
+    except UnreadableFile as error:
+        raise invalid_value("file", str(path), f"a readable TOML file ({error.problem})") from None
     raw = _parsed(text, path)
     _note_matrices(raw)
     if (folder := str(Path(path).resolve().parent)) not in sys.path:
@@ -119,10 +119,10 @@ def _parsed(text: str, path: str | Path) -> dict[str, Any]:
     with suppress(tomllib.TOMLDecodeError):
         return tomllib.loads(text)
     try:
-        return tomllib.loads(as_typed(text))
+        return tomllib.loads(normalize_typography(text))
     except tomllib.TOMLDecodeError as error:
-        hint = _no_toml(as_typed(text), ending(path)) or str(error)
-        raise wrong("file", str(path), f"TOML ({hint})") from None
+        hint = _no_toml(normalize_typography(text), file_extension(path)) or str(error)
+        raise invalid_value("file", str(path), f"TOML ({hint})") from None
 
 
 def _no_toml(text: str, kind: str) -> str:
@@ -170,6 +170,6 @@ def _note_matrices(raw: Any, field: str = "") -> None:
                 times = [row[1:] if name == "points" else row for row in value if row]
                 bare = [time for row in times for time in row if time and not isinstance(time, str)]
                 if bare:
-                    note_bare(f"{field}{name}", bare[0])
+                    warn_unitless_duration(f"{field}{name}", bare[0])
             else:
                 _note_matrices(value, f"{field}{name}.")

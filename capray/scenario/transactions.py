@@ -13,9 +13,9 @@ from msgspec.structs import replace
 
 from capray.clients.transactions.application import Application
 from capray.clients.transactions.settings import ApplicationSettings
-from capray.errors import complaints, wrong
+from capray.errors import describe_failed_checks, invalid_value
 from capray.policies.common.transactions.settings import TransactionSettings
-from capray.scenario.remote_clients import MOST, Clients
+from capray.scenario.remote_clients import MOST, ClientGroup
 from capray.scenario.workload import TRANSACTS
 
 if TYPE_CHECKING:
@@ -28,7 +28,7 @@ SOMEBODY = "[[clients]] beside it, who run them: those beside a node only read a
 APART = "a key that no transaction names: those have a table of their own, which `checks` reads"
 
 
-def with_settings(raw: Mapping[str, Any], given: Mapping[str, Any]) -> dict[str, Any]:
+def apply_setting_overrides(raw: Mapping[str, Any], given: Mapping[str, Any]) -> dict[str, Any]:
     """A scenario's plain data with what `--set` says: the policy's settings, and as
     `transactions.NAME` the application's. Where nobody would run those, there are some clients
     beside each node. Raises InputError."""
@@ -36,7 +36,7 @@ def with_settings(raw: Mapping[str, Any], given: Mapping[str, Any]) -> dict[str,
     for name, value in given.items():
         table = "transactions" if name.startswith(PREFIX) else "settings"
         if not isinstance(found.get(table, {}), dict):
-            raise wrong(table, found[table], f"a table: [{table}]")
+            raise invalid_value(table, found[table], f"a table: [{table}]")
         found[table] = {**found.get(table, {}), name.removeprefix(PREFIX): value}
     nodes = raw.get("nodes", NODES)
     if "transactions" in found and not {"clients", "steps"} & raw.keys() and isinstance(nodes, int):
@@ -45,7 +45,7 @@ def with_settings(raw: Mapping[str, Any], given: Mapping[str, Any]) -> dict[str,
     return found
 
 
-def groups_of(scenario: Scenario) -> tuple[Clients, ...]:
+def resolve_client_groups(scenario: Scenario) -> tuple[ClientGroup, ...]:
     """A scenario's clients; with transactions each has their settings below its own."""
     asked = {one.f for one in scenario.requests}
     if not scenario.transactions and asked.isdisjoint(TRANSACTS):
@@ -60,7 +60,7 @@ def groups_of(scenario: Scenario) -> tuple[Clients, ...]:
     )
 
 
-def applications(scenario: Scenario) -> dict[int, ApplicationSettings]:
+def application_settings_by_host(scenario: Scenario) -> dict[int, ApplicationSettings]:
     """The machines that run transactions, and how."""
     settings = enumerate((one.settings for one in scenario.visitors), scenario.nodes)
     return {host: one for host, one in settings if isinstance(one, ApplicationSettings)}
@@ -68,7 +68,7 @@ def applications(scenario: Scenario) -> dict[int, ApplicationSettings]:
 
 def transaction_problems(scenario: Scenario) -> Iterator[str]:
     """Complaints, each naming field, value and what it takes."""
-    running, load = applications(scenario), scenario.workload
+    running, load = application_settings_by_host(scenario), scenario.workload
     named = [one for one in scenario.requests if one.f in TRANSACTS]
     if not (running or named or scenario.transactions):
         return
@@ -91,4 +91,4 @@ def transaction_problems(scenario: Scenario) -> Iterator[str]:
             checks.append(("request.node", one.node, one.node in running, "one with transactions"))
         else:
             checks.append(("request.key", one.key, one.key not in rows, APART))
-    yield from complaints(checks)
+    yield from describe_failed_checks(checks)

@@ -24,7 +24,7 @@ from typing import Literal
 
 import msgspec
 
-from capray.errors import complaints
+from capray.errors import describe_failed_checks
 
 RATES = "operations a second and node, from 0.001 to 100000, or 0 for none"
 LEVELS = "shares that are 1 together, or less: the others have the store's own level"
@@ -81,10 +81,10 @@ class Workload(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=
             ("zipf_exponent", self.zipf_exponent, 0 < self.zipf_exponent <= 100, ABOVE_0),
             ("deadline", self.deadline_us, self.deadline_us > 0, "a duration above 0"),
         ]
-        return complaints(checks, "workload.")
+        return describe_failed_checks(checks, "workload.")
 
 
-class Ask(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
+class ScheduledRequest(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
     """One request at a time of its own: the client beside `node` asks `f` of `key`.
 
     A `node` of LEADER is whoever leads at that moment. Clients on machines of their own are
@@ -142,7 +142,7 @@ class Ask(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True)
             ("level", self.level, self.level in ("", *levels), at),
             ("value", self.value, whole, "a number or text to write or remove, else nothing"),
         ]
-        return complaints(checks, "request.")
+        return describe_failed_checks(checks, "request.")
 
 
 @lru_cache(maxsize=16)

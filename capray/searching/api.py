@@ -11,18 +11,29 @@ from collections.abc import Callable, Iterator, Sequence
 from pathlib import Path
 from typing import Any
 
-from capray.engines.engine import Engine, Where
-from capray.errors import Failure, InputError, duration_us, wrong
+from capray.engines.engine import Engine, EngineConfig
+from capray.errors import InputError, TrialFailure, duration_us, invalid_value
 from capray.policies import load
 from capray.replica.replica import Replica
 from capray.searching.claims import name_of
-from capray.searching.counterexample import Find, as_found, make_small, write
+from capray.searching.counterexample import (
+    Counterexample,
+    make_counterexample,
+    minimize_counterexample,
+    write_counterexample,
+)
 from capray.searching.default_claims import Promises
-from capray.searching.evaluate import RUNS, Judge, Outcome
-from capray.searching.generate import FAULTS, Raw, Schedule, plan_for, read
+from capray.searching.evaluate import RUNS, ClaimChecker, Outcome
+from capray.searching.generate import (
+    FAULTS,
+    Raw,
+    Schedule,
+    build_search_space,
+    parse_scenario_quietly,
+)
 from capray.searching.guided_search import BATCH, Search
-from capray.searching.story_conversion import written
-from capray.sweep.replay import toml
+from capray.searching.story_conversion import humanize_durations
+from capray.sweep.replay import format_toml
 
 MEASURED_BY = 2 * BATCH  # a measure that so many trials have not is none
 ABOUT = {  # a load -> how the claims begin that need it
@@ -44,12 +55,12 @@ def search(
     also: Sequence[Claimed] = (),
     against: str = "",
     seed: int = 0,
-    where: Where | str = "local",
+    where: EngineConfig | str = "local",
     out: str | Path | None = None,
     tell: Tell | None = None,
-    found: Callable[[Find], None] | None = None,
+    found: Callable[[Counterexample], None] | None = None,
     **scenario: Any,
-) -> list[Find]:
+) -> list[Counterexample]:
     """Look for schedules that break what a policy claims; of each claim the first, made small.
 
     claims: names (docs/searching.md), what a story expects, or functions of your own; none: what the
@@ -67,11 +78,13 @@ def search(
     names = [name_of(claim) for claim in claims]
     judge, state = _begun(policy, (names, [*map(name_of, also)]), faults, against, seed, scenario)
     if schedules < 0:
-        raise wrong("schedules", schedules, "a whole number, or 0: as many as there is time for")
+        raise invalid_value(
+            "schedules", schedules, "a whole number, or 0: as many as there is time for"
+        )
     ends = None if schedules else time.monotonic() + duration_us(budget, "for") / 1_000_000
-    finds: list[Find] = []
+    finds: list[Counterexample] = []
     folder, tell = None if out is None else Path(out), tell or (lambda *_: None)
-    with Engine(where if isinstance(where, Where) else Where(engine=where)) as engine:
+    with Engine(where if isinstance(where, EngineConfig) else EngineConfig(engine=where)) as engine:
         for number, schedule, outcome in _trials(state, judge, engine, schedules, ends):
             state.note(outcome)
             if number == MEASURED_BY:
@@ -92,20 +105,20 @@ def search(
 
 
 def _find(
-    judge: Judge,
+    judge: ClaimChecker,
     schedule: Schedule,
     outcome: Outcome,
     number: int,
     folder: Path | None,
     ends: float | None,
-) -> Find:
+) -> Counterexample:
     """A find, written as it is, then made small until the search `ends`, and written again."""
     rested = schedule._replace(raw={**schedule.raw, "quiet_us": outcome.quiet_us})
     what = rested, outcome.broken, outcome.complaint, number
     if folder is not None:
-        write(as_found(*what), folder, drawn=False)
-    find = make_small(judge, *what, lambda: ends is None or time.monotonic() < ends)
-    return find if folder is None else write(find, folder)
+        write_counterexample(make_counterexample(*what), folder, drawn=False)
+    find = minimize_counterexample(judge, *what, lambda: ends is None or time.monotonic() < ends)
+    return find if folder is None else write_counterexample(find, folder)
 
 
 def _refuse_unmeasured(state: Search) -> None:
@@ -122,30 +135,32 @@ def _begun(
     against: str,
     seed: int,
     scenario: Raw,
-) -> tuple[Judge, Search]:
+) -> tuple[ClaimChecker, Search]:
     """What a search judges by, and what it draws from.  Raises InputError."""
     name = policy if isinstance(policy, str) else f"{policy.__module__}:{policy.__qualname__}"
     base = {"settings": {}, **scenario, "policy": name}
     for field in {"duration", "quiet"}.intersection(base):
         base[f"{field}_us"] = duration_us(base.pop(field), field)
-    read(base)
+    parse_scenario_quietly(base)
     if against:
-        read({**base, "policy": against})
+        parse_scenario_quietly({**base, "policy": against})
     if strange := [kind for kind in faults if kind not in FAULTS]:
-        raise wrong("fault", strange[0], "one of " + ", ".join(FAULTS))
+        raise invalid_value("fault", strange[0], "one of " + ", ".join(FAULTS))
     if "members" in faults and not {"add", "remove"} <= {*load(name).member_changes}:
-        raise wrong("fault", "members", f"others: who is a member of {name} does not change")
+        raise invalid_value(
+            "fault", "members", f"others: who is a member of {name} does not change"
+        )
     promises = Promises(load(name), base["settings"])
     named, also = claims
     for_good = promises.for_good if not named else "answers-with-a-majority" in named
-    given = read(base)
+    given = parse_scenario_quietly(base)
     has_locks, transacts = "acquire" in given.answers, promises.transacts
     loads = {
         "locks": _once_in("locks", has_locks, promises.has_locks, claims),
         "transacts": _once_in("transactions", transacts, transacts, claims),
     }
-    plan = plan_for(load(name), base, faults or promises.kinds, for_good, **loads)
-    return Judge(promises, named, against, also), Search(plan, seed)
+    plan = build_search_space(load(name), base, faults or promises.kinds, for_good, **loads)
+    return ClaimChecker(promises, named, against, also), Search(plan, seed)
 
 
 def _once_in(load: str, able: bool, promised: bool, claims: tuple[list[str], list[str]]) -> int:
@@ -154,18 +169,20 @@ def _once_in(load: str, able: bool, promised: bool, claims: tuple[list[str], lis
     named, also = claims
     about = [one for one in (*named, *also) if one.startswith(ABOUT[load])]
     if about and not able:
-        raise wrong("claim", about[0], f"one that is not about {load}: this policy has none")
+        raise invalid_value(
+            "claim", about[0], f"one that is not about {load}: this policy has none"
+        )
     if about:
         return 1 if named and about == [*named, *also] else 2
     return ONCE_IN if promised and not named else 0
 
 
-class Broken(AssertionError):
+class ClaimViolation(AssertionError):
     """A policy does not keep what it claims.  `find` says how."""
 
-    def __init__(self, find: Find) -> None:
+    def __init__(self, find: Counterexample) -> None:
         shown = f"The smallest schedule that shows it, for `capray run FILE --seed {find.seed}`:"
-        super().__init__(f"{find}\n{shown}\n\n{toml(written(find.scenario))}")
+        super().__init__(f"{find}\n{shown}\n\n{format_toml(humanize_durations(find.scenario))}")
         self.find = find
 
 
@@ -176,26 +193,26 @@ def withstands(
     schedules: int = 100,
     **more: Any,
 ) -> None:
-    """Raise Broken, an AssertionError, where one of so many schedules breaks a claim, with the
+    """Raise ClaimViolation, an AssertionError, where one of so many schedules breaks a claim, with the
     smallest that does. `more`: as for `search`. A seed tries the same schedules each time."""
 
-    def fail(find: Find) -> None:
-        raise Broken(find)
+    def fail(find: Counterexample) -> None:
+        raise ClaimViolation(find)
 
     search(policy, claims, schedules=schedules, found=fail, **more)
 
 
 def _trials(
-    state: Search, judge: Judge, engine: Engine, most: int, ends: float | None
+    state: Search, judge: ClaimChecker, engine: Engine, most: int, ends: float | None
 ) -> Iterator[tuple[int, Schedule, Outcome]]:
     """Every schedule with what came of it, in the order of their numbers."""
     while True:
         batch = state.batch()
-        jobs = [(at, read(one.raw), one.seed) for at, one in enumerate(batch)]
+        jobs = [(at, parse_scenario_quietly(one.raw), one.seed) for at, one in enumerate(batch)]
         waiting: dict[int, Outcome] = {}
         outcomes: list[Outcome] = []
         for at, outcome, _ in engine.run(jobs, judge):
-            if isinstance(outcome, Failure):
+            if isinstance(outcome, TrialFailure):
                 outcome = Outcome(broken=RUNS, complaint=outcome.reason)
             waiting[at] = outcome
             while len(outcomes) in waiting:

@@ -8,8 +8,8 @@ from __future__ import annotations
 
 from capray.checkers.transactions import isolation
 from capray.errors import show_us
-from capray.measures.applications.locks import at_once, holds
-from capray.measures.inputs.transaction_ledger import tries_in
+from capray.measures.applications.locks import find_lock_holds, overlapping_holds
+from capray.measures.inputs.transaction_ledger import transaction_attempts
 from capray.measures.measure import measure
 from capray.record.record import Record
 
@@ -17,25 +17,25 @@ from capray.record.record import Record
 ISOLATIONS = {"repeatable-read": "snapshot-isolation"}
 
 
-def one_holder(record: Record) -> str:
+def check_mutual_exclusion(record: Record) -> str:
     """No two clients take one lock for their own at a time."""
-    for key, held in holds(record.history, record.end).items():
-        for _, later, both_us in at_once(held):
+    for key, held in find_lock_holds(record.history, record.end).items():
+        for _, later, both_us in overlapping_holds(held):
             when = f"from {show_us(later.since)} on, for {show_us(both_us)}"
             return f"two hold the lock {key} at once: {when}"
     return ""
 
 
-def fenced(record: Record) -> str:
+def check_fencing_tokens(record: Record) -> str:
     """Where two do, the later one has the higher token."""
-    for key, held in holds(record.history, record.end).items():
-        for earlier, later, _ in at_once(held):
+    for key, held in find_lock_holds(record.history, record.end).items():
+        for earlier, later, _ in overlapping_holds(held):
             if later.token <= earlier.token:
                 return f"two hold the lock {key}, and the later has no higher token: {later.token}"
     return ""
 
 
-def keeps_the_money(record: Record) -> str:
+def check_total_balance(record: Record) -> str:
     """All accounts together hold in the end what they held at first."""
     found = measure(record)
     for column, how in (("money_created", "more"), ("money_lost", "less")):
@@ -44,15 +44,15 @@ def keeps_the_money(record: Record) -> str:
     return ""
 
 
-def lost_transactions(record: Record) -> str:
+def check_lost_transactions(record: Record) -> str:
     """No transaction is gone that was confirmed."""
     lost = measure(record).get("transfers_lost")
     return f"transactions are gone that were confirmed: {lost}" if lost else ""
 
 
-def isolated(record: Record, level: str) -> str:
+def check_isolation_level(record: Record, level: str) -> str:
     """Transactions have the isolation that the store is set to."""
-    tries = tries_in(record.history)
+    tries = transaction_attempts(record.history)
     if not tries:
         return ""
     found = isolation(tries, guess=False)

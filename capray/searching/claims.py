@@ -24,50 +24,57 @@ from typing import Any
 from msgspec.structs import replace
 
 from capray.checkers.check import check
-from capray.checkers.linearizability.check import linearizable, linearizable_register
+from capray.checkers.linearizability.check import check_linearizable, linearizable_register
 from capray.checkers.specs.builtin import MODELS
 from capray.checkers.value_equality import canonical
 from capray.checkers.verdict import Verdict
-from capray.checkers.weak.sequential import sequential, version_order
-from capray.errors import InputError, show_us, wrong
-from capray.measures import story_expectations as expectations
+from capray.checkers.weak.sequential import check_sequential, version_order
+from capray.errors import InputError, invalid_value, show_us
+from capray.measures import story_expectations
 from capray.measures.applications.logs import lost_records
 from capray.measures.consistency.staleness import stale_reads
-from capray.measures.inputs.phases import Calendar, unanswered
-from capray.measures.inputs.trial_data import Observed
-from capray.measures.inputs.version_intervals import KeyHoldings, Tombstone
+from capray.measures.inputs.phases import FaultTimeline, is_unanswered
+from capray.measures.inputs.trial_data import TrialData
+from capray.measures.inputs.version_intervals import KeyVersions, Tombstone
 from capray.measures.measure import measure
 from capray.record.record import Operation, Record
 from capray.replica.replica import Replica
-from capray.replica.user_modules import import_own
+from capray.replica.user_modules import import_user_module
 from capray.scenario.links import disk_preset, link_preset
 from capray.scenario.membership_changes import CHANGES
 from capray.scenario.scenario import Scenario
-from capray.searching import application_claims as of_applications
-from capray.searching.finished_trial import Ended
+from capray.searching import application_claims
+from capray.searching.finished_trial import FinishedTrial
 from capray.simulation.trial import Trial
-from capray.studies.ladder.trial import LEVELS, commutes, eventual, levels, orders, regular
+from capray.studies.ladder.trial import (
+    LEVELS,
+    check_eventual,
+    check_no_stale_reads,
+    check_trial_levels,
+    has_merge_versions,
+    store_write_order,
+)
 
 FUNCTIONS = {"read", "write", "delete"}  # of every store's clients
 BUDGET = 20_000  # configurations of a checker: what takes longer is not looked at further
 
 
-class Unmeasured(InputError):
+class MissingMeasureError(InputError):
     """A claim is about a measure that a trial does not have."""
 
 
 # ---- consistency ---------------------------------------------------------------------------------
-def _consistency(name: str) -> Callable[[Ended], str]:
+def _consistency(name: str) -> Callable[[FinishedTrial], str]:
     """Whether the clients' history keeps a level."""
 
-    def complaint(ended: Ended) -> str:
-        verdict = judge(ended, name)
+    def complaint(ended: FinishedTrial) -> str:
+        verdict = check_consistency_level(ended, name)
         if verdict.status != "invalid":
             return ""
-        history, evidence = judged(ended), verdict.evidence
+        history, evidence = checkable_history(ended), verdict.evidence
         if ended.trial.scenario.keeps_logs and (lost := _keeps_acknowledged(ended)):
             return f"not {name}: {lost}"
-        by_time = name in ("linearizable", "regular") and not commutes(ended.record)
+        by_time = name in ("linearizable", "regular") and not has_merge_versions(ended.record)
         stale = stale_reads(history) if by_time else None
         if stale:
             return f"not {name}: {_stale(history[stale[0].position], stale[0].age_us)}"
@@ -107,57 +114,59 @@ def _in_place(problem: str, history: Sequence[Operation]) -> str:
     )
 
 
-def judged(ended: Ended) -> list[Operation]:
+def checkable_history(ended: FinishedTrial) -> list[Operation]:
     """The history that verdicts are about: an update that was given up before it had read writes
     nothing."""
     return [op for op in ended.record.history if op.f != "update"]
 
 
-def judge(ended: Ended, name: str) -> Verdict:
+def check_consistency_level(ended: FinishedTrial, name: str) -> Verdict:
     """The verdict on one level, the quick way where there is one."""
     if any(op.f in ("append", "poll") for op in ended.record.history):  # a log has its own rules
         unknown = Verdict(status="unknown", consistency=name)
         return check(ended.record.history) if name == "linearizable" else unknown
-    if commutes(ended.record):
-        return levels(ended.record)[name]
-    history = judged(ended)
+    if has_merge_versions(ended.record):
+        return check_trial_levels(ended.record)[name]
+    history = checkable_history(ended)
     functions = {op.f for op in history}
     plain = functions <= FUNCTIONS
     if plain and name in ("eventual", "regular"):
-        return eventual(history) if name == "eventual" else regular(history)
+        return check_eventual(history) if name == "eventual" else check_no_stale_reads(history)
     if plain and name not in ("linearizable", "sequential"):
-        return levels(ended.record)[name]
+        return check_trial_levels(ended.record)[name]
     if not functions <= {*FUNCTIONS, "cas"} or name not in ("linearizable", "sequential"):
         return Verdict(status="unknown", consistency=name)
     model = MODELS["register" if plain else "cas-register"]
     if functions <= {"read", "write"}:
         verdict = linearizable_register(history)
     else:
-        verdict = linearizable(history, model, None, BUDGET)
+        verdict = check_linearizable(history, model, None, BUDGET)
     if name == "linearizable" and verdict.status == "invalid":
         shown = check(history)  # which also says by which operations
         return shown if shown.status == "invalid" else verdict
     if name == "linearizable" or verdict.status == "valid":
         return verdict
-    return sequential(history, model, None, BUDGET, version_order(history, orders(ended.record)))
+    return check_sequential(
+        history, model, None, BUDGET, version_order(history, store_write_order(ended.record))
+    )
 
 
 # ---- what replicas hold --------------------------------------------------------------------------
-def _no_lost_writes(ended: Ended) -> str:
+def _no_lost_writes(ended: FinishedTrial) -> str:
     """No write is gone that was acknowledged, or that a read has answered."""
     return _lost(ended.seen, "acknowledged, or read")
 
 
-def _keeps_acknowledged(ended: Ended) -> str:
+def _keeps_acknowledged(ended: FinishedTrial) -> str:
     """No write is gone that was acknowledged."""
     record = ended.record
     if ended.trial.scenario.transactions:
-        return of_applications.lost_transactions(record)
-    calendar = Calendar(record.faults, record.nodes)
-    return _lost(Observed(record.history, calendar, record=record), "acknowledged")
+        return application_claims.check_lost_transactions(record)
+    calendar = FaultTimeline(record.faults, record.nodes)
+    return _lost(TrialData(record.history, calendar, record=record), "acknowledged")
 
 
-def _lost(seen: Observed, was: str) -> str:
+def _lost(seen: TrialData, was: str) -> str:
     if seen.logs is not None:
         lost = [
             f"record {op.value} of {op.key}"
@@ -174,10 +183,10 @@ def _lost(seen: Observed, was: str) -> str:
     return f"a write is gone that was {was}: {lost[0]}{more}" if lost else ""
 
 
-def _fresh_in_the_end(ended: Ended) -> str:
+def _fresh_in_the_end(ended: FinishedTrial) -> str:
     """In the end nobody reads what had been overwritten, or deleted."""
     history = ended.record.history
-    for one in () if commutes(ended.record) else stale_reads(history) or ():
+    for one in () if has_merge_versions(ended.record) else stale_reads(history) or ():
         op = history[one.position]
         if op.final:
             age = show_us(one.age_us)
@@ -187,7 +196,7 @@ def _fresh_in_the_end(ended: Ended) -> str:
     return ""
 
 
-def _converges(ended: Ended) -> str:
+def _converges(ended: FinishedTrial) -> str:
     """In the end all replicas hold the same."""
     for key, held in (ended.seen.keys or {}).items():
         up = [node for node in held.replicas if ended.trial.nodes[node].up]
@@ -198,7 +207,7 @@ def _converges(ended: Ended) -> str:
     return ""
 
 
-def _plain(held: KeyHoldings, node: int) -> list[Any]:
+def _plain(held: KeyVersions, node: int) -> list[Any]:
     """The newest values of a replica, without the traces of deletes."""
     return [one for one in held.newest(node) if not isinstance(one, Tombstone)]
 
@@ -207,7 +216,7 @@ def _in_words(values: Sequence[Any]) -> str:
     return " and ".join(sorted(map(str, values))) or "nothing"
 
 
-def _one_order(ended: Ended) -> str:
+def _one_order(ended: FinishedTrial) -> str:
     """What is committed stays: no two replicas ever hold different writes in one place of the
     store's order."""
     versions = [one for one in ended.record.versions or () if one.key and one.order]
@@ -229,7 +238,7 @@ def _one_order(ended: Ended) -> str:
     return ""
 
 
-def _tells_the_record(ended: Ended) -> str:
+def _tells_the_record(ended: FinishedTrial) -> str:
     """The record has of each replica what that shows (`peek`): else no measure of versions is
     right."""
     nodes = ended.trial.nodes[: ended.record.nodes]
@@ -272,7 +281,7 @@ def _one_leader_a_term(replicas: Sequence[Any]) -> str:
 
 
 # ---- answers -------------------------------------------------------------------------------------
-def _answers(ended: Ended) -> str:
+def _answers(ended: FinishedTrial) -> str:
     """Once nothing is wrong any more every node answers, and before anything was, from its first
     answer on."""
     if not any(fault.until is None for fault in ended.record.faults) and (said := _silent(ended)):
@@ -281,34 +290,34 @@ def _answers(ended: Ended) -> str:
     if (scenario.link_used, scenario.storage) != (link_preset("lan"), disk_preset("ssd")):
         return ""  # slow ones may outlast the store's own time-outs
     for op in _undisturbed(scenario, ended.record):
-        if unanswered(op) and op.error in (None, "timeout"):
+        if is_unanswered(op) and op.error in (None, "timeout"):
             said = f"{op.f} {op.key} at {show_us(op.invoke)}"
             return f"node {op.node} does not answer though nothing is wrong: {said}"
     return ""
 
 
-def _clocks_end_nothing(ended: Ended) -> str:
+def _clocks_end_nothing(ended: FinishedTrial) -> str:
     """No request fails because a clock is set: it does not where nobody sets it. Time-outs go by
     clocks that only count."""
     scenario = ended.trial.scenario
     others = tuple(fault for fault in scenario.faults if fault.kind != "skew")
-    failed = [op for op in _undisturbed(scenario, ended.record) if unanswered(op)]
+    failed = [op for op in _undisturbed(scenario, ended.record) if is_unanswered(op)]
     if not failed or len(others) == len(scenario.faults):
         return ""
     trial = Trial(replace(scenario, faults=others), ended.trial.seed)
     trial.advance(scenario.load_us)
-    if any(unanswered(op) for op in _undisturbed(scenario, trial.record(scenario.load_us))):
+    if any(is_unanswered(op) for op in _undisturbed(scenario, trial.record(scenario.load_us))):
         return ""
     op = failed[0]
     return f"a clock that is set ends a {op.f} at node {op.node}: {op.error or 'timeout'}"
 
 
-def _answers_with_a_majority(ended: Ended) -> str:
+def _answers_with_a_majority(ended: FinishedTrial) -> str:
     """In the end every node answers that is up, also where others never come back."""
     return _silent(ended)
 
 
-def away(trial: Trial) -> set[int]:
+def excluded_nodes(trial: Trial) -> set[int]:
     """The nodes that a fault has struck for good, and those that were to become members or to leave:
     a store may refuse either."""
     named = [fault.numbers for fault in trial.scenario.faults if fault.kind in CHANGES]
@@ -316,9 +325,9 @@ def away(trial: Trial) -> set[int]:
     return trial.network.away.union(*named, *struck)
 
 
-def _silent(ended: Ended) -> str:
+def _silent(ended: FinishedTrial) -> str:
     """A node that is there, and answers no last read."""
-    answered = {op.node for op in ended.last if op.type == "ok"} | away(ended.trial)
+    answered = {op.node for op in ended.last if op.type == "ok"} | excluded_nodes(ended.trial)
     for op in ended.last:  # one alone may be in another's way
         if op.error and "reset" in op.error:
             answered.add(op.node)  # an old connection was: the next request gets a new one
@@ -342,7 +351,7 @@ def _undisturbed(scenario: Scenario, record: Record) -> Iterator[Operation]:
 
 
 # ---- by their names ------------------------------------------------------------------------------
-Claim = Callable[[Ended], str]  # the complaint; "": it is kept
+Claim = Callable[[FinishedTrial], str]  # the complaint; "": it is kept
 Invariant = Callable[[Sequence[Any]], object]  # the same of all replicas at one instant
 CLAIMS: dict[str, Claim] = {
     **{name: _consistency(name) for name in LEVELS},
@@ -352,10 +361,10 @@ CLAIMS: dict[str, Claim] = {
     "converges": _converges,
     "one-order": _one_order,
     "tells-the-record": _tells_the_record,
-    "one-holder": lambda ended: of_applications.one_holder(ended.record),
-    "fenced": lambda ended: of_applications.fenced(ended.record),
-    "keeps-the-money": lambda ended: of_applications.keeps_the_money(ended.record),
-    "isolated": lambda ended: of_applications.isolated(
+    "one-holder": lambda ended: application_claims.check_mutual_exclusion(ended.record),
+    "fenced": lambda ended: application_claims.check_fencing_tokens(ended.record),
+    "keeps-the-money": lambda ended: application_claims.check_total_balance(ended.record),
+    "isolated": lambda ended: application_claims.check_isolation_level(
         ended.record, getattr(ended.trial.scenario.policy_settings, "isolation", "serializable")
     ),
     "answers": _answers,
@@ -371,7 +380,7 @@ IN_THE_END = frozenset(
 )
 
 
-def is_of_the_end(claim: str, keeps_logs: bool) -> bool:
+def needs_quiescence(claim: str, keeps_logs: bool) -> bool:
     """Whether a claim holds only once all has come to rest: of a log each does, for its last reading
     says what is in it."""
     return keeps_logs or claim in IN_THE_END
@@ -401,35 +410,37 @@ def claim_named(name: str) -> tuple[Claim, Invariant | None]:
         return lambda ended: ended.noticed.get(name, ""), INVARIANTS[name]
     if name in OWN or re.fullmatch(r"[\w.]+:\w+", name):
         return _own(name)
-    if any(form.fullmatch(name) for form, _ in expectations.FORMS):
-        return lambda ended: not_as_expected(ended.record, name), None
+    if any(form.fullmatch(name) for form, _ in story_expectations.FORMS):
+        return lambda ended: check_expectation(ended.record, name), None
     known = ", ".join((*CLAIMS, *INVARIANTS))
     accepts = f"{known}, what a story expects (gap_write < 3s), or module:function of your own"
-    raise wrong("claim", name, accepts)
+    raise invalid_value("claim", name, accepts)
 
 
 def _own(name: str) -> tuple[Claim, Invariant | None]:
     """A function of the user's own, by what it takes."""
     module, _, attribute = name.partition(":")
-    function = OWN.get(name) or getattr(import_own("claim", name, module), attribute, None)
+    function = OWN.get(name) or getattr(import_user_module("claim", name, module), attribute, None)
     takes = list(inspect.signature(function).parameters) if callable(function) else []
     if function is None or takes not in (["record"], ["replicas"], ["trial"]):
-        raise wrong("claim", name, "a function of yours: of `record`, of `replicas` or of `trial`")
+        raise invalid_value(
+            "claim", name, "a function of yours: of `record`, of `replicas` or of `trial`"
+        )
     if takes == ["replicas"]:
-        return lambda ended: ended.noticed.get(name, ""), partial(asked, function)
+        return lambda ended: ended.noticed.get(name, ""), partial(call_user_claim, function)
     if takes == ["record"]:
-        return lambda ended: asked(function, ended.record), None
-    return lambda ended: asked(function, _again(ended)), None
+        return lambda ended: call_user_claim(function, ended.record), None
+    return lambda ended: call_user_claim(function, _again(ended)), None
 
 
-def _again(ended: Ended) -> Trial:
+def _again(ended: FinishedTrial) -> Trial:
     """The same trial, that has not begun."""
     scenario = ended.trial.scenario
     rest_us = ended.record.end - scenario.load_us - scenario.workload.deadline_us
     return Trial(replace(scenario, quiet_us=max(0, rest_us)), ended.trial.seed)
 
 
-def asked(function: Callable[[Any], object], about: Any) -> str:
+def call_user_claim(function: Callable[[Any], object], about: Any) -> str:
     """What a function of the user's own says is wrong, or asserts in vain."""
     try:
         return str(function(about) or "")
@@ -438,14 +449,16 @@ def asked(function: Callable[[Any], object], about: Any) -> str:
         return str(error) or f"{failed.name}, line {failed.lineno}: {failed.line}"
 
 
-def not_as_expected(record: Record, sentence: str) -> str:
-    """What a story's sentence finds instead; "" where it holds. Raises Unmeasured."""
+def check_expectation(record: Record, sentence: str) -> str:
+    """What a story's sentence finds instead; "" where it holds. Raises MissingMeasureError."""
     names = [str(node) for node in range(record.nodes)]
-    seen = expectations.Seen(record, measure(record), names)
+    seen = story_expectations.MeasuredRecord(record, measure(record), names)
     try:
-        judged = expectations.judge(sentence, seen)
+        judged = story_expectations.judge(sentence, seen)
     except InputError as error:
-        raise Unmeasured(str(error).replace("expect", "claim", 1)) from None
-    if not judged.holds and judged.found == expectations.show_measure("", None):
-        raise Unmeasured(str(wrong("claim", sentence, "a measure that these trials have")))
+        raise MissingMeasureError(str(error).replace("expect", "claim", 1)) from None
+    if not judged.holds and judged.found == story_expectations.show_measure("", None):
+        raise MissingMeasureError(
+            str(invalid_value("claim", sentence, "a measure that these trials have"))
+        )
     return "" if judged.holds else f"{sentence} does not hold: {judged.found}"

@@ -15,25 +15,31 @@ import msgspec
 
 from capray.atomic_write import replace_file
 from capray.errors import InputError, show_us
-from capray.measures.story_expectations import Judged
+from capray.measures.story_expectations import ExpectationResult
 from capray.scenario.stories.story import LETTERS, Story, read_story, story_toml
 from capray.searching.claims import (
     CLAIMS,
     INVARIANTS,
     OWN,
+    check_consistency_level,
+    checkable_history,
     claim_named,
-    is_of_the_end,
-    judge,
-    judged,
+    needs_quiescence,
 )
-from capray.searching.evaluate import REST_US, RUNS, Judge, complaint_of, run
-from capray.searching.finished_trial import SETTLED_US, Ended
+from capray.searching.evaluate import REST_US, RUNS, ClaimChecker, run, run_and_check_claim
+from capray.searching.finished_trial import SETTLED_US, FinishedTrial
 from capray.searching.generate import EVENT, MS, SECOND, Raw, Schedule
-from capray.searching.generate import read as read  # noqa: PLC0414 (others take it from here)
+from capray.searching.generate import parse_scenario_quietly as parse_scenario_quietly  # noqa: PLC0414 (others take it from here)
 from capray.searching.shrink import shrink
-from capray.searching.story_conversion import as_requests, fewer, story_of, with_letters, written
+from capray.searching.story_conversion import (
+    drop_request_chunks,
+    humanize_durations,
+    make_requests_explicit,
+    name_nodes_by_letter,
+    story_of,
+)
 from capray.studies.ladder.trial import LEVELS
-from capray.sweep.replay import toml
+from capray.sweep.replay import format_toml
 
 ENOUGH = 8  # messages in the figure
 WINDOWS_US = (20 * MS, 100 * MS, 500 * MS, 5_000 * MS)  # of time that it may show
@@ -41,7 +47,7 @@ FEW, SEEDS_TRIED = (6, 12), 60  # requests of a race, and seeds for each
 KEYS_TRIED = 3  # alone, beside those that a complaint names
 
 
-class Find(msgspec.Struct, frozen=True, kw_only=True):
+class Counterexample(msgspec.Struct, frozen=True, kw_only=True):
     """A claim that a schedule breaks.
 
     `scenario` is the smallest that shows it, as plain data, with its `seed`; `number` is the schedule
@@ -68,16 +74,14 @@ class Find(msgspec.Struct, frozen=True, kw_only=True):
             if asked
             else f"{show_us(raw['duration_us'])} of load",
         ]
-        return (
-            f"{self.policy}: {with_letters(self.complaint)}\n  {', '.join(parts)}, seed {self.seed}"
-        )
+        return f"{self.policy}: {name_nodes_by_letter(self.complaint)}\n  {', '.join(parts)}, seed {self.seed}"
 
 
-def as_found(schedule: Schedule, claim: str, said: str, number: int) -> Find:
+def make_counterexample(schedule: Schedule, claim: str, said: str, number: int) -> Counterexample:
     """The find of a schedule as it is."""
     raw, seed = schedule
     policy = raw["policy"]
-    return Find(
+    return Counterexample(
         policy=policy,
         claim=claim,
         complaint=said,
@@ -88,30 +92,37 @@ def as_found(schedule: Schedule, claim: str, said: str, number: int) -> Find:
     )
 
 
-def make_small(
-    judge: Judge,
+def minimize_counterexample(
+    judge: ClaimChecker,
     schedule: Schedule,
     claim: str,
     said: str,
     number: int,
     in_time: Callable[[], bool] = lambda: True,
-) -> Find:
+) -> Counterexample:
     """The smallest find of a schedule that breaks a claim, as far as it gets `in_time`. `said`: how,
     as it was found."""
-    tried = Smaller(judge, claim, is_of_the_end(claim, read(schedule.raw).keeps_logs), in_time)
-    small = shrink(tried.settled(schedule), tried.breaks, (fewer, _as_it_struck))
+    tried = ShrinkPredicate(
+        judge,
+        claim,
+        needs_quiescence(claim, parse_scenario_quietly(schedule.raw).keeps_logs),
+        in_time,
+    )
+    small = shrink(tried.settled(schedule), tried.breaks, (drop_request_chunks, _as_it_struck))
     if claim != RUNS and tried.in_time():
         small = _few_requests(small, tried, tried.complaint(small))
     complaint = tried.complaint(small) or said
-    return msgspec.structs.replace(as_found(small, claim, complaint, number), small=not tried.late)
+    return msgspec.structs.replace(
+        make_counterexample(small, claim, complaint, number), small=not tried.late
+    )
 
 
-class Smaller:
+class ShrinkPredicate:
     """Whether smaller schedules break a claim too. One that is to hold `at_the_end` is told after a
     short rest, and must still be broken after a long one."""
 
     def __init__(
-        self, judge: Judge, claim: str, at_the_end: bool, in_time: Callable[[], bool]
+        self, judge: ClaimChecker, claim: str, at_the_end: bool, in_time: Callable[[], bool]
     ) -> None:
         self.judge, self.claim, self.at_the_end, self.in_time = judge, claim, at_the_end, in_time
         self.late = False  # whether one was not tried, for want of time
@@ -119,7 +130,7 @@ class Smaller:
     def complaint(self, schedule: Schedule) -> str:
         """What it has against the claim; nothing where that is not promised of it."""
         try:
-            scenario = read(schedule.raw)
+            scenario = parse_scenario_quietly(schedule.raw)
         except InputError:  # two parts that do not go together
             return ""
         owed = self.claim == RUNS or self.claim in self.judge.owed(scenario)
@@ -170,7 +181,11 @@ def _as_it_struck(schedule: Schedule) -> Iterator[Schedule]:
     faults = schedule.raw["faults"]
     waiting = [at for at, fault in enumerate(faults) if "on" in fault]
     try:
-        struck = run(read(schedule.raw), schedule.seed).record.faults if waiting else []
+        struck = (
+            run(parse_scenario_quietly(schedule.raw), schedule.seed).record.faults
+            if waiting
+            else []
+        )
     except (Exception, SystemExit):  # noqa: BLE001 (a policy's own, which is the find)
         return
     timed = {fault["at_us"] for fault in faults if "on" not in fault}
@@ -182,20 +197,20 @@ def _as_it_struck(schedule: Schedule) -> Iterator[Schedule]:
                 yield schedule._replace(raw={**schedule.raw, "faults": fixed})
 
 
-def _few_requests(schedule: Schedule, tried: Smaller, said: str) -> Schedule:
+def _few_requests(schedule: Schedule, tried: ShrinkPredicate, said: str) -> Schedule:
     """The same with a few requests in place of a load, where that breaks the claim too."""
     if not schedule.raw["workload"].get("rate", 1):
         return schedule
-    history = run(read(schedule.raw), schedule.seed).record.history
+    history = run(parse_scenario_quietly(schedule.raw), schedule.seed).record.history
     keys = list(dict.fromkeys(op.key for op in history))
     named = [key for key in keys if key in re.findall(r"\w+", said)]
     for key in (*(named or keys[:KEYS_TRIED]), None):
-        asked = as_requests(schedule, history, key)
+        asked = make_requests_explicit(schedule, history, key)
         if asked is not None and tried.breaks(asked):
-            small = shrink(asked, tried.breaks, (fewer,))
+            small = shrink(asked, tried.breaks, (drop_request_chunks,))
             others = _other_luck(small, tried.claim)
             if again := next(filter(tried.breaks, others), None):
-                small = shrink(again, tried.breaks, (fewer,))
+                small = shrink(again, tried.breaks, (drop_request_chunks,))
             return _with_last_read(small, tried)
     return schedule
 
@@ -208,14 +223,14 @@ def _other_luck(schedule: Schedule, claim: str) -> Iterator[Schedule]:
         return
     at_us = _still_from({**schedule.raw, "faults": []})
     if claim in LEVELS:
-        at_us = _decisive(claim, run(read(schedule.raw), schedule.seed))
+        at_us = _decisive(claim, run(parse_scenario_quietly(schedule.raw), schedule.seed))
     before = [one for one in requests if one["at_us"] <= at_us]
     last = [one for one in requests if one["at_us"] >= at_us + SETTLED_US]
     for count, seed in product(FEW, range(SEEDS_TRIED)):
         yield Schedule({**schedule.raw, "requests": [*before[-count:], *last]}, seed)
 
 
-def _with_last_read(schedule: Schedule, tried: Smaller) -> Schedule:
+def _with_last_read(schedule: Schedule, tried: ShrinkPredicate) -> Schedule:
     """The same with a read in the end, beside which a story shows what each replica holds."""
     raw = schedule.raw
     last_us = _still_from(raw) + SETTLED_US
@@ -232,16 +247,20 @@ def _with_last_read(schedule: Schedule, tried: Smaller) -> Schedule:
 
 
 # ---- files ---------------------------------------------------------------------------------------
-def write(find: Find, folder: Path, drawn: bool = True) -> Find:
+def write_counterexample(find: Counterexample, folder: Path, drawn: bool = True) -> Counterexample:
     """Write a find's story, and its figure where that is to be `drawn`; in place of what was written
     of it before.  Raises InputError where they cannot be written."""
-    said = with_letters(find.complaint.splitlines()[0])
+    said = name_nodes_by_letter(find.complaint.splitlines()[0])
     # an error fails a run by itself, and a function that was handed over has no name to be found by
     claim = "" if find.claim == RUNS or ("<" in find.claim and find.claim in OWN) else find.claim
     text = ""
     try:
         story = story_of(Schedule(find.scenario, find.seed), said, (), claim)
-        text = story_toml(story) if complaint_of(story.scenario(), find.seed, find.claim) else ""
+        text = (
+            story_toml(story)
+            if run_and_check_claim(story.scenario(), find.seed, find.claim)
+            else ""
+        )
     except InputError:
         pass  # what steps cannot say
     name = f"{find.number}-{_in_a_name(find.claim)}"
@@ -255,16 +274,16 @@ def write(find: Find, folder: Path, drawn: bool = True) -> Find:
     return msgspec.structs.replace(find, story=str(file), figure=str(figure) if drawn else "")
 
 
-def claimed(story: Story, seed: int) -> Judged:
+def judge_story_claim(story: Story, seed: int) -> ExpectationResult:
     """Whether the trial of a find's story keeps its claim.  Raises InputError for one that is none."""
     claim, invariant = claim_named(story.claim)
     said = claim(run(story.scenario(), seed, {} if invariant is None else {story.claim: invariant}))
     names = story.node_names()
     found = re.sub(r"(?<=node )\d+", lambda number: names[int(number[0])], said)
-    return Judged(expect=story.claim, holds=not said, found=found or "kept")
+    return ExpectationResult(expect=story.claim, holds=not said, found=found or "kept")
 
 
-def earlier(folder: Path) -> Iterator[tuple[Path, str]]:
+def recheck_counterexamples(folder: Path) -> Iterator[tuple[Path, str]]:
     """The stories of a folder's earlier finds, and what each shows today: it still breaks, is mended,
     or does not run. Those whose claims nothing names are left out."""
     claims = {_in_a_name(claim): claim for claim in (*CLAIMS, *INVARIANTS, RUNS)}
@@ -277,10 +296,10 @@ def earlier(folder: Path) -> Iterator[tuple[Path, str]]:
                 claim_named(claim)
         except InputError:  # it does not fit the policy's settings, or is no find
             continue
-        if claim != RUNS and (raised := complaint_of(*asked, RUNS)):
+        if claim != RUNS and (raised := run_and_check_claim(*asked, RUNS)):
             yield file, f"does not run: {raised}"
         else:
-            yield file, "still breaks" if complaint_of(*asked, claim) else "is mended"
+            yield file, "still breaks" if run_and_check_claim(*asked, claim) else "is mended"
 
 
 def _in_a_name(claim: str) -> str:
@@ -290,28 +309,28 @@ def _in_a_name(claim: str) -> str:
     return re.sub(r"[^\w.=]+", "-", claim)
 
 
-def _plain(find: Find, said: str, claim: str) -> str:
+def _plain(find: Counterexample, said: str, claim: str) -> str:
     """A scenario's file."""
     own = {"story": said, "seed": find.seed, **({"claim": claim} if claim else {})}
-    return toml({**own, **written(find.scenario)})
+    return format_toml({**own, **humanize_durations(find.scenario)})
 
 
-def _decisive(claim: str, ended: Ended) -> int:
+def _decisive(claim: str, ended: FinishedTrial) -> int:
     """When it was decided: the first operation that contradicts others began, or the last fault."""
     last = max((fault.at for fault in ended.record.faults), default=0)
     if claim in LEVELS and claim in CLAIMS:
-        evidence = judge(ended, claim).evidence
+        evidence = check_consistency_level(ended, claim).evidence
         if evidence is not None and evidence.offending:
-            return max(judged(ended)[at].invoke for at in evidence.offending)
+            return max(checkable_history(ended)[at].invoke for at in evidence.offending)
     return last
 
 
-def _draw(find: Find, said: str, file: Path) -> bool:
+def _draw(find: Counterexample, said: str, file: Path) -> bool:
     """Draw who sent what to whom when it was decided.  Returns whether there was anything to draw."""
     from capray.report.figures.files import write_figure
     from capray.report.figures.interactive.spacetime import spacetime
 
-    scenario = read(find.scenario)
+    scenario = parse_scenario_quietly(find.scenario)
     ended = run(msgspec.structs.replace(scenario, trace_us=(0, scenario.end_us)), find.seed)
     record, at_us = ended.record, _decisive(find.claim, ended)
     names = [*LETTERS[: scenario.nodes], *Story(setup=find.scenario).people()]

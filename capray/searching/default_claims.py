@@ -21,7 +21,7 @@ from capray.scenario.links import disk_preset, link_preset
 from capray.scenario.parse_settings import settings_of
 from capray.scenario.scenario import Scenario
 from capray.searching.claims import CLAIMS
-from capray.searching.finished_trial import SETTLED_US, Ended
+from capray.searching.finished_trial import SETTLED_US, FinishedTrial
 from capray.searching.generate import FAULTS, WHERE_NAMED
 from capray.studies.ladder.claims import RUNGS, Claim
 from capray.studies.ladder.trial import LEVELS
@@ -94,7 +94,7 @@ BY_TIME = ("linearizable", "regular")  # levels whose complaint is one read, and
 ALWAYS = ("answers", "clocks-end-nothing", "tells-the-record")
 
 
-class Line(NamedTuple):
+class PromiseEntry(NamedTuple):
     """What is promised of some settings: a line of the ladder, or one like it.
 
     `claims`: by the group of faults, "" for all others. `agrees`: replicas agree in the end also
@@ -110,7 +110,7 @@ class Line(NamedTuple):
     from_us: int = 0
 
 
-LINES = {rung.name: Line(rung.name, rung.claims) for rung in RUNGS}
+LINES = {rung.name: PromiseEntry(rung.name, rung.claims) for rung in RUNGS}
 
 
 def _losing(source: str) -> Claim:
@@ -123,18 +123,18 @@ LESS = {  # as earlier versions had it
 }
 
 
-def _kafka(line: Line, settings: Any, nodes: int) -> Line:
+def _kafka(line: PromiseEntry, settings: Any, nodes: int) -> PromiseEntry:
     """Kafka documentation, Replication and Producer Configs. It leaves its log to the page cache:
     what the last replicas in sync lose with their power is gone, and one host may be all of them."""
     loses = _losing("Kafka documentation, Replication")
     if settings.acks != "all" or settings.unclean_leader_election_enable:
-        return Line("kafka", {"": loses}, hosts=1)
+        return PromiseEntry("kafka", {"": loses}, hosts=1)
     # without idempotence what is sent again may be there twice
     kept = STRICTEST if settings.enable_idempotence else Claim("none", "Producer Configs")
-    return Line("kafka", {"": kept, "power": loses}, hosts=1)
+    return PromiseEntry("kafka", {"": kept, "power": loses}, hosts=1)
 
 
-def _patroni(line: Line, settings: Any, nodes: int) -> Line:
+def _patroni(line: PromiseEntry, settings: Any, nodes: int) -> PromiseEntry:
     """Patroni documentation, Replication modes. A failover loses what the old primary alone had.
     With synchronous_mode that was not acknowledged, but is visible once its client has given it up.
     That mode begins once the first leader has named a standby, within two turns: until then
@@ -143,7 +143,7 @@ def _patroni(line: Line, settings: Any, nodes: int) -> Line:
     if settings.synchronous_mode and settings.synchronous_commit in ("on", "remote_apply"):
         failed = failed._replace(loses=False)
     healthy = _losing("reads at a standby") if settings.standby_reads else STRICTEST
-    return Line(
+    return PromiseEntry(
         "patroni",
         {"": failed, "healthy": healthy},
         agrees=settings.use_pg_rewind,
@@ -151,7 +151,7 @@ def _patroni(line: Line, settings: Any, nodes: int) -> Line:
     )
 
 
-def _postgres(line: Line, settings: Any, nodes: int) -> Line:
+def _postgres(line: PromiseEntry, settings: Any, nodes: int) -> PromiseEntry:
     """PostgreSQL 15 manual, 20.5.1 and 30.4: what a commit waits for."""
     loses, commit = _losing("PostgreSQL 15 manual, synchronous_commit"), settings.synchronous_commit
     claims = dict(line.claims)
@@ -162,7 +162,7 @@ def _postgres(line: Line, settings: Any, nodes: int) -> Line:
     return line._replace(claims=claims)
 
 
-def _cassandra(line: Line, settings: Any, nodes: int) -> Line:
+def _cassandra(line: PromiseEntry, settings: Any, nodes: int) -> PromiseEntry:
     """Cassandra 5.0 documentation, Dynamo: a read meets a write where R + W > N. Reads meet one
     another where they repair, and 2 R > N. A host that loses its power before its log is synced is
     one of the W no more."""
@@ -185,13 +185,13 @@ def _cassandra(line: Line, settings: Any, nodes: int) -> Line:
     return LINES[name]._replace(hosts=spare if settings.commitlog_sync == "periodic" else nodes + 1)
 
 
-def _dynamo(line: Line, settings: Any, nodes: int) -> Line:
+def _dynamo(line: PromiseEntry, settings: Any, nodes: int) -> PromiseEntry:
     """DeCandia et al., section 4.7: what hints miss, anti-entropy brings."""
     mends = 0 < settings.anti_entropy_interval_us <= SETTLED_US
     return line if mends else line._replace(unclaimed=MENDED)
 
 
-def _mongodb(line: Line, settings: Any, nodes: int) -> Line:
+def _mongodb(line: PromiseEntry, settings: Any, nodes: int) -> PromiseEntry:
     """MongoDB manual 8.0, Write Concern and Read Preference."""
     name = "mongodb linearizable" if settings.read_concern == "linearizable" else "mongodb"
     safe = (
@@ -204,7 +204,7 @@ def _mongodb(line: Line, settings: Any, nodes: int) -> Line:
 
 
 # a policy -> its line, from the ladder's that is most like its settings, these, and the nodes
-BY_SETTINGS: dict[str, Callable[[Line, Any, int], Line]] = {
+BY_SETTINGS: dict[str, Callable[[PromiseEntry, Any, int], PromiseEntry]] = {
     "kafka": _kafka,
     "patroni": _patroni,
     "postgres": _postgres,
@@ -214,7 +214,7 @@ BY_SETTINGS: dict[str, Callable[[Line, Any, int], Line]] = {
 }
 
 
-def _one_timeline_twice(ended: Ended) -> bool:
+def _one_timeline_twice(ended: FinishedTrial) -> bool:
     """Whether two promotions got one timeline's number: a standby that has not heard of the first
     numbers its own alike. Patroni rewinds nobody who is on the primary's timeline, or below its
     fork (postgresql/rewind.py, _check_timeline_and_lsn)."""
@@ -224,7 +224,7 @@ def _one_timeline_twice(ended: Ended) -> bool:
 
 
 # a policy and a claim -> whether a trial took a course in which the real store breaks it, too
-EXCUSED: dict[tuple[str, str], Callable[[Ended], bool]] = {
+EXCUSED: dict[tuple[str, str], Callable[[FinishedTrial], bool]] = {
     ("patroni", "converges"): _one_timeline_twice,
 }
 
@@ -238,14 +238,14 @@ class Promises:
         rungs = [rung for rung in RUNGS if rung.policy == policy.name]
         self.policy = policy.name
         self.transacts = isinstance(settings, TransactionSettings)
-        self.nearest = Line("", {"": STRICTEST})
+        self.nearest = PromiseEntry("", {"": STRICTEST})
         if rungs:
             names = {name for rung in rungs for name in rung.settings}
             rung = min(rungs, key=lambda it: _differences(policy, settings, it.settings, names))
             self.nearest = LINES[rung.name]
         self.line, self.claims, *_ = self._line(settings, Scenario().nodes)
 
-    def _line(self, settings: Settings, nodes: int) -> Line:
+    def _line(self, settings: Settings, nodes: int) -> PromiseEntry:
         adjusted = BY_SETTINGS.get(self.policy)
         return self.nearest if adjusted is None else adjusted(self.nearest, settings, nodes)
 
@@ -286,7 +286,7 @@ class Promises:
             claims += ("keeps-acknowledged",)
         return tuple(one for one in claims if one not in unclaimed)
 
-    def excuses(self, claim: str, ended: Ended) -> bool:
+    def excuses(self, claim: str, ended: FinishedTrial) -> bool:
         """Whether a promise does not cover what happened in a trial."""
         excused = EXCUSED.get((self.policy, claim))
         return excused is not None and excused(ended)

@@ -12,8 +12,8 @@ from typing import Any
 import msgspec
 
 from capray.checkers.value_equality import canonical
-from capray.engines.watchdog import watched
-from capray.errors import InputError, error_text, reason_of, show_us
+from capray.engines.watchdog import watch_for_stall
+from capray.errors import InputError, error_text, show_us, summarize_traceback
 from capray.record.record import Record
 from capray.scenario.faults import Fault
 from capray.scenario.partition_shapes import resolve
@@ -22,14 +22,14 @@ from capray.scenario.workload import LEADER
 from capray.searching.claims import (
     INVARIANTS,
     Invariant,
-    Unmeasured,
-    away,
+    MissingMeasureError,
     claim_named,
-    is_of_the_end,
+    excluded_nodes,
+    needs_quiescence,
 )
 from capray.searching.default_claims import Promises
-from capray.searching.finished_trial import Ended
-from capray.searching.generate import SECOND, Moment
+from capray.searching.finished_trial import FinishedTrial
+from capray.searching.generate import SECOND, FaultOpportunity
 from capray.simulation.events import DELIVERY, FINAL, REQUEST, push
 from capray.simulation.trial import Trial
 
@@ -47,12 +47,12 @@ class Outcome(msgspec.Struct, kw_only=True):
     complaint: str = ""  # how
     quiet_us: int = 0  # the rest after which it was
     states: tuple[str, ...] = ()  # in which faults struck
-    moments: tuple[Moment, ...] = ()  # at which others would hurt
+    moments: tuple[FaultOpportunity, ...] = ()  # at which others would hurt
     judged: tuple[str, ...] = ()  # the claims that it was held against
     unmeasured: dict[str, str] = {}  # those whose measure it has not, each with what is wrong
 
 
-class Judge:
+class ClaimChecker:
     """Holds trials against claims: those that are named, or what the store promises under the faults
     of each. What the policy `against` breaks on the same schedule is no find."""
 
@@ -90,11 +90,11 @@ class Judge:
         states: set[str] = set()
         try:
             patient = "converges" in claims
-            ended = run_to_rest(scenario, seed, states, invariants, patient)
+            ended = run_until_quiescent(scenario, seed, states, invariants, patient)
         except (Exception, SystemExit) as error:  # noqa: BLE001 (a policy's own)
-            return Outcome(broken=RUNS, complaint=reason_of(error_text(error)))
+            return Outcome(broken=RUNS, complaint=summarize_traceback(error_text(error)))
         states |= _came_of_it(ended.record)
-        if is_late(ended):
+        if has_fault_after_load(ended):
             return Outcome(states=tuple(sorted(states)))
         rest_us = ended.last[0].invoke - scenario.load_us if ended.last else scenario.quiet_us
         moments, state = _moments(ended.record)
@@ -102,12 +102,12 @@ class Judge:
         for name, (claim, _) in claims.items():
             try:
                 said = claim(ended)
-            except Unmeasured as error:
+            except MissingMeasureError as error:
                 found.unmeasured[name] = str(error)
                 continue
             found.judged += (name,)
             if said:
-                quiet_us = REST_US if is_of_the_end(name, scenario.keeps_logs) else rest_us
+                quiet_us = REST_US if needs_quiescence(name, scenario.keeps_logs) else rest_us
                 rested = msgspec.structs.replace(scenario, quiet_us=quiet_us)
                 if complaint := self.complaint(rested, seed, name):
                     found.broken, found.complaint, found.quiet_us = name, complaint, quiet_us
@@ -117,28 +117,30 @@ class Judge:
     def complaint(self, scenario: Scenario, seed: int, name: str) -> str:
         """What a trial, run as it is written, has against one claim; "" where that is kept."""
         promised = not self.named and name not in self.also
-        complaint = complaint_of(scenario, seed, name, self.promises if promised else None)
+        complaint = run_and_check_claim(scenario, seed, name, self.promises if promised else None)
         if complaint and self.against:
             try:
                 other = msgspec.structs.replace(scenario, policy=self.against).resolved()
             except InputError:  # a fault waits for a message that the other does not have
                 return complaint
-            return "" if complaint_of(other, seed, name) else complaint
+            return "" if run_and_check_claim(other, seed, name) else complaint
         return complaint
 
 
-def complaint_of(scenario: Scenario, seed: int, name: str, promises: Promises | None = None) -> str:
+def run_and_check_claim(
+    scenario: Scenario, seed: int, name: str, promises: Promises | None = None
+) -> str:
     """The same of one policy; nothing of what its `promises` do not cover."""
     try:
         claim, invariant = claim_named(name) if name != RUNS else (lambda ended: "", None)
         ended = run(scenario, seed, {} if invariant is None else {name: invariant})
         excused = promises is not None and promises.excuses(name, ended)
-        return "" if excused or is_late(ended) else claim(ended)
+        return "" if excused or has_fault_after_load(ended) else claim(ended)
     except (Exception, SystemExit) as error:  # noqa: BLE001 (a policy's own)
-        return reason_of(error_text(error)) if name == RUNS else ""
+        return summarize_traceback(error_text(error)) if name == RUNS else ""
 
 
-def is_late(ended: Ended) -> bool:
+def has_fault_after_load(ended: FinishedTrial) -> bool:
     """Whether a fault struck after the load, since the event that it waited for came then: such a
     trial never comes to rest, and says nothing."""
     return any(fault.at > ended.trial.scenario.load_us for fault in ended.record.faults)
@@ -149,12 +151,12 @@ Invariants = Mapping[str, Invariant]
 NONE: Invariants = {}
 
 
-def run(scenario: Scenario, seed: int, invariants: Invariants = NONE) -> Ended:
+def run(scenario: Scenario, seed: int, invariants: Invariants = NONE) -> FinishedTrial:
     """Run a trial as it is written."""
     trial, noticed = Trial(scenario, seed), dict[str, str]()
-    with watched(lambda: trial.now):
+    with watch_for_stall(lambda: trial.now):
         _advance(trial, scenario.end_us, invariants, noticed)
-    return Ended(trial, scenario.end_us, noticed)
+    return FinishedTrial(trial, scenario.end_us, noticed)
 
 
 def _advance(trial: Trial, until_us: int, invariants: Invariants, noticed: dict[str, str]) -> None:
@@ -175,14 +177,14 @@ def _replica(node: Any) -> Any:
     return getattr(node.replica, "replica", node.replica) if node.up else None
 
 
-def run_to_rest(
+def run_until_quiescent(
     scenario: Scenario, seed: int, states: set[str], invariants: Invariants, patient: bool
-) -> Ended:
+) -> FinishedTrial:
     """Run a trial until the replicas agree and every node answers, or REST_US are over. It stops at
     each fault to see what that meets. `patient`: the replicas are to agree in the end."""
     scenario = msgspec.structs.replace(scenario, quiet_us=REST_US)
     trial, noticed = Trial(scenario, seed), dict[str, str]()
-    with watched(lambda: trial.now):
+    with watch_for_stall(lambda: trial.now):
         before = ""
         for fault in sorted(scenario.faults, key=lambda one: one.at_us):
             if fault.at_us > trial.now:
@@ -194,10 +196,10 @@ def run_to_rest(
         while rest_us < REST_US:
             _advance(trial, scenario.load_us + rest_us, invariants, noticed)
             if (not patient or _agree(trial)) and _all_answer(trial):
-                return Ended(trial, trial.now, noticed)
+                return FinishedTrial(trial, trial.now, noticed)
             rest_us *= 3
         _advance(trial, scenario.end_us, invariants, noticed)
-    return Ended(trial, scenario.end_us, noticed)
+    return FinishedTrial(trial, scenario.end_us, noticed)
 
 
 def _agree(trial: Trial) -> bool:
@@ -212,7 +214,7 @@ def _agree(trial: Trial) -> bool:
 
 def _all_answer(trial: Trial) -> bool:
     """Have every node read every key, as in the end of a trial. Returns whether each got answers."""
-    gone = away(trial)
+    gone = excluded_nodes(trial)
     nodes = [node for node in trial.nodes[: trial.scenario.nodes] if node.id not in gone]
     asked = trial.now + 1
     for node in nodes:
@@ -258,7 +260,7 @@ def _came_of_it(record: Record) -> set[str]:
     return {f"{min(led, 6)} leaders", *(f"a {kind} version" for kind in kinds)}
 
 
-def _moments(record: Record) -> tuple[tuple[Moment, ...], str]:
+def _moments(record: Record) -> tuple[tuple[FaultOpportunity, ...], str]:
     """Where a fault would hurt: just after reads of what was not acknowledged yet, the earliest first,
     after some acknowledged writes, and when somebody new leads. And how early the first of them
     was, as a state."""
@@ -267,14 +269,14 @@ def _moments(record: Record) -> tuple[tuple[Moment, ...], str]:
     for op in record.history:
         if op.type != "ok" or op.final or op.complete is None or op.node is None:
             continue
-        moment = Moment(op.complete, op.node)
+        moment = FaultOpportunity(op.complete, op.node)
         if op.f == "read":
             at = acked.get((op.key, canonical(op.result)), 0)
             ahead_us = 1 if at is None else at - op.complete
             early += [(ahead_us, moment)] if ahead_us > 0 else []
         elif op.f == "write":
             writes.append(moment)
-    led = [Moment(at, node) for at, node, role in record.roles or () if role == "leader"]
+    led = [FaultOpportunity(at, node) for at, node, role in record.roles or () if role == "leader"]
     early.sort(reverse=True)
     state = f"a read 2^{early[0][0].bit_length()} us early" if early else "no early read"
     earliest = [moment for _, moment in early[:6]]

@@ -12,33 +12,35 @@ from functools import cached_property
 from msgspec.structs import replace
 
 from capray.checkers.value_equality import canonical
-from capray.measures.inputs.phases import Calendar, kind_of
-from capray.measures.inputs.trial_data import Observed
+from capray.measures.inputs.phases import FaultTimeline, kind_of
+from capray.measures.inputs.trial_data import TrialData
 from capray.record.record import Operation, Record
 from capray.simulation.trial import Trial
-from capray.studies.ladder.trial import commutes
+from capray.studies.ladder.trial import has_merge_versions
 
 SETTLED_US = 30_000_000  # of rest, after which what is to hold in the end shows
 
 
-class Ended:
+class FinishedTrial:
     """A trial that has ended, as claims look at it. `noticed`: what claims about its replicas'
     states had to say while it ran."""
 
     def __init__(self, trial: Trial, end_us: int, noticed: dict[str, str]) -> None:
         self.trial = trial
-        self.record = with_last_reads(trial.record(end_us))
+        self.record = mark_final_reads(trial.record(end_us))
         self.noticed = noticed
 
     @cached_property
-    def seen(self) -> Observed:
+    def seen(self) -> TrialData:
         """Its measures' input. A write that somebody has read counts as done, whatever its own
         client was told."""
         record = self.record
-        one_value = record.versions and not commutes(record)  # else a read proves no write
-        history = with_what_was_read(record.history) if one_value else record.history
-        calendar = Calendar(record.faults, record.nodes)
-        return Observed(history, calendar, record=replace(record, history=history))
+        one_value = record.versions and not has_merge_versions(
+            record
+        )  # else a read proves no write
+        history = confirm_observed_writes(record.history) if one_value else record.history
+        calendar = FaultTimeline(record.faults, record.nodes)
+        return TrialData(history, calendar, record=replace(record, history=history))
 
     @cached_property
     def last(self) -> list[Operation]:
@@ -46,7 +48,7 @@ class Ended:
         return list({(op.node, op.key): op for op in self.record.history if op.final}.values())
 
 
-def with_last_reads(record: Record) -> Record:
+def mark_final_reads(record: Record) -> Record:
     """The record of a story with last reads: those that it asks once all has been still for
     SETTLED_US. A load has its own."""
     history = record.history
@@ -61,7 +63,7 @@ def with_last_reads(record: Record) -> Record:
     return replace(record, history=marked)
 
 
-def with_what_was_read(history: Sequence[Operation]) -> list[Operation]:
+def confirm_observed_writes(history: Sequence[Operation]) -> list[Operation]:
     """The history, with a write that was read as done."""
     read_at = {
         (op.key, canonical(op.result)): op.complete

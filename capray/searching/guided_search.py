@@ -15,31 +15,39 @@ from typing import NamedTuple
 
 from capray.replica.random_streams import Stream
 from capray.searching.evaluate import Outcome
-from capray.searching.generate import LENGTHS_S, SECOND, Moment, Plan, Schedule, draw, vary
+from capray.searching.generate import (
+    LENGTHS_S,
+    SECOND,
+    FaultOpportunity,
+    Schedule,
+    SearchSpace,
+    generate_schedule,
+    mutate_schedule,
+)
 
 BATCH = 16
 MOST_LEADS = 200
 
 
-class Lead(NamedTuple):
+class CorpusEntry(NamedTuple):
     """A schedule that showed something new."""
 
     schedule: Schedule
-    moments: tuple[Moment, ...]
+    moments: tuple[FaultOpportunity, ...]
     states: tuple[str, ...]
 
 
 class Search:
     """What is known so far, and what is to be tried next."""
 
-    def __init__(self, plan: Plan, seed: int = 0) -> None:
+    def __init__(self, plan: SearchSpace, seed: int = 0) -> None:
         self.plan = plan
         self.seed = seed
         self.tried = 0
         self.found = ""  # the claim of a find that is being made small
         self.judged: Counter[str] = Counter()  # how many trials were held against each claim
         self.unmeasured: dict[str, str] = {}  # those whose measure some trial had not
-        self.leads: list[Lead] = []
+        self.leads: list[CorpusEntry] = []
         self.seen: dict[str, int] = {}  # state -> how many trials met it
         self.lengths = {
             length: (0, 0) for length in LENGTHS_S
@@ -54,8 +62,8 @@ class Search:
         if self.leads and dice.below(2):
             # the newer of two, as often as not: what was just found is least explored
             lead = self.leads[max(dice.below(len(self.leads)), dice.below(len(self.leads)))]
-            return vary(dice, self.plan, lead.schedule, lead.moments)
-        return draw(dice, self.plan, self._length(dice))
+            return mutate_schedule(dice, self.plan, lead.schedule, lead.moments)
+        return generate_schedule(dice, self.plan, self._length(dice))
 
     def _length(self, dice: Stream) -> int:
         """Of a new schedule's load, in seconds: the more often the more it shows for what it costs."""
@@ -86,6 +94,6 @@ class Search:
                 trials, states = self.lengths[length]
                 self.lengths[length] = trials + 1, states + len(new)
             if new:
-                self.leads.append(Lead(schedule, outcome.moments, new))
+                self.leads.append(CorpusEntry(schedule, outcome.moments, new))
         self.leads = self.leads[-MOST_LEADS:]
         self.tried += len(schedules)

@@ -13,7 +13,7 @@ from collections.abc import Mapping
 from contextlib import suppress
 from typing import Any
 
-from capray.engines.watchdog import watched
+from capray.engines.watchdog import watch_for_stall
 from capray.scenario.scenario import Scenario
 from capray.simulation.trial import Trial
 
@@ -42,7 +42,7 @@ SHORT: dict[str, dict[str, Any]] = {
 CUT_US, LONGEST_US = 6 * SECOND, 90 * SECOND  # when the leader is cut off, and for how long at most
 
 
-def shortened(policy: str, given: Mapping[str, Any]) -> dict[str, Any]:
+def short_timeout_settings(policy: str, given: Mapping[str, Any]) -> dict[str, Any]:
     """The short time-outs of a policy, but for those that are given."""
     own = {name.removesuffix("_us") for name in given}
     return {name: value for name, value in SHORT.get(policy, {}).items() if name not in own}
@@ -53,7 +53,7 @@ def takeover_us(calm: Scenario) -> int:
     with such a cut; 0 where nobody does."""
     with suppress(Exception, SystemExit):  # a policy's own: the search will meet it again
         trial = Trial(calm, 0)
-        with watched(lambda: trial.now):
+        with watch_for_stall(lambda: trial.now):
             trial.advance(CUT_US)
             first = trial.network.leader
             for waited_us in range(SECOND, LONGEST_US, SECOND):

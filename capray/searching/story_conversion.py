@@ -29,7 +29,7 @@ LOAD = ("rate", "keys")
 SAID = {"kind", "shape", "nodes", "at_us", "for_us", "factor", "offset_us"}
 
 
-def written(raw: Mapping[str, Any]) -> Raw:
+def humanize_durations(raw: Mapping[str, Any]) -> Raw:
     """Plain data as people write it: `at = "3s"` in place of `at_us = 3000000`."""
     return {
         name.removesuffix("_us"): _signed(value) if name.endswith("_us") else _inner(value)
@@ -44,7 +44,7 @@ def _signed(us: int) -> str:
 
 def _inner(value: Any) -> Any:
     if isinstance(value, Mapping):
-        return written(value)
+        return humanize_durations(value)
     return [_inner(one) for one in value] if isinstance(value, (list, tuple)) else value
 
 
@@ -69,9 +69,9 @@ def story_of(schedule: Schedule, said: str, expect: Sequence[str], claim: str = 
     own = {name: value for name, value in own.items() if value != {}}
     asked = [_request_step(one, raw["nodes"], people) for one in requests]
     return Story(
-        setup=written({**own, **({"faults": others} if others else {})}),
+        setup=humanize_durations({**own, **({"faults": others} if others else {})}),
         steps=tuple(sorted([*map(read_step, lines), *asked], key=lambda step: step.at_us)),
-        story=with_letters(said),
+        story=name_nodes_by_letter(said),
         seed=seed,
         expect=tuple(expect),
         claim=claim,
@@ -94,7 +94,7 @@ def _without_the_usual(own: Raw, events: Sequence[Raw]) -> Raw:
     return {**kept, "workload": load}
 
 
-def with_letters(said: str) -> str:
+def name_nodes_by_letter(said: str) -> str:
     """A sentence with the names that nodes have in a story."""
     return re.sub(r"(?<=node )\d+", lambda number: LETTERS[int(number[0])], said)
 
@@ -148,7 +148,7 @@ def _request_step(ask: Raw, nodes: int, people: Sequence[str]) -> Step:
     )
 
 
-def given_by(story: Story) -> Raw:
+def search_base_from_story(story: Story) -> Raw:
     """What a search keeps of a story: its cluster, and its requests with who asks them."""
     scenario = story.scenario()
     raw = {name: value for name, value in story.setup.items() if name not in DRAWN}
@@ -175,7 +175,7 @@ def _groups(story: Story) -> list[Raw]:
 
 
 # ---- requests in place of a load -----------------------------------------------------------------
-def as_requests(
+def make_requests_explicit(
     schedule: Schedule, history: Sequence[Operation], key: str | None
 ) -> Schedule | None:
     """The same trial with the requests of one key written out, the last reads too, and no load; None
@@ -205,7 +205,7 @@ def _request_of(op: Operation, nodes: int) -> Raw:
     return ask if op.session is None else {**ask, "node": nodes + op.session, "to": op.node}
 
 
-def fewer(schedule: Schedule) -> Iterator[Schedule]:
+def drop_request_chunks(schedule: Schedule) -> Iterator[Schedule]:
     """Without some of its requests: half of them, a quarter, ..., one."""
     requests = schedule.raw.get("requests", ())
     size = len(requests) // 2

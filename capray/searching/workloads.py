@@ -26,13 +26,15 @@ LOCK = "seat"
 STYLES = ("read_then_write", "in_place", "for_update")
 
 
-def one_of(dice: Stream, values: Sequence[T]) -> T:
+def pick_random(dice: Stream, values: Sequence[T]) -> T:
     return values[dice.below(len(values))]
 
 
-def written_once(dice: Stream, raw: Raw, faults: Sequence[Raw], logs: bool, led: bool) -> Raw:
+def generate_write_once_load(
+    dice: Stream, raw: Raw, faults: Sequence[Raw], logs: bool, led: bool
+) -> Raw:
     """A scenario's requests and load: writes of a key each; where keys are `logs`, of one log."""
-    times = sorted(_moment(dice, raw, faults) for _ in range(one_of(dice, WRITES)))
+    times = sorted(_moment(dice, raw, faults) for _ in range(pick_random(dice, WRITES)))
     requests = [
         {
             "at_us": at_us,
@@ -56,8 +58,8 @@ def _moment(dice: Stream, raw: Raw, faults: Sequence[Raw]) -> int:
     way = dice.below(6)
     if not faults or way == 0:
         return dice.below(end // MS) * MS
-    fault = one_of(dice, faults)
-    near = fault["at_us"] + one_of(
+    fault = pick_random(dice, faults)
+    near = fault["at_us"] + pick_random(
         dice,
         (
             -(1 << dice.below(5)) * MS,
@@ -71,16 +73,19 @@ def _moment(dice: Stream, raw: Raw, faults: Sequence[Raw]) -> int:
     return int(min(max(0, near), end))
 
 
-def transactions(dice: Stream, raw: Raw) -> Raw:
+def generate_transfer_load(dice: Stream, raw: Raw) -> Raw:
     """A scenario's clients and load: transfers among a few accounts, written in one of the usual
     ways."""
-    how = {"style": one_of(dice, STYLES), "retry": one_of(dice, ("never", "refused", "with_key"))}
+    how = {
+        "style": pick_random(dice, STYLES),
+        "retry": pick_random(dice, ("never", "refused", "with_key")),
+    }
     plain = {name: it for name, it in raw["workload"].items() if name in ("rate", "deadline_us")}
-    load = {**plain, "keys": one_of(dice, (2, 4))}
+    load = {**plain, "keys": pick_random(dice, (2, 4))}
     return {"clients": [{"count": 3}], "transactions": how, "workload": load}
 
 
-def locks(dice: Stream, raw: Raw) -> Raw:
+def generate_lock_load(dice: Stream, raw: Raw) -> Raw:
     """A scenario's clients, requests and load: one has a lock, and another waits for it."""
     nodes, end = raw["nodes"], raw["duration_us"]
     requests = []

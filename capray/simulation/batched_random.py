@@ -1,6 +1,6 @@
 """Latencies, disks' times and requests drawn ahead: many at once, by numpy, the same as one by one.
 
-Decides: nothing; the rules for one draw (`Lane.draw`, `Table.drawn`, `Client.next_request`) are applied
+Decides: nothing; the rules for one draw (`Lane.draw`, `InverseCdf.drawn`, `Client.next_request`) are applied
 to a run of outputs.
 Trials that share a seed meet the same noise on the same link, whatever their policy and faults: what
 was drawn for one of them is kept for the others of this process.
@@ -15,8 +15,8 @@ from typing import TYPE_CHECKING, Any, Final
 import numpy as np
 import numpy.typing as npt
 
-from capray.replica.random_streams import MOST, Outputs, Stream, advanced, outputs
-from capray.scenario.latency.inverse_cdf import TAIL_BIN, Table
+from capray.replica.random_streams import MOST, Outputs, Stream, advance_state, generate_outputs
+from capray.scenario.latency.inverse_cdf import TAIL_BIN, InverseCdf
 
 if TYPE_CHECKING:
     from capray.simulation.nodes.client import Client
@@ -33,10 +33,10 @@ KEPT: Final = 12_000  # short blocks, some 4 KB each: one for each lane of 100 n
 _1, _DRAW = np.uint64(1), 0x1FFFFF
 
 
-class Drawer:
+class BatchSampler:
     """Draws from one table."""
 
-    def __init__(self, table: Table) -> None:
+    def __init__(self, table: InverseCdf) -> None:
         self.table = table
         levels = np.array(table.first, dtype=np.int64)
         self.low, self.step = levels[:-1], np.diff(levels)
@@ -61,7 +61,7 @@ class Drawer:
             self.drawn.clear()
             self.kept = 0
         self.kept += len(lanes) * length // SHORT
-        z = outputs(np.array([[state] for state, _ in lanes], dtype=np.uint64), length)
+        z = generate_outputs(np.array([[state] for state, _ in lanes], dtype=np.uint64), length)
         times = self._thirds(z)
         bins = times >> 9
         times &= 0x1FF
@@ -75,7 +75,7 @@ class Drawer:
             np.nonzero(bins >= TAIL_BIN), z.view(np.int64), rows := times.tolist(), lanes
         )
         for lane, row, end in zip(lanes, rows, ends):
-            self.drawn[lane] = row[::-1], advanced(lane[0], end)
+            self.drawn[lane] = row[::-1], advance_state(lane[0], end)
 
     @staticmethod
     def _thirds(z: Outputs) -> Integers:
@@ -128,26 +128,28 @@ class Drawer:
 
 
 @lru_cache(maxsize=8)
-def drawer_of(table: Table) -> Drawer:
+def sampler_for(table: InverseCdf) -> BatchSampler:
     """The process's drawer for a table."""
-    return Drawer(table)
+    return BatchSampler(table)
 
 
 def _blocks_of(stream: Stream) -> Iterator[Outputs]:
     """The further outputs of a stream that has given its first ones one by one."""
     state, length = stream.state, MOST // 4
     while True:
-        yield outputs(state, length)
-        state, length = advanced(state, length), MOST
+        yield generate_outputs(state, length)
+        state, length = advance_state(state, length), MOST
 
 
-def times_ahead(table: Table, stream: Stream) -> Iterator[list[int]]:
+def sample_time_batches(table: InverseCdf, stream: Stream) -> Iterator[list[int]]:
     """The further times that a stream draws from a table, block after block."""
     for z in _blocks_of(stream):
-        yield drawer_of(table).times(z)
+        yield sampler_for(table).times(z)
 
 
-def requests_ahead(client: Client, gaps: Table) -> Iterator[Iterator[tuple[str, str, Any, int]]]:
+def sample_request_batches(
+    client: Client, gaps: InverseCdf
+) -> Iterator[Iterator[tuple[str, str, Any, int]]]:
     """The further requests of a client that only reads and writes, block after block."""
     names = client.names
     for z in _blocks_of(client.stream):
@@ -162,5 +164,5 @@ def requests_ahead(client: Client, gaps: Table) -> Iterator[Iterator[tuple[str, 
             ["write" if value else "read" for value in values],
             [names[key] for key in keys],
             [value or None for value in values],
-            [gap or 1 for gap in drawer_of(gaps).times(z[1::2])],
+            [gap or 1 for gap in sampler_for(gaps).times(z[1::2])],
         )

@@ -108,7 +108,7 @@ def answers_client(kind: int) -> bool:
 
 
 @lru_cache(maxsize=4096)
-def number_of(name: str) -> int:
+def connection_name_code(name: str) -> int:
     """What a connection's name adds to the `kind` of its messages; 0 for ""."""
     return (1 + crc32(name.encode())) * NAMED if name else 0
 
@@ -138,7 +138,7 @@ class Delivery(NamedTuple):
 delivery: Final[Callable[[Entry], Delivery]] = partial(tuple.__new__, Delivery)
 
 
-def unserved(queue: list[Entry], node: int, generation: int) -> list[Entry]:
+def pop_pending_service(queue: list[Entry], node: int, generation: int) -> list[Entry]:
     """Take out of the queue what still waits for the node's service, or is in it: the messages and
     requests, first come first."""
     waiting = [
@@ -154,11 +154,11 @@ def unserved(queue: list[Entry], node: int, generation: int) -> list[Entry]:
     return [event[7] for event in sorted(waiting)]
 
 
-def ended_in(waiting: list[Entry]) -> set[tuple[int, int]]:
+def connections_ended_in_pause(waiting: list[Entry]) -> set[tuple[int, int]]:
     """The connections of a paused process that have ended meanwhile, each by peer and name's number: as
     the news says that wait for it, its peer has ended one, or dialled anew."""
     return {
-        (event[3], number_of(event[5].name))
+        (event[3], connection_name_code(event[5].name))
         for event in waiting
         if event[2] == DELIVERY
         and (event[6] == DISCONNECTED or (event[6] == CONNECTED and event[5].hung_up < 0))

@@ -23,7 +23,7 @@ from typing import Any, Literal, Union
 
 import msgspec
 
-from capray.errors import InputError, wrong
+from capray.errors import InputError, invalid_value
 from capray.record.record import Operation, Outcome, Version
 from capray.replica.clocks import NEVER_US
 from capray.replica.messages import Message, Request, Settings
@@ -31,8 +31,8 @@ from capray.replica.random_streams import Stream
 from capray.replica.replica import Replica
 from capray.scenario.latency.distributions import Constant
 from capray.scenario.links import Link
-from capray.scenario.parse_settings import filled
-from capray.scenario.partition_shapes import Cut, parse_groups
+from capray.scenario.parse_settings import parse_settings_struct
+from capray.scenario.partition_shapes import ResolvedPartition, parse_groups
 from capray.scenario.scenario import Scenario
 from capray.scenario.workload import Workload
 from capray.simulation.events import (
@@ -106,19 +106,21 @@ class FakeLink:
         seed: int = 0,
     ) -> None:
         if nodes < 1:
-            raise wrong("nodes", nodes, "an integer from 1")
+            raise invalid_value("nodes", nodes, "an integer from 1")
         if latency_us < 1:
-            raise wrong("latency_us", latency_us, "a duration of 1us or more")
+            raise invalid_value("latency_us", latency_us, "a duration of 1us or more")
         if sync_us < 0:
-            raise wrong(
+            raise invalid_value(
                 "sync_us", sync_us, "a duration of 0 or more (0: a sync is complete at once)"
             )
         self.policy = policy
         self.nodes = nodes
         self.settings = policy.Settings() if settings is None else settings
-        filled(type(self.settings), policy.name, msgspec.structs.asdict(self.settings))
+        parse_settings_struct(
+            type(self.settings), policy.name, msgspec.structs.asdict(self.settings)
+        )
         for problem in self.settings.problems(nodes):
-            raise wrong("settings", self.settings, problem)
+            raise invalid_value("settings", self.settings, problem)
         self.latency_us = latency_us
         self.now = 0
         self.log: list[str] = []
@@ -222,7 +224,7 @@ class FakeLink:
         named = parse_groups(groups) if isinstance(groups, str) else groups
         sides = [sorted(map(self._named, group)) for group in named or ()]
         if not any(sides):
-            raise wrong("groups", groups, "groups of nodes, such as 0|1,2 or [[0], [1, 2]]")
+            raise invalid_value("groups", groups, "groups of nodes, such as 0|1,2 or [[0], [1, 2]]")
         side_of = {node: index for index, side in enumerate(sides) for node in side}
         every = range(self.nodes)
         sides.append([node for node in every if node not in side_of])
@@ -256,7 +258,7 @@ class FakeLink:
         """Boot the crashed node's process again from its journal, which it syncs as it reads it (as
         PostgreSQL's recovery does). Peers of a crashed host see the old connections end now."""
         if self.is_up(node):
-            raise wrong("node", node, "a crashed node")
+            raise invalid_value("node", node, "a crashed node")
         self.note(f"restart {node}")
         self.network.restart(self.now, node)
         self._tell(node, "end-crash-process")
@@ -329,7 +331,7 @@ class FakeLink:
     # ---- inside ----------------------------------------------------------------------------------
     def _named(self, node: int) -> int:
         if not 0 <= node < self.nodes:
-            raise wrong("node", node, f"a number from 0 to {self.nodes - 1}")
+            raise invalid_value("node", node, f"a number from 0 to {self.nodes - 1}")
         return node
 
     def _step(self, until: int) -> bool:
@@ -350,11 +352,11 @@ class FakeLink:
 
     def _cut(self, pairs: list[tuple[int, int]], mode: Mode | None) -> None:
         if mode not in (None, "drop", "hold"):
-            raise wrong("mode", mode, "drop or hold")
+            raise invalid_value("mode", mode, "drop or hold")
         network = self.network
         drops = mode == "drop" or (mode is None and not network.tcp)
         network.dropping = network.dropping.union(pairs) if drops else network.dropping - {*pairs}
-        network.cut(-1 - len(network.cuts), Cut((), tuple(pairs)))
+        network.cut(-1 - len(network.cuts), ResolvedPartition((), tuple(pairs)))
 
     def _handle(self, event: Entry) -> None:
         """Have a node meet an event, and note what can be seen of it."""

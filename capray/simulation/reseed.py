@@ -9,7 +9,7 @@ What was drawn before stays: messages on their way, timers that run, and when ea
 from __future__ import annotations
 
 from capray.replica.random_streams import Stream
-from capray.scenario.latency.distributions import table
+from capray.scenario.latency.distributions import inverse_cdf_table
 from capray.simulation.nodes.machine import sync_times
 from capray.simulation.nodes.node import Node
 from capray.simulation.trial import Trial
@@ -18,7 +18,7 @@ SEEDS = 1 << 63
 FAR = 1 << 32  # written values go on from here: no client comes so far, and all stay distinct
 
 
-def go_on_with_luck(trial: Trial, luck: int) -> None:
+def reseed_trial(trial: Trial, luck: int) -> None:
     """Give every stream of a trial another seed, from now on; each `luck` gives others."""
     seed = Stream(trial.seed, "luck", luck).bits() % SEEDS
     network = trial.network
@@ -36,7 +36,7 @@ def _renew_node(node: Node, seed: int) -> None:
     """A node's replica, disk and client have other luck."""
     client = node.client
     _renew(node.stream, Stream(seed, "replica", node.id))
-    node.disk.times = sync_times(table(node.scenario.storage), seed, node.id)
+    node.disk.times = sync_times(inverse_cdf_table(node.scenario.storage), seed, node.id)
     _renew(client.stream, Stream(seed, "client", node.id))
     if client.choices is not client.stream:
         _renew(client.choices, Stream(seed, "level", node.id))

@@ -34,7 +34,7 @@ from capray.simulation.events import FAULT, TIMER, Entry, pop, push
 from capray.simulation.net.network import Network
 from capray.simulation.net.wire_interface import ANNOUNCED, CLOSED, Wire
 from capray.simulation.nodes.node import Node
-from capray.simulation.trial import assemble, node_record
+from capray.simulation.trial import assemble_record, node_record
 
 # looking ahead costs a look at each link: it is done where the usual latency is so many times the
 # least
@@ -349,7 +349,7 @@ class WindowedTrial:
         """The record, from what every node left (up to `end`; None: of the whole trial)."""
         end = self.scenario.end_us if end is None else end
         left = [_node_record.decode(part) for part in parts]
-        return assemble(self.scenario, self.seed, self.network, left, end)
+        return assemble_record(self.scenario, self.seed, self.network, left, end)
 
 
 def simulate_in_windows(scenario: Scenario, seed: int, plain: bool = False) -> Record:

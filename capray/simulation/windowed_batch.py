@@ -29,7 +29,7 @@ _answer: Final = msgspec.msgpack.Decoder(
 ).decode
 
 
-def answer(host: NodeHost, orders: bytes) -> bytes:
+def run_turn(host: NodeHost, orders: bytes) -> bytes:
     """A host's turn: what is new is taken on, what ended is handed in, then the windows are run."""
     opens, windows, closes = _orders(orders)
     if opens:
@@ -38,7 +38,7 @@ def answer(host: NodeHost, orders: bytes) -> bytes:
     return encode((msgspec.Raw(host.round(windows)), left))
 
 
-class Flight:
+class TrialBatch:
     """Trials under way on so many hosts, by their jobs' keys."""
 
     def __init__(self, hosts: int, nodes_per_host: int) -> None:

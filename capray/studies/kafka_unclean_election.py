@@ -24,14 +24,14 @@ from statistics import fmean
 from typing import Any, NamedTuple
 
 from capray.measures.consistency.wrong_answers import wrong_answers
-from capray.measures.inputs.phases import due, is_ok
+from capray.measures.inputs.phases import intended_start_us, is_ok
 from capray.record.record import Record
-from capray.report.figures.static.canvas import PAGE, for_any_window
-from capray.report.figures.static.message_outcomes import Fate, draw_messages
+from capray.report.figures.static.canvas import PAGE, render_responsive
+from capray.report.figures.static.message_outcomes import MessageOutcomes, draw_messages
 from capray.scenario.scenario import Scenario
-from capray.studies.framework.answers import Answer, answer_from, grouped
+from capray.studies.framework.answers import Answer, answer_from, group_by
 from capray.studies.framework.page import Page
-from capray.studies.framework.study import Study, every_answer
+from capray.studies.framework.study import Study, all_answers_section
 from capray.sweep.grid import Grid, Sweep, Variant
 from capray.sweep.results import Row
 from capray.theme import LIGHT, percent
@@ -42,7 +42,7 @@ FATES = ("arrived", "lost", "no answer")
 TITLE = "The last copy in sync is gone. Kafka can wait for it, or lose what it alone had."
 
 
-class Choice(NamedTuple):
+class TopicConfig(NamedTuple):
     """A heading of the figure: what a topic is set to."""
 
     heading: str
@@ -50,13 +50,13 @@ class Choice(NamedTuple):
     exact: str
 
 
-WAIT = Choice("Wait for it", {}, "unclean.leader.election.enable=false")
-GO_ON = Choice(
+WAIT = TopicConfig("Wait for it", {}, "unclean.leader.election.enable=false")
+GO_ON = TopicConfig(
     "Go on without it",
     {"unclean_leader_election_enable": True},
     "unclean.leader.election.enable=true",
 )
-TWO = Choice(
+TWO = TopicConfig(
     "Confirm nothing that one copy alone has", {"min_insync_replicas": 2}, "min.insync.replicas=2"
 )
 # what a producer waits for, and what that is called
@@ -107,7 +107,7 @@ def row_of(scenario: Scenario, record: Record) -> Row:
     fates = [
         "lost" if i in wrong else "arrived" if is_ok(op) else "no answer"
         for i, op in enumerate(record.history)
-        if op.f == "append" and began <= due(op) < ended
+        if op.f == "append" and began <= intended_start_us(op) < ended
     ]
     shares = {fate: fates.count(fate) / len(fates) for fate in FATES}
     return {"record": record.digest(), "messages": len(fates), **shares}
@@ -118,29 +118,31 @@ def answers(sweep: Sweep, rows: Sequence[Row]) -> list[Answer]:
     about = {variant.label: variant.about for variant in sweep.variants}
     return [
         answer_from(fate, [row[fate] for row in own], label, **about[label])
-        for label, own in grouped(rows, lambda row: str(row["label"])).items()
+        for label, own in group_by(rows, lambda row: str(row["label"])).items()
         for fate in FATES
     ]
 
 
 # ---- the page ------------------------------------------------------------------------------------
-def drawn(
+def draw_outcomes_svg(
     rows: Sequence[Row], wide: bool, colours: Mapping[str, str] = LIGHT, titled: bool = True
 ) -> str:
     """The figure as SVG."""
-    groups: dict[str, list[Fate]] = {}
+    groups: dict[str, list[MessageOutcomes]] = {}
     for choice, acks, name in ROWS:
         exact = f"acks={acks}, {choice.exact}"
         if own := [row for row in rows if row["label"] == exact]:
             arrived, lost = (fmean(row[fate] for row in own) for fate in FATES[:2])
-            groups.setdefault(choice.heading, []).append(Fate(name, exact, arrived, lost))
+            groups.setdefault(choice.heading, []).append(
+                MessageOutcomes(name, exact, arrived, lost)
+            )
     return draw_messages(TITLE, groups, wide, colours, titled)
 
 
 def page(sweep: Sweep, rows: Sequence[Row], found: list[Answer]) -> Page:
     """What it costs to wait, to go on, and to have a second copy of everything."""
 
-    def most(choice: Choice, fate: str) -> str:
+    def most(choice: TopicConfig, fate: str) -> str:
         own = [one for one in found if (one["choice"], one.measure) == (choice.heading, fate)]
         return f"<b>{percent(max([one.simulated for one in own], default=None))}</b>"
 
@@ -150,8 +152,8 @@ def page(sweep: Sweep, rows: Sequence[Row], found: list[Answer]) -> Page:
         f"must have each message, {most(TWO, 'lost')} are lost, and {most(TWO, 'no answer')} have no "
         "answer."
     )
-    figure = for_any_window(lambda wide: drawn(rows, wide, PAGE, titled=False))
-    return Page(answer=said, drawn=figure, parts=[every_answer(found)])
+    figure = render_responsive(lambda wide: draw_outcomes_svg(rows, wide, PAGE, titled=False))
+    return Page(answer=said, drawn=figure, parts=[all_answers_section(found)])
 
 
 STUDY = Study(

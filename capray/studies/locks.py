@@ -25,17 +25,17 @@ from typing import Any, NamedTuple
 import plotly.graph_objects as go
 
 from capray.errors import duration_us
-from capray.measures.applications.locks import at_once, holds
+from capray.measures.applications.locks import find_lock_holds, overlapping_holds
 from capray.record.record import Record
-from capray.report.figures.interactive.style import INK, SHADE, style
+from capray.report.figures.interactive.style import INK, SHADE, apply_common_layout
 from capray.scenario.scenario import Scenario
 from capray.studies.framework.answers import Answer, answer_from
-from capray.studies.framework.drawing import panels
+from capray.studies.framework.drawing import make_panels
 from capray.studies.framework.page import Page
-from capray.studies.framework.study import Study, every_answer
+from capray.studies.framework.study import Study, all_answers_section
 from capray.sweep.grid import Grid, Sweep, Variant
 from capray.sweep.results import Row
-from capray.sweep.run import measured
+from capray.sweep.run import build_default_row
 from capray.theme import LIGHT
 
 SECOND = 1_000_000
@@ -53,7 +53,7 @@ EVENTS: dict[str, dict[str, Any]] = {
 NOTHING: Mapping[str, Any] = MappingProxyType({})
 
 
-class Store(NamedTuple):
+class LockConfig(NamedTuple):
     """A lock as its users have it."""
 
     name: str
@@ -65,18 +65,18 @@ class Store(NamedTuple):
 
 QUORUM = {"replication_factor": NODES, "read_consistency": "QUORUM", "write_consistency": "QUORUM"}
 STORES = (
-    Store("ZooKeeper; the holder stops when its connection is lost", "zookeeper"),
-    Store(
+    LockConfig("ZooKeeper; the holder stops when its connection is lost", "zookeeper"),
+    LockConfig(
         "ZooKeeper; the holder stops when its session is lost",
         "zookeeper",
         client={"trust_suspended": False},
     ),
-    Store("etcd", "etcd"),
-    Store("Cassandra, by lightweight transactions", "cassandra", QUORUM),
-    Store("Redis with Sentinel", "redis", {"down_after_us": 5 * SECOND}),
-    Store("Redlock, on five independent Redis", "capray.policies.common.redlock:Servers"),
-    Store("PostgreSQL, an advisory lock", "postgres"),
-    Store("PostgreSQL, SELECT ... FOR UPDATE", "postgres", both={"locks": "row"}),
+    LockConfig("etcd", "etcd"),
+    LockConfig("Cassandra, by lightweight transactions", "cassandra", QUORUM),
+    LockConfig("Redis with Sentinel", "redis", {"down_after_us": 5 * SECOND}),
+    LockConfig("Redlock, on five independent Redis", "capray.policies.common.redlock:Servers"),
+    LockConfig("PostgreSQL, an advisory lock", "postgres"),
+    LockConfig("PostgreSQL, SELECT ... FOR UPDATE", "postgres", both={"locks": "row"}),
 )
 # (store, event) -> measure -> least and most of the real runs, seconds
 MEASURED: dict[tuple[str, str], dict[str, tuple[float, float]]] = {
@@ -123,7 +123,7 @@ def sweep_of(given: Namespace) -> Sweep:
     )
 
 
-def clients_of(store: Store) -> list[dict[str, Any]]:
+def clients_of(store: LockConfig) -> list[dict[str, Any]]:
     """Ann and Bob, with the library that the store's users have."""
     library = {"library": "redlock"} if "redlock" in store.policy else {}
     both = {"settings": dict(store.both)} if store.both else {}
@@ -133,10 +133,14 @@ def clients_of(store: Store) -> list[dict[str, Any]]:
 
 def row_of(scenario: Scenario, record: Record) -> Row:
     """The measures of a trial, and from when to when each client took the lock for its own."""
-    held = holds(record.history, record.end).get("seat", [])
-    both = [[later.since, min(a.until, later.until)] for a, later, _ in at_once(held)]
+    held = find_lock_holds(record.history, record.end).get("seat", [])
+    both = [[later.since, min(a.until, later.until)] for a, later, _ in overlapping_holds(held)]
     spans = [[hold.client, hold.since, hold.until] for hold in held]
-    return {**measured(scenario, record), "held": json.dumps(spans), "both": json.dumps(both)}
+    return {
+        **build_default_row(scenario, record),
+        "held": json.dumps(spans),
+        "both": json.dumps(both),
+    }
 
 
 def answers(sweep: Sweep, rows: Sequence[Row]) -> list[Answer]:
@@ -180,7 +184,7 @@ def page(sweep: Sweep, rows: Sequence[Row], answers: list[Answer]) -> Page:
         answer=html.escape(said),
         figures={"locks": figure},
         narrow={"locks": timelines(sweep, rows, narrow=True)},
-        parts=[every_answer(answers)],
+        parts=[all_answers_section(answers)],
         reading=READING,
     )
 
@@ -189,7 +193,7 @@ def timelines(sweep: Sweep, rows: Sequence[Row], narrow: bool = False) -> go.Fig
     """For each event and store, the first trial's holders over time."""
     names = [store.name for store in STORES]
     titles, across = list(EVENTS), 1 if narrow else len(EVENTS)
-    figure, places = panels(titles, across, shared_yaxes=True, vertical_spacing=0.08)
+    figure, places = make_panels(titles, across, shared_yaxes=True, vertical_spacing=0.08)
     first = {row["label"]: row for row in reversed(rows)}
     shown = {
         (one.about["store"], one.about["event"]): first[one.label]
@@ -221,7 +225,7 @@ def timelines(sweep: Sweep, rows: Sequence[Row], narrow: bool = False) -> go.Fig
         autorange="reversed", tickvals=names, ticktext=short, categoryarray=names, color=INK
     )
     figure.update_xaxes(title_text="seconds", range=[0, BEGINS_S + lasts + 20])
-    style(figure, "Who takes the lock for its own", "", 1150 if narrow else 520)
+    apply_common_layout(figure, "Who takes the lock for its own", "", 1150 if narrow else 520)
     return figure.update_yaxes(tickfont_size=10 if narrow else 12)
 
 

@@ -25,17 +25,15 @@ import plotly.graph_objects as go
 
 from capray.errors import show_us
 from capray.measures.measure import measure
-from capray.plain_tables import entries
+from capray.plain_tables import parse_named_entries
 from capray.record.record import Record
 from capray.report.figures.interactive.style import INK
 from capray.scenario.partition_shapes import resolve
 from capray.scenario.scenario import Scenario
-from capray.studies.framework.answers import Answer, grouped
-from capray.studies.framework.answers import table as html_table
-from capray.studies.framework.drawing import Box, trials_told
-from capray.studies.framework.drawing import cells as cell_figure
+from capray.studies.framework.answers import Answer, group_by, render_html_table
+from capray.studies.framework.drawing import ColouredCell, describe_trial_count, plot_cell_table
 from capray.studies.framework.page import Page, Part
-from capray.studies.framework.study import Study, one_of
+from capray.studies.framework.study import Study, select_names
 from capray.sweep.grid import Grid, Sweep, Variant
 from capray.sweep.results import Row
 from capray.theme import LIGHT, LINES
@@ -117,8 +115,8 @@ def options(parser: ArgumentParser) -> None:
 
 def sweep_of(given: Namespace) -> Sweep:
     """Each policy under each shape, a variant of its own.  Raises InputError."""
-    policies = one_of("policy", given.policy, [policy.name for policy in POLICIES])
-    names = one_of("shape", given.shape, [shape.name for shape in SHAPES])
+    policies = select_names("policy", given.policy, [policy.name for policy in POLICIES])
+    names = select_names("shape", given.shape, [shape.name for shape in SHAPES])
     shapes = [shape for shape in SHAPES if shape.name in names]
     variants = [
         Variant(
@@ -214,7 +212,7 @@ COLUMNS = (
 )
 
 
-class Cell(NamedTuple):
+class OutcomeCell(NamedTuple):
     """A policy under a shape, over all seeds."""
 
     policy: str
@@ -247,9 +245,9 @@ class Cell(NamedTuple):
         )
 
 
-def cells(rows: Iterable[Row]) -> list[Cell]:
+def build_outcome_cells(rows: Iterable[Row]) -> list[OutcomeCell]:
     """The table, in the order of POLICIES and SHAPES."""
-    by_label = grouped(rows, lambda row: str(row["label"]))
+    by_label = group_by(rows, lambda row: str(row["label"]))
     table = []
     for policy, shape in product(POLICIES, SHAPES):
         own = by_label.get(policy.under(shape), [])
@@ -261,7 +259,7 @@ def cells(rows: Iterable[Row]) -> list[Cell]:
             )
             place = (policy.name, shape.name, shape.nodes, outcome, alike, len(own))
             published = PUBLISHED.get(place[:2])
-            table.append(Cell(*place, served, silent_us / 1_000_000, changes, published))
+            table.append(OutcomeCell(*place, served, silent_us / 1_000_000, changes, published))
     return table
 
 
@@ -281,9 +279,9 @@ check-quorum gives it back. So accounts differ on whether "Raft" is deadlocked t
 
 def page(sweep: Sweep, rows: Sequence[Row], answers: Sequence[Answer]) -> Page:
     """What the page says."""
-    table = cells(rows)
+    table = build_outcome_cells(rows)
     return Page(
-        answer=answer(table),
+        answer=summarize_outcomes(table),
         figures={"table": table_figure(table)},
         narrow={"table": table_figure(table, PHONE)},
         parts=[Part("Why", rules_table(table))],
@@ -291,7 +289,7 @@ def page(sweep: Sweep, rows: Sequence[Row], answers: Sequence[Answer]) -> Page:
     )
 
 
-def answer(table: Sequence[Cell]) -> str:
+def summarize_outcomes(table: Sequence[OutcomeCell]) -> str:
     """Who serves under every shape that was tried, and who changes leaders for ever."""
     said = {shape.name: shape.said for shape in SHAPES}
     tried = list(dict.fromkeys(cell.policy for cell in table))
@@ -309,7 +307,7 @@ def answer(table: Sequence[Cell]) -> str:
 
 
 # ---- the figure ----------------------------------------------------------------------------------
-class Frame(NamedTuple):
+class TableLayout(NamedTuple):
     """How the table stands in a window: sizes in pixels, and in rows."""
 
     row: int  # a row's height
@@ -320,13 +318,13 @@ class Frame(NamedTuple):
     above: float = 1.35  # rows between the table and the middle of a drawn cluster
 
 
-DESK = Frame(row=46, left=215, top=0.46, text=12, star=17)
-PHONE = Frame(row=56, left=0, top=0.14, text=10, star=11, above=1.5)
+DESK = TableLayout(row=46, left=215, top=0.46, text=12, star=17)
+PHONE = TableLayout(row=56, left=0, top=0.14, text=10, star=11, above=1.5)
 WIDE, HIGH = 0.3, 0.72  # of a drawn cluster, in columns and rows
 LEGEND = 84  # pixels; a phone's legend has one entry a line
 
 
-def table_figure(table: Sequence[Cell], frame: Frame = DESK) -> go.Figure:
+def table_figure(table: Sequence[OutcomeCell], frame: TableLayout = DESK) -> go.Figure:
     """Policies against shapes, coloured by what became of the clients; who reaches whom above."""
     names = [policy.name for policy in POLICIES if any(c.policy == policy.name for c in table)]
     shapes = {shape.name: shape for shape in SHAPES if any(c.shape == shape.name for c in table)}
@@ -335,15 +333,15 @@ def table_figure(table: Sequence[Cell], frame: Frame = DESK) -> go.Figure:
     heads = [
         shape.said if frame.left else shape.said.replace(" ", "<br>") for shape in shapes.values()
     ]
-    drawn = cell_figure(
+    drawn = plot_cell_table(
         QUESTION,
         _key(table, frame),
         [
-            Box(
+            ColouredCell(
                 list(shapes).index(cell.shape),
                 names.index(cell.policy),
                 COLOURS[cell.outcome],
-                said(cell, short=not frame.left),
+                format_outcome_cell(cell, short=not frame.left),
             )
             for cell in table
         ],
@@ -366,9 +364,9 @@ def table_figure(table: Sequence[Cell], frame: Frame = DESK) -> go.Figure:
     return drawn.update_layout(margin=margin)
 
 
-def _key(table: Sequence[Cell], frame: Frame) -> str:
+def _key(table: Sequence[OutcomeCell], frame: TableLayout) -> str:
     """What the signs in the table mean."""
-    trials = trials_told((cell.trials for cell in table), "cell")
+    trials = describe_trial_count((cell.trials for cell in table), "cell")
     marks = "✓ as published" + ", ≠ not" * any(cell.within is False for cell in table)
     lines = [
         f"a cut of {CUT_US // 1_000_000} s; ★ led when it came; {marks}",
@@ -378,7 +376,7 @@ def _key(table: Sequence[Cell], frame: Frame) -> str:
     return "<br>".join(lines if not frame.left else [lines[0], "; ".join(lines[1:])])
 
 
-def said(cell: Cell, short: bool = False) -> str:
+def format_outcome_cell(cell: OutcomeCell, short: bool = False) -> str:
     """A cell's text: who is served and after how long, or what else."""
     mark = {True: " ✓", False: " ≠", None: ""}[cell.within]
     some = "" if cell.alike == cell.trials else f"<br>{cell.alike} of {cell.trials} trials"
@@ -393,7 +391,7 @@ def said(cell: Cell, short: bool = False) -> str:
     return text + mark + some
 
 
-def _draw_cluster(drawn: go.Figure, shape: Shape, x: int, frame: Frame) -> None:
+def _draw_cluster(drawn: go.Figure, shape: Shape, x: int, frame: TableLayout) -> None:
     """Who reaches whom; node 0 led."""
     count = shape.nodes
     blocked = set(resolve(shape.name, count, 0).blocked)
@@ -479,13 +477,13 @@ PostgreSQL, repmgr | hanging-followers: The standby hears its primary, and is no
   who misses that is not served.
 """
 RULES: dict[tuple[str, str], str] = {}
-for _places, _text in entries(_RULES):
+for _places, _text in parse_named_entries(_RULES):
     _policies, _, _shapes = _places.partition(" | ")
     for _place in product(_policies.split("; "), _shapes.split(", ")):
         RULES[_place] = f"{RULES.get(_place, '')} {_text}".strip()
 
 
-def rules_table(table: Sequence[Cell]) -> str:
+def rules_table(table: Sequence[OutcomeCell]) -> str:
     """What came out, what was published, and the rule of the real system that decides."""
     heads = ("cut", "policy", "here", "the rule that decides", "published", "silent, s", "changes")
     rows = [
@@ -503,7 +501,7 @@ def rules_table(table: Sequence[Cell]) -> str:
         if cell.shape == shape.name
     ]
     said = "Silent: the longest time without an answered write. Changes: of leader, during the cut."
-    return f"{html_table(heads, rows)}<p class=caption>{said}</p>"
+    return f"{render_html_table(heads, rows)}<p class=caption>{said}</p>"
 
 
 STUDY = Study(
@@ -511,7 +509,7 @@ STUDY = Study(
     sweep=sweep_of,
     options=options,
     row_of=row_of,
-    answers=lambda sweep, rows: [cell.answer() for cell in cells(rows)],
+    answers=lambda sweep, rows: [cell.answer() for cell in build_outcome_cells(rows)],
     page=page,
     seeds={"ci": 1, "default": 10, "full": 50},
     columns=COLUMNS,

@@ -16,11 +16,11 @@ from __future__ import annotations
 
 from typing import Any
 
-from capray.errors import wrong
-from capray.plain_tables import entries
+from capray.errors import invalid_value
+from capray.plain_tables import parse_named_entries
 from capray.scenario.policy_presets import ONE, QUORUM
 from capray.studies.framework.study import Study
-from capray.sweep.adaptive_seeds import Until
+from capray.sweep.adaptive_seeds import SeedStoppingRule
 from capray.sweep.grid import Grid, Sweep, Variant
 
 LEVEL = {"ONE": ONE, "QUORUM": QUORUM}  # as earlier versions had them
@@ -89,7 +89,7 @@ patroni, primary in minority: The primary is on the smaller side, and all client
   waits with its shutdown until its standbys have all of its log. In a longer one the larger side's
   first reads lack what was lost.
 """
-NOTES = dict(entries(_NOTES))
+NOTES = dict(parse_named_entries(_NOTES))
 RING = NOTES["RING"]
 
 EVERY_NODE = {"replication_factor": "nodes"}
@@ -150,14 +150,14 @@ GRIDS: dict[str, tuple[Grid, ...]] = {
 }
 SEEDS = {"ci": 3, "default": 8, "full": 20}
 FIRST_SEEDS = 3  # of each point at the default scale
-ENOUGH = Until(measure="availability_during", width=0.3, max_seeds=SEEDS["default"])
+ENOUGH = SeedStoppingRule(measure="availability_during", width=0.3, max_seeds=SEEDS["default"])
 
 
-def main_job(scale: str, seeds: int | None = None) -> Sweep:
+def build_partition_sweep(scale: str, seeds: int | None = None) -> Sweep:
     """The sweep at a scale; `seeds`: each point gets so many. Raises InputError for an unknown
     one."""
     if scale not in GRIDS:
-        raise wrong("scale", scale, "one of " + ", ".join(GRIDS))
+        raise invalid_value("scale", scale, "one of " + ", ".join(GRIDS))
     names = {"ci": "ci-partition-sweep", "full": "partition-sweep-full"}
     as_needed = scale == "default" and seeds is None
     first = FIRST_SEEDS if as_needed else SEEDS[scale]
@@ -174,6 +174,8 @@ def main_job(scale: str, seeds: int | None = None) -> Sweep:
 
 STUDY = Study(
     question="What does each database give up while the network is cut, and for how long?",
-    sweep=lambda given: main_job(given.scale, None if given.own_question else given.seeds),
+    sweep=lambda given: build_partition_sweep(
+        given.scale, None if given.own_question else given.seeds
+    ),
     seeds=SEEDS,
 )

@@ -14,7 +14,7 @@ from __future__ import annotations
 from argparse import ArgumentParser, Namespace
 from typing import Any
 
-from capray.plain_tables import entries
+from capray.plain_tables import parse_named_entries
 from capray.scenario.links import LINKS
 from capray.scenario.policy_presets import ONE, QUORUM
 from capray.studies.framework.study import Study
@@ -41,7 +41,7 @@ rdbms: Theory, CA, the server in the minority: only its side is answered, howeve
 all: The link shows in how long a healthy answer takes (latency_p50, latency_p99 of the trials
   without a cut), hardly in who is answered during a cut of tens of seconds.
 """
-NOTES = dict(entries(_NOTES))
+NOTES = dict(parse_named_entries(_NOTES))
 LINKS_OF = {
     "ci": ("lnkd-disk", "ymmr"),
     "default": ("lnkd-ssd", "lnkd-disk", "ymmr", "wan"),

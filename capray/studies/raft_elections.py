@@ -44,15 +44,20 @@ import plotly.graph_objects as go
 from msgspec.structs import replace
 
 from capray._compat.manifests import PILOT
-from capray.errors import InputError, wrong
+from capray.errors import InputError, invalid_value
 from capray.record.record import Record
-from capray.report.figures.interactive.style import INK, Look, looks, style
+from capray.report.figures.interactive.style import (
+    INK,
+    LineStyle,
+    apply_common_layout,
+    assign_line_styles,
+)
 from capray.scenario.scenario import Scenario
-from capray.studies.framework.answers import Answer, agreement, agrees
-from capray.studies.framework.drawing import against, dots
+from capray.studies.framework.answers import Answer, describe_agreement, intervals_overlap
+from capray.studies.framework.drawing import make_scatter, plot_against_setting
 from capray.studies.framework.page import Page
-from capray.studies.framework.study import Study, every_answer
-from capray.sweep.adaptive_seeds import Until
+from capray.studies.framework.study import Study, all_answers_section
+from capray.sweep.adaptive_seeds import SeedStoppingRule
 from capray.sweep.grid import Grid, Sweep, Variant
 from capray.sweep.results import Row
 
@@ -64,7 +69,7 @@ LATENCY_MS, BROADCAST_MS = [2.0, 3.0], 15.0  # figure 16's
 def options(parser: ArgumentParser) -> None:
     """The ranges, the network, the servers."""
     add = parser.add_argument
-    ms: dict[str, Any] = {"type": milliseconds, "default": None}
+    ms: dict[str, Any] = {"type": parse_milliseconds, "default": None}
     said = "election timeouts in ms, smallest-largest"
     add("--range", nargs="+", default=list(PUBLISHED), help=said)
     add("--trials", type=int, default=None, help="elections a range (as --seeds)")
@@ -88,17 +93,17 @@ def options(parser: ArgumentParser) -> None:
     add("--splits", nargs="*", type=float, default=None, metavar="SHARE", help=said)
 
 
-def ranges(given: Namespace) -> list[str]:
+def requested_timeout_ranges(given: Namespace) -> list[str]:
     """The ranges asked for, each once."""
     return list(dict.fromkeys(given.range))
 
 
-def shares(given: Namespace) -> list[float]:
+def requested_latency_ratios(given: Namespace) -> list[float]:
     """The shares of split votes asked for, each once."""
     return list(dict.fromkeys(SPLITS if given.splits == [] else given.splits or ()))
 
 
-def as_published(given: Namespace) -> bool:
+def is_published_setup(given: Namespace) -> bool:
     """Whether the set-up is figure 16's, but for what its ranges are and how long a vote takes to
     be persisted."""
     published = (PUBLISHED_SERVERS, LATENCY_MS, BROADCAST_MS, None)
@@ -106,7 +111,7 @@ def as_published(given: Namespace) -> bool:
     return (given.servers, given.latency_ms, broadcast, given.heartbeat_ms) == published
 
 
-def milliseconds(text: str) -> float:
+def parse_milliseconds(text: str) -> float:
     """An option's value.  Raises ValueError where it is no number, or none below an hour."""
     value = float(text)
     if not -3_600_000 < value < 3_600_000:
@@ -118,13 +123,15 @@ def sweep_of(given: Namespace) -> Sweep:
     """A variant for each range; every trial of it differs by its seed alone.  Raises InputError."""
     trials = given.seeds if given.trials is None else given.trials
     if trials < 2:
-        raise wrong("trials", trials, "2 elections or more")
+        raise invalid_value("trials", trials, "2 elections or more")
     if not 3 <= given.servers <= 99:
-        raise wrong("servers", given.servers, "a whole number from 3 to 99")
-    variants = [election(name, given) for name in ranges(given)]
-    variants += [split_vote(share, given.servers) for share in shares(given)]
+        raise invalid_value("servers", given.servers, "a whole number from 3 to 99")
+    variants = [make_election_variant(name, given) for name in requested_timeout_ranges(given)]
+    variants += [
+        make_split_vote_variant(share, given.servers) for share in requested_latency_ratios(given)
+    ]
     load = {"rate": 0, "keys": 1, "deadline_us": 1}
-    return in_two_steps(
+    return add_pilot_stage(
         Sweep(
             name="raft-elections",
             seeds=trials,
@@ -138,39 +145,41 @@ def sweep_of(given: Namespace) -> Sweep:
 
 
 # ---- the set-up ----------------------------------------------------------------------------------
-def election(name: str, given: Namespace) -> Variant:
+def make_election_variant(name: str, given: Namespace) -> Variant:
     """Figure 16's members with timeouts from this range."""
     accepts = "smallest-largest in ms, such as 150-300"
     try:
-        low, high = (round(milliseconds(part) * 1000) for part in name.split("-"))
+        low, high = (round(parse_milliseconds(part) * 1000) for part in name.split("-"))
     except ValueError:
-        raise wrong("range", name, accepts) from None
+        raise invalid_value("range", name, accepts) from None
     if not 2000 <= low <= high:
-        raise wrong("range", name, f"{accepts}, the smallest 2 or more")
+        raise invalid_value("range", name, f"{accepts}, the smallest 2 or more")
     near, far = (round(ms * 1000) for ms in given.latency_ms)
     if not 0 < near < far:
-        raise wrong("latency-ms", given.latency_ms, "two numbers above 0, the second the larger")
+        raise invalid_value(
+            "latency-ms", given.latency_ms, "two numbers above 0, the second the larger"
+        )
     heartbeat = low // 2 if given.heartbeat_ms is None else round(given.heartbeat_ms * 1000)
     if not 0 < heartbeat <= low:
         accepts = f"more than 0, and no more than the smallest timeout, {low / 1000:g}"
-        raise wrong("heartbeat-ms", given.heartbeat_ms, accepts)
+        raise invalid_value("heartbeat-ms", given.heartbeat_ms, accepts)
     link = {
         "transport": "datagram",
         "floor_us": near,
         "latency": {"shape": "uniform", "low_us": 0, "high_us": far - near},
-        "by_class": {"ack": answer_time(given, near, far)},
+        "by_class": {"ack": vote_reply_latency(given, near, far)},
     }
     settings = {"heartbeat_interval_us": heartbeat, "heard_after_us": (far - near) // 2}
-    variant = staged(name, "Staged", (low, high), link, given.servers, settings)
-    return variant if as_published(given) else replace(variant, note=UNPUBLISHED)
+    variant = make_staged_variant(name, "Staged", (low, high), link, given.servers, settings)
+    return variant if is_published_setup(given) else replace(variant, note=UNPUBLISHED)
 
 
-def answer_time(given: Namespace, near: int, far: int) -> dict[str, Any]:
+def vote_reply_latency(given: Namespace, near: int, far: int) -> dict[str, Any]:
     """What an answer takes over the floor, `near`: to persist a vote, and the jitter of the way
     back. The slowest of k exponential times is their mean times 1 + 1/2 + ... + 1/k in the mean."""
     if given.persist_ms is not None:
         if given.persist_ms < 0:
-            raise wrong("persist-ms", given.persist_ms, "0 or more")
+            raise invalid_value("persist-ms", given.persist_ms, "0 or more")
         persist = round(given.persist_ms * 1000)
         return {"shape": "uniform", "low_us": persist, "high_us": persist + far - near}
     if given.broadcast_ms is None:
@@ -179,24 +188,26 @@ def answer_time(given: Namespace, near: int, far: int) -> dict[str, Any]:
     if not 0 < left < LIMIT_US:
         least = ((near + far) / 2 + near) / 1000
         accepts = f"more than a request and the least of an answer take, {least:g}, and below 60000"
-        raise wrong("broadcast-ms", given.broadcast_ms, accepts)
+        raise invalid_value("broadcast-ms", given.broadcast_ms, accepts)
     mean_us = round(left / sum(1 / k for k in range(1, given.servers)))
     return {"shape": "exponential", "mean_us": mean_us}
 
 
-def split_vote(share: float, servers: int) -> Variant:
+def make_split_vote_variant(share: float, servers: int) -> Variant:
     """Members with equal logs and a constant latency, `share` of the range; the range is far above
     0, so that a second round is told by its time."""
     if not 0.001 <= share <= 1:
-        raise wrong("splits", share, "shares from 0.001 to 1")
+        raise invalid_value("splits", share, "shares from 0.001 to 1")
     width = round(SPLIT_LATENCY_US / share)
     link = {"transport": "datagram", "latency": {"shape": "constant", "value_us": SPLIT_LATENCY_US}}
     range_us, heartbeat = (4 * width, 5 * width), {"heartbeat_interval_us": 2 * width}
-    variant = staged(f"split {share}", "StagedAlike", range_us, link, servers, heartbeat)
+    variant = make_staged_variant(
+        f"split {share}", "StagedAlike", range_us, link, servers, heartbeat
+    )
     return replace(variant, about={"split": str(share)})
 
 
-def staged(
+def make_staged_variant(
     label: str,
     policy: str,
     range_us: tuple[int, int],
@@ -247,18 +258,18 @@ UNPUBLISHED = "nothing is published for this set-up"  # the note of a variant
 
 
 # ---- the trials ----------------------------------------------------------------------------------
-def in_two_steps(sweep: Sweep) -> Sweep:
+def add_pilot_stage(sweep: Sweep) -> Sweep:
     """The sweep with PILOT elections of each range first, and the others where one of those ended."""
-    until = Until(measure="heard_us", width=0, max_seeds=sweep.seeds)
+    until = SeedStoppingRule(measure="heard_us", width=0, max_seeds=sweep.seeds)
     return replace(sweep, seeds=min(PILOT, sweep.seeds), until=until)
 
 
 def row_of(scenario: Scenario, record: Record) -> Row:
     """An election's row."""
-    return {"record": record.digest(), **measured(record)}
+    return {"record": record.digest(), **measure_election(record)}
 
 
-def measured(record: Record) -> dict[str, int | None]:
+def measure_election(record: Record) -> dict[str, int | None]:
     """From the crash, and from the trial's beginning, until another survivor first hears the new
     leader's append; null if the trial ended first."""
     crash = next((window.at for window in record.faults if window.kind == "crash-host"), None)
@@ -268,7 +279,7 @@ def measured(record: Record) -> dict[str, int | None]:
     return {"leaderless_us": leaderless, "heard_us": heard}
 
 
-def times(rows: Sequence[Row], label: str) -> list[Row]:
+def rows_with_label(rows: Sequence[Row], label: str) -> list[Row]:
     """The rows of one range."""
     return [row for row in rows if row["label"] == label]
 
@@ -293,15 +304,15 @@ def answers(sweep: Sweep, rows: Sequence[Row]) -> list[Answer]:
     """The answers of every variant, in their order. (A split vote's range is a share of its width.)"""
     answers: list[Answer] = []
     for variant in sweep.variants:
-        own = times(rows, variant.label)
+        own = rows_with_label(rows, variant.label)
         if own and "split" in variant.about:
-            answers.append(of_split(float(variant.about["split"]), own))
+            answers.append(answer_for_split_vote(float(variant.about["split"]), own))
         elif own:
-            answers += of_range(variant.label, own, variant.note != UNPUBLISHED)
+            answers += answers_for_range(variant.label, own, variant.note != UNPUBLISHED)
     return answers
 
 
-def of_range(name: str, rows: Sequence[Row], as_published: bool = True) -> list[Answer]:
+def answers_for_range(name: str, rows: Sequence[Row], as_published: bool = True) -> list[Answer]:
     """An answer for each measure of a range: simulated ms with its interval, beside what was
     published (null where nobody has, or not `as_published`). Elections without an end count as
     longer than all others: what hangs on them is null, and `unfinished` says how many they are.
@@ -327,7 +338,7 @@ def of_range(name: str, rows: Sequence[Row], as_published: bool = True) -> list[
         low, simulated, high = (round(x, 4) if x < inf else None for x in middle)
         within = None
         if published is not None:
-            within = agrees(least, most, published * (1 - off), published * (1 + off))
+            within = intervals_overlap(least, most, published * (1 - off), published * (1 + off))
         answers.append(
             Answer(
                 measure=measure,
@@ -343,12 +354,12 @@ def of_range(name: str, rows: Sequence[Row], as_published: bool = True) -> list[
     return answers
 
 
-def of_split(share: float, rows: Sequence[Row]) -> Answer:
+def answer_for_split_vote(share: float, rows: Sequence[Row]) -> Answer:
     """The share of elections that took a second round, beside the closed form."""
     width = SPLIT_LATENCY_US / share
     second = sum((row["heard_us"] or inf) > 5 * width + 5 * SPLIT_LATENCY_US for row in rows)
     n, servers = len(rows), rows[0]["nodes"]
-    closed, counted = split_share(servers, servers - 1, share), second / n
+    closed, counted = split_vote_probability(servers, servers - 1, share), second / n
     error = sqrt(closed * (1 - closed) / n)
     return Answer(
         measure="split_vote",
@@ -362,7 +373,7 @@ def of_split(share: float, rows: Sequence[Row]) -> Answer:
     )
 
 
-def split_share(servers: int, alive: int, share: float) -> float:
+def split_vote_probability(servers: int, alive: int, share: float) -> float:
     """Thesis, 9.2: the probability that so many of the `alive` survivors time out within one
     latency of the first that nobody gets a majority; `share`: latency over the width of the timeout
     range."""
@@ -379,8 +390,8 @@ def figure(
     """Figure 16: the share of elections that have ended, against time; the published quantiles of
     the ranges `known` as crosses."""
     drawn = go.Figure()
-    for name, look in zip(names, looks(names).values()):
-        ordered: list[Any] = leaderless_ms(times(rows, name))
+    for name, look in zip(names, assign_line_styles(names).values()):
+        ordered: list[Any] = leaderless_ms(rows_with_label(rows, name))
         n, never = len(ordered), ordered.count(inf)
         shares: list[Any] = [(i + 1) / n for i in range(n)]
         ended = slice(0, n - never, max(1, n // 1000))
@@ -395,13 +406,17 @@ def figure(
         if name in known:
             y = [part / of for part, of in QUANTILES.values()]
             x = [PUBLISHED[name][measure] for measure in QUANTILES]
-            drawn.add_trace(dots(f"{name} ms, published", x, y, look._replace(marker="x"), 10))
+            drawn.add_trace(
+                make_scatter(f"{name} ms, published", x, y, look._replace(marker="x"), 10)
+            )
     ticks = [10, 20, 50, 100, 200, 500, 1000, 2000, 5000, 10_000, 20_000]
     drawn.update_xaxes(type="log", title="time without a leader, ms", tickvals=ticks)
     drawn.update_yaxes(title="share of elections", range=[0, 1.02])
     source = "; crosses: Ongaro and Ousterhout 2014, figure 16" if known.intersection(names) else ""
     count = sum(row["label"] in names for row in rows)
-    return style(drawn, "How long Raft is without a leader", f"{count} elections{source}", 520)
+    return apply_common_layout(
+        drawn, "How long Raft is without a leader", f"{count} elections{source}", 520
+    )
 
 
 def split_figure(rows: Sequence[Row], shares: dict[str, float] | None = None) -> go.Figure:
@@ -411,18 +426,20 @@ def split_figure(rows: Sequence[Row], shares: dict[str, float] | None = None) ->
         labels = sorted({str(row["label"]) for row in rows if row["label"].startswith("split ")})
         shares = {label: float(label.removeprefix("split ")) for label in labels}
     own = [row for row in rows if row["label"] in shares]
-    answers = [of_split(share, times(own, label)) for label, share in shares.items()]
-    drawn = against(
+    answers = [
+        answer_for_split_vote(share, rows_with_label(own, label)) for label, share in shares.items()
+    ]
+    drawn = plot_against_setting(
         {"simulated elections": answers},
         lambda one: float(one["range"].removeprefix("split ")),
-        {"published": ("closed form, thesis 9.2", Look(INK, "line-ew-open", ""))},
+        {"published": ("closed form, thesis 9.2", LineStyle(INK, "line-ew-open", ""))},
     )
     title = "one-way latency, as a share of the width of the timeouts' range"
     drawn.update_xaxes(title=title, rangemode="tozero")
     title = "elections that need a second round"
     drawn.update_yaxes(title=title, rangemode="tozero", tickformat=".0%")
     said = f"{len(own)} elections, {own[0]['nodes']} servers, the leader dead, logs alike"
-    return style(drawn, "How often Raft's vote is split", said, 480)
+    return apply_common_layout(drawn, "How often Raft's vote is split", said, 480)
 
 
 READING = """
@@ -447,15 +464,15 @@ def page(sweep: Sweep, rows: Sequence[Row], answers: list[Answer]) -> Page:
     if shares:
         drawn["splits"] = split_figure(rows, shares)
     return Page(
-        answer=medians(answers) + agreement(one.within for one in answers),
+        answer=describe_medians(answers) + describe_agreement(one.within for one in answers),
         figures=drawn,
-        parts=[every_answer(answers)],
+        parts=[all_answers_section(answers)],
         reading=READING,
         trials=False,
     )
 
 
-def medians(answers: Sequence[Answer]) -> str:
+def describe_medians(answers: Sequence[Answer]) -> str:
     """The median of every range of time-outs, in a sentence."""
     told = [
         f"<b>{one.simulated:.0f} ms</b> with time-outs of {html.escape(one['range'])} ms"

@@ -55,23 +55,29 @@ from typing import Any, NamedTuple
 import plotly.graph_objects as go
 
 from capray.checkers.verdict import NEVER_US
-from capray.errors import duration_us, show_us, wrong
+from capray.errors import duration_us, invalid_value, show_us
 from capray.measures.inputs.phases import is_ok, kind_of
 from capray.record.record import Record
-from capray.report.figures.interactive.style import FAINT, INK, Look, looks, style
+from capray.report.figures.interactive.style import (
+    FAINT,
+    INK,
+    LineStyle,
+    apply_common_layout,
+    assign_line_styles,
+)
 from capray.scenario.faults import FIELD_DURATIONS
 from capray.scenario.partition_shapes import SHAPES, parse_groups
 from capray.scenario.policy_presets import ONE
 from capray.scenario.scenario import Scenario, from_dict
 from capray.simulation.trial import simulate
-from capray.studies.framework.answers import Answer, agreement, agrees, grouped
-from capray.studies.framework.drawing import dots, panels
+from capray.studies.framework.answers import Answer, describe_agreement, group_by, intervals_overlap
+from capray.studies.framework.drawing import make_panels, make_scatter
 from capray.studies.framework.page import Page
-from capray.studies.framework.study import Study, every_answer
-from capray.studies.real_servers_data import Spread, measured_again, measured_servers
+from capray.studies.framework.study import Study, all_answers_section
+from capray.studies.real_servers_data import Spread, measured_servers, repeat_measurement
 from capray.sweep.grid import Grid, Sweep, Variant
 from capray.sweep.results import Row
-from capray.sweep.run import measured
+from capray.sweep.run import build_default_row
 
 SECOND = 1_000_000
 MEASURED, MEASURED_CUT = measured_servers(), "10s"
@@ -156,36 +162,36 @@ def options(parser: ArgumentParser) -> None:
 
 
 # ---- the set-up ----------------------------------------------------------------------------------
-def system(name: str) -> tuple[str, dict[str, Any]]:
+def resolve_system(name: str) -> tuple[str, dict[str, Any]]:
     """Policy and settings of a measured system.  Raises InputError."""
     match = CASSANDRA.fullmatch(name)
     if name in SYSTEMS:
         return SYSTEMS[name]
     if not match:
         names = ", ".join(dict.fromkeys([*SYSTEMS, *(one for one, _ in MEASURED)]))
-        raise wrong("system", name, f"one of {names}, or another cassandra_rf<n>_<level>")
+        raise invalid_value("system", name, f"one of {names}, or another cassandra_rf<n>_<level>")
     factor, write, read, both = match.groups()
     write, read = (write or both).upper(), (read or both).upper()
     levels = {"write_consistency": write, "read_consistency": read}
     return "cassandra", {**CASSANDRA_SETTINGS, "replication_factor": int(factor), **levels}
 
 
-def as_set_up(one: str, variant: str) -> tuple[str, dict[str, Any]]:
+def recorded_configuration(one: str, variant: str) -> tuple[str, dict[str, Any]]:
     """Policy and settings of a system, as it was when that variant of a cut was recorded."""
-    policy, settings = system(one)
+    policy, settings = resolve_system(one)
     if policy == "cassandra" and (one, variant) in MEASURED:
         settings = {**settings, **JUST_STARTED}
     return policy, settings
 
 
 @lru_cache
-def left_by_earlier_cut(one: str, variant: str) -> dict[str, Any]:
+def warm_up_read_timeouts(one: str, variant: str) -> dict[str, Any]:
     """What an earlier cut of the same shape, of 10 s, left at each Cassandra node: how many of the
     reads at ONE that it coordinated were not answered, in the mean of three fresh clusters; a node
     draws 0 to twice as many. (ONE is the first of the recorded runs of each replication factor. So
     n2 of rf3_quorum speculates, as the recorded one did 30 to 50 ms after a request, and n0, n1 and
     n4 do not; and at RF 5, where no read at ONE hangs, all do.)"""
-    policy, settings = as_set_up(one, variant)
+    policy, settings = recorded_configuration(one, variant)
     if policy != "cassandra":
         return {}
     cut = {"shape": shape_of(variant), "at_us": 10 * SECOND, "for_us": duration_us(MEASURED_CUT)}
@@ -202,7 +208,9 @@ def shape_of(variant: str) -> str:
     """A variant's cut.  Raises InputError."""
     known = (*SHAPE_OF, *SHAPES)
     if variant not in known and parse_groups(variant) is None:
-        raise wrong("variant", variant, f"one of {', '.join(known)}, or groups such as 0,1|2,3,4")
+        raise invalid_value(
+            "variant", variant, f"one of {', '.join(known)}, or groups such as 0,1|2,3,4"
+        )
     return SHAPE_OF.get(variant, variant)
 
 
@@ -227,25 +235,27 @@ def sweep_of(given: Namespace) -> Sweep:
     """Every system with its variants, for every length of the cut.  Raises InputError."""
     extra = dict(text.partition("=")[::2] for text in given.set)
     if bare := [text for text in given.set if "=" not in text]:
-        raise wrong("set", bare[0], "KEY=VALUE")
+        raise invalid_value("set", bare[0], "KEY=VALUE")
     chosen = systems_and_variants(given)
     if not chosen:
         accepts = "a variant that was measured, or a system beside it"
-        raise wrong("variant", " ".join(given.variant), accepts)
+        raise invalid_value("variant", " ".join(given.variant), accepts)
     variants = []
     for one, variant in chosen:
-        policy, settings = as_set_up(one, variant)
+        policy, settings = recorded_configuration(one, variant)
         variants.append(
             Variant(
                 label=f"{one} {variant}",
                 about={"system": one, "variant": variant},
                 policy=policy,
-                settings={**settings, **left_by_earlier_cut(one, variant), **extra},
+                settings={**settings, **warm_up_read_timeouts(one, variant), **extra},
                 shape=shape_of(variant),
             )
         )
     name = ["real-servers", *dict.fromkeys(one for one, _ in chosen if given.system)]
-    grid = Grid(nodes=(5,), durations=tuple(dict.fromkeys(length_of_cut(cut) for cut in given.cut)))
+    grid = Grid(
+        nodes=(5,), durations=tuple(dict.fromkeys(pad_partition_duration(cut) for cut in given.cut))
+    )
     service = duration_us(given.service, "service")
     base = {**BASE, "service_us": service} if service else BASE
     return Sweep(
@@ -258,13 +268,13 @@ def sweep_of(given: Namespace) -> Sweep:
     )
 
 
-def length_of_cut(asked: str) -> str:
+def pad_partition_duration(asked: str) -> str:
     """How long a cut lasts that was asked for.  Raises InputError."""
     if asked in FIELD_DURATIONS:
         return asked
     us = duration_us(asked, "for")
     if not us:
-        raise wrong("for", asked, "a duration above 0: every measure here is one of a cut")
+        raise invalid_value("for", asked, "a duration above 0: every measure here is one of a cut")
     return f"{Decimal(us + LIFTING_US) / SECOND}s"  # exact, and read by people
 
 
@@ -303,7 +313,7 @@ BESIDE = tuple(column for column in COLUMNS.values() if column.startswith("besid
 def row_of(scenario: Scenario, record: Record) -> Row:
     """A trial's measures, and what the measured runs' script told besides."""
     own = {f"beside_{name}": value for name, value in script_measures(record).items()}
-    return {**measured(scenario, record), **own}
+    return {**build_default_row(scenario, record), **own}
 
 
 def script_measures(record: Record) -> Row:
@@ -349,22 +359,24 @@ def value_of(row: Row, measure: str) -> float | None:
 
 
 # ---- the answers ---------------------------------------------------------------------------------
-def as_published(sweep: Sweep) -> dict[tuple[str, str], dict[str, Spread]]:
+def comparable_measurements(sweep: Sweep) -> dict[tuple[str, str], dict[str, Spread]]:
     """(system and variant, cut) -> measure -> the measured runs; nothing of those whose settings
     were changed, or whose processors are simulated."""
     spreads = {}
     for variant in sweep.variants if "service_us" not in sweep.base else ():
         one, cut = variant.about["system"], variant.about["variant"]
         settings = {name: x for name, x in variant.settings.items() if name != "past_read_timeouts"}
-        if (one, cut) in MEASURED and settings == as_set_up(one, cut)[1]:
+        if (one, cut) in MEASURED and settings == recorded_configuration(one, cut)[1]:
             spreads[variant.label, MEASURED_CUT] = MEASURED[one, cut]
     return spreads
 
 
 def answers(sweep: Sweep, rows: Sequence[Row]) -> list[Answer]:
     """An answer for each measure of each system, variant and length of the cut."""
-    known, about = as_published(sweep), {one.label: one.about for one in sweep.variants}
-    groups = grouped(rows, lambda row: (str(row["label"]), length_asked_for(row["duration"])))
+    known, about = comparable_measurements(sweep), {one.label: one.about for one in sweep.variants}
+    groups = group_by(
+        rows, lambda row: (str(row["label"]), unpad_partition_duration(row["duration"]))
+    )
     return [
         answer_of(about[label], cut, measure, group, known.get((label, cut), {}).get(measure))
         for (label, cut), group in groups.items()
@@ -372,7 +384,7 @@ def answers(sweep: Sweep, rows: Sequence[Row]) -> list[Answer]:
     ]
 
 
-def length_asked_for(lasts: str) -> str:
+def unpad_partition_duration(lasts: str) -> str:
     """How long a cut was asked for, from how long it lasts."""
     return lasts if lasts in FIELD_DURATIONS else show_us(duration_us(lasts) - LIFTING_US)
 
@@ -386,17 +398,17 @@ def answer_of(
     else:
         system, variant = about["system"], about["variant"]
     values = sorted(value for row in rows if (value := value_of(row, measure)) is not None)
-    middle, (low, high) = median(values) if values else None, interval(values)
+    middle, (low, high) = median(values) if values else None, median_interval(values)
     apart = False
     if published and low is not None and high is not None:
-        apart = not agrees(low, high, published.least, published.most)
+        apart = not intervals_overlap(low, high, published.least, published.most)
     return Answer(
         measure=measure,
         published=published and published.median,
         simulated=middle,
         low=low,
         high=high,
-        within=published and within(measure, middle, published),
+        within=published and is_within_tolerance(measure, middle, published),
         place=f"{system} {variant}, cut {cut}",
         about={
             "published_low": published and published.least,
@@ -406,24 +418,29 @@ def answer_of(
             "cut": cut,
             "apart": apart,
             "trials": len(values),
-            **further_runs(system, variant, measure, middle, published is not None),
+            **repeat_run_columns(system, variant, measure, middle, published is not None),
         },
     )
 
 
-def further_runs(
+def repeat_run_columns(
     one: str, variant: str, measure: str, simulated: float | None, comparable: bool
 ) -> dict[str, Any]:
     """What further runs of the real servers said, null where there are none."""
     names = ("again", "again_low", "again_high", "again_runs", "again_within")
-    measured = measured_again(one, variant, measure) if comparable else None
+    measured = repeat_measurement(one, variant, measure) if comparable else None
     if measured is None:
         return dict.fromkeys(names)
     runs, again = measured
-    return dict(zip(names, (*again, runs, within(measure, simulated, Spread(*[again.median] * 3)))))
+    return dict(
+        zip(
+            names,
+            (*again, runs, is_within_tolerance(measure, simulated, Spread(*[again.median] * 3))),
+        )
+    )
 
 
-def interval(ordered: list[float]) -> tuple[float | None, float | None]:
+def median_interval(ordered: list[float]) -> tuple[float | None, float | None]:
     """The 95 % interval of the median by order statistics (the narrowest pair of equal ranks from
     both ends that covers as much); fewer than 6: the range."""
     n, rank, tail = len(ordered), 0, 0
@@ -434,7 +451,7 @@ def interval(ordered: list[float]) -> tuple[float | None, float | None]:
     return (ordered[rank], ordered[-1 - rank]) if n > 1 else (None, None)
 
 
-def within(measure: str, simulated: float | None, published: Spread) -> bool | None:
+def is_within_tolerance(measure: str, simulated: float | None, published: Spread) -> bool | None:
     """Does it agree, by the tolerances above?  Null for what it has none for."""
     middle, least, most = published
     if measure.startswith("p50") or measure == "info_applied":
@@ -477,32 +494,36 @@ second of a time; of stale reads and lost writes, whether there are any.</p>"""
 def page(sweep: Sweep, rows: Sequence[Row], answers: Sequence[Answer]) -> Page:
     """What the page says."""
     return Page(
-        answer=agreement(one.within for one in answers),
+        answer=describe_agreement(one.within for one in answers),
         figures={"real_servers": figure(answers, 3)},
         narrow={"real_servers": figure(answers, 1)},
-        parts=[every_answer(answers)],
+        parts=[all_answers_section(answers)],
         reading=READING,
     )
 
 
-class Kind(NamedTuple):
+class MarkerKind(NamedTuple):
     """One kind of mark: its legend, the field that it shows, its look, how far above its line it
     stands, and which answers it is for (by `within`; None: all)."""
 
     name: str
     field: str
-    look: Look
+    look: LineStyle
     aside: float
     outside: bool | None = None
 
 
-FITS, APART = looks(["within", "not within"]).values()
+FITS, APART = assign_line_styles(["within", "not within"]).values()
 BAR = "line-ns-open"
 KINDS = (
-    Kind("measured: median and spread of the runs", "published", Look(INK, BAR, ""), 0.17),
-    Kind("further runs of the same version", "again", Look(FAINT, BAR, ""), 0),
-    Kind("simulated: median and its interval", "simulated", FITS, -0.17, False),
-    Kind("simulated, not within tolerance", "simulated", APART._replace(marker="x"), -0.17, True),
+    MarkerKind(
+        "measured: median and spread of the runs", "published", LineStyle(INK, BAR, ""), 0.17
+    ),
+    MarkerKind("further runs of the same version", "again", LineStyle(FAINT, BAR, ""), 0),
+    MarkerKind("simulated: median and its interval", "simulated", FITS, -0.17, False),
+    MarkerKind(
+        "simulated, not within tolerance", "simulated", APART._replace(marker="x"), -0.17, True
+    ),
 )
 
 
@@ -512,7 +533,7 @@ def figure(answers: Sequence[Answer], across: int) -> go.Figure:
     names = list(dict.fromkeys(name_of(answer, several) for answer in answers))[::-1]
     height = 150 + -(-len(PANELS) // across) * (90 + 30 * len(names))
     room = {"horizontal_spacing": 0.03, "vertical_spacing": 66 / height}
-    drawn, places = panels(list(PANELS.values()), across, shared_yaxes=True, **room)
+    drawn, places = make_panels(list(PANELS.values()), across, shared_yaxes=True, **room)
     lines = {"tickvals": list(range(len(names))), "ticktext": names}
     for measure, at in zip(PANELS, places):
         for kind in KINDS:
@@ -534,16 +555,16 @@ def figure(answers: Sequence[Answer], across: int) -> go.Figure:
     trials = max(answer["trials"] for answer in answers)
     said = f"{trials} seeds; 1 to 3 runs of each real system, where it was measured"
     said += "; 5 nodes, two of them cut off"
-    style(drawn, "Real servers under a real cut, and their simulation", said, height)
+    apply_common_layout(drawn, "Real servers under a real cut, and their simulation", said, height)
     return drawn.update_xaxes(linecolor=FAINT)
 
 
-def _marks(kind: Kind, own: Sequence[Answer], y: list[float]) -> go.Scatter:
+def _marks(kind: MarkerKind, own: Sequence[Answer], y: list[float]) -> go.Scatter:
     """The marks of one kind in one panel, each with its interval or spread."""
     before = "" if kind.field == "simulated" else f"{kind.field}_"
     x = [(one[kind.field], one[f"{before}low"], one[f"{before}high"]) for one in own]
     line, hover = {"width": 2, "color": kind.look.colour}, f"{kind.field}: %{{x:.4g}}"
-    return dots(None, x, y, kind.look, marker={"line": line}, hover=hover, showlegend=False)
+    return make_scatter(None, x, y, kind.look, marker={"line": line}, hover=hover, showlegend=False)
 
 
 def name_of(answer: Answer, several: bool) -> str:

@@ -179,7 +179,7 @@ def measured_servers() -> dict[tuple[str, str], dict[str, Spread]]:
     return {(system, variant): _measures(text) for (system, variant, _), text in RUNS.items()}
 
 
-def measured_again(system: str, variant: str, measure: str) -> tuple[int, Spread] | None:
+def repeat_measurement(system: str, variant: str, measure: str) -> tuple[int, Spread] | None:
     """How often it was measured again, and what came out; None where it was not."""
     for (one, cut, runs), text in AGAIN.items():
         if (one, cut) == (system, variant) and measure in _measures(text):

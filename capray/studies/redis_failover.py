@@ -37,14 +37,14 @@ from typing import Any, NamedTuple
 
 import plotly.graph_objects as go
 
-from capray.errors import duration_us, wrong
-from capray.report.figures.interactive.style import Look, style
-from capray.report.prose.headline import in_words
+from capray.errors import duration_us, invalid_value
+from capray.report.figures.interactive.style import LineStyle, apply_common_layout
+from capray.report.prose.headline import spell_out_duration
 from capray.scenario.partition_shapes import parse_groups
-from capray.studies.framework.answers import Answer, answer_from, grouped
-from capray.studies.framework.drawing import against, trials_told
+from capray.studies.framework.answers import Answer, answer_from, group_by
+from capray.studies.framework.drawing import describe_trial_count, plot_against_setting
 from capray.studies.framework.page import Page
-from capray.studies.framework.study import Study, every_answer
+from capray.studies.framework.study import Study, all_answers_section
 from capray.sweep.grid import Grid, Sweep, Variant
 from capray.sweep.results import Row
 
@@ -108,9 +108,11 @@ def options(parser: ArgumentParser) -> None:
 def sweep_of(given: Namespace) -> Sweep:
     """Every placement with every min-replicas, and the variant that T is measured on."""
     if not 1 <= given.minority < given.nodes:
-        raise wrong("minority", given.minority, f"a number of nodes from 1 to {given.nodes - 1}")
+        raise invalid_value(
+            "minority", given.minority, f"a number of nodes from 1 to {given.nodes - 1}"
+        )
     if not 0.1 <= given.rate <= 1000:
-        raise wrong("rate", given.rate, "writes a second and client, from 0.1 to 1000")
+        raise invalid_value("rate", given.rate, "writes a second and client, from 0.1 to 1000")
     cuts = tuple(dict.fromkeys(given.cut or CUTS[given.scale]))
     for cut in cuts:
         duration_us(cut, "cut")
@@ -163,7 +165,7 @@ def label(placement: str, min_replicas: int) -> str:
 
 
 # ---- the answers ---------------------------------------------------------------------------------
-class Split(NamedTuple):
+class SplitBrainModel(NamedTuple):
     """What a variant's arithmetic needs: its clients, and on which side of the cut how many are."""
 
     placement: str
@@ -193,10 +195,10 @@ class Split(NamedTuple):
         return lost * 0.95, lost * 1.05 + late
 
 
-def split_of(sweep: Sweep, one: Variant) -> Split:
+def build_split_brain_model(sweep: Sweep, one: Variant) -> SplitBrainModel:
     """A variant's numbers."""
     workload = one.base["workload"]
-    return Split(
+    return SplitBrainModel(
         workload["client_placement"],
         one.settings["min_replicas_to_write"],
         one.settings["min_replicas_max_lag_us"] / SECOND,
@@ -208,15 +210,19 @@ def split_of(sweep: Sweep, one: Variant) -> Split:
 
 def answers(sweep: Sweep, rows: Sequence[Row]) -> list[Answer]:
     """T and the losses for each length of the cut."""
-    return [answer for cut in sweep.grids[0].durations for answer in of_cut(sweep, rows, cut)]
+    return [
+        answer
+        for cut in sweep.grids[0].durations
+        for answer in answers_for_duration(sweep, rows, cut)
+    ]
 
 
-def of_cut(sweep: Sweep, rows: Sequence[Row], cut: str) -> Iterator[Answer]:
+def answers_for_duration(sweep: Sweep, rows: Sequence[Row], cut: str) -> Iterator[Answer]:
     """T and the losses for one length of the cut."""
     cut_s = duration_us(cut, "cut") / SECOND
     here = [row for row in rows if row["duration"] == cut]
     baseline, *others = sweep.variants
-    split, settings = split_of(sweep, baseline), baseline.settings
+    split, settings = build_split_brain_model(sweep, baseline), baseline.settings
     sides = (split.minority, split.nodes)
     as_measured = sides == (2, 5) and AS_MEASURED.items() <= settings.items()
     times = [row["failover_write_us"] for row in here if row["label"] == BASELINE]
@@ -229,7 +235,7 @@ def of_cut(sweep: Sweep, rows: Sequence[Row], cut: str) -> Iterator[Answer]:
     seen = times if fails_over else []
     yield answer_from("failover_s", seen, f"cut {cut}", real, near, **about)
     for one in others:
-        split = split_of(sweep, one)
+        split = build_split_brain_model(sweep, one)
         comparable = as_measured and (split.rate, split.max_lag_s) == (10, 10)
         runs = MEASURED_LOSSES.get((split.placement, split.min_replicas, cut_s))
         about = {
@@ -257,7 +263,7 @@ after min-replicas-max-lag and a second. Squares are real servers: Redis 7.0 wit
 def page(sweep: Sweep, rows: Sequence[Row], answers: list[Answer]) -> Page:
     """What is lost, against the length of the cut."""
     losses = [one for one in answers if one.measure == "lost"]
-    by_line = grouped(losses, lambda one: plain_name(one["placement"], one["min_replicas"]))
+    by_line = group_by(losses, lambda one: plain_name(one["placement"], one["min_replicas"]))
     cut = sweep.grids[0].durations[-1]
     most: dict[int, float] = {}  # lost, by the replicas that must be in touch
     for one in (one for one in losses if one["cut"] == cut):
@@ -268,9 +274,9 @@ def page(sweep: Sweep, rows: Sequence[Row], answers: list[Answer]) -> Page:
         for least, lost in sorted(most.items())
     )
     return Page(
-        answer=f"In a cut of {in_words(cut)}, {said}.",
+        answer=f"In a cut of {spell_out_duration(cut)}, {said}.",
         figures={"redis_failover": figure(by_line)},
-        parts=[every_answer(answers)],
+        parts=[all_answers_section(answers)],
         reading=READING,
     )
 
@@ -279,16 +285,16 @@ def figure(by_line: dict[str, list[Answer]]) -> go.Figure:
     """Lost writes against the cut's length: simulated with their intervals; by arithmetic, and of
     real servers, beside."""
     beside = {
-        "published": ("by arithmetic", Look("", "x-thin-open", "")),
-        "measured": ("real Redis 7.0", Look("", "square-open", "")),
+        "published": ("by arithmetic", LineStyle("", "x-thin-open", "")),
+        "measured": ("real Redis 7.0", LineStyle("", "square-open", "")),
     }
-    drawn = against(
+    drawn = plot_against_setting(
         by_line, lambda one: duration_us(one["cut"], "cut") / SECOND, beside, size=6, line=2
     )
     drawn.update_xaxes(title="length of the cut, s", rangemode="tozero")
     drawn.update_yaxes(title="writes confirmed, then lost", rangemode="tozero")
-    said = trials_told(one["trials"] for own in by_line.values() for one in own)
-    return style(drawn, "What Redis loses in a split brain", said, 520)
+    said = describe_trial_count(one["trials"] for own in by_line.values() for one in own)
+    return apply_common_layout(drawn, "What Redis loses in a split brain", said, 520)
 
 
 STUDY = Study(

@@ -26,13 +26,24 @@ from typing import Any
 import plotly.graph_objects as go
 from msgspec.structs import replace
 
-from capray.errors import duration_us, wrong
-from capray.report.figures.interactive.style import dodge, legend_room, looks, style
-from capray.report.plot_series import LogLike
+from capray.errors import duration_us, invalid_value
+from capray.report.figures.interactive.style import (
+    apply_common_layout,
+    assign_line_styles,
+    dodge,
+    legend_room,
+)
+from capray.report.plot_series import SymlogScale
 from capray.studies.framework.answers import FIRST, Answer, answer_from
-from capray.studies.framework.drawing import Box, cells, dots, panels, trials_told
+from capray.studies.framework.drawing import (
+    ColouredCell,
+    describe_trial_count,
+    make_panels,
+    make_scatter,
+    plot_cell_table,
+)
 from capray.studies.framework.page import Page
-from capray.studies.framework.study import Study, every_answer
+from capray.studies.framework.study import Study, all_answers_section
 from capray.sweep.grid import Grid, Sweep, Variant
 from capray.sweep.results import Row
 from capray.theme import LINES
@@ -78,7 +89,7 @@ def sweep_of(given: Namespace) -> Sweep:
     for field, lengths in (("cut", cuts), ("window", windows), ("repair_every", (every,))):
         for length in lengths:
             if not duration_us(length, field):
-                raise wrong(field, length, "a duration above 0")
+                raise invalid_value(field, length, "a duration above 0")
     combinations = (
         tuple(part for part, on in zip(PARTS, switches) if on)
         for switches in product((False, True), repeat=3)
@@ -193,7 +204,7 @@ def page(sweep: Sweep, rows: Sequence[Row], answers: list[Answer]) -> Page:
             "windows": windows_figure(answers),
         },
         narrow={"combinations": combinations_figure(answers, 1)},
-        parts=[every_answer(answers)],
+        parts=[all_answers_section(answers)],
         reading=READING,
     )
 
@@ -202,15 +213,15 @@ def combinations_figure(answers: Sequence[Answer], across: int = 2) -> go.Figure
     """The combinations of the parts against the length of the cut."""
     names = list(dict.fromkeys(one["label"] for one in answers if not one["window"]))
     cuts = sorted({one["cut"] for one in answers}, key=duration_us)
-    scale = LogLike.of_durations(duration_us(cut) for cut in cuts)
+    scale = SymlogScale.of_durations(duration_us(cut) for cut in cuts)
     room = {"horizontal_spacing": 0.09, "vertical_spacing": 0.34 / (4 // across)}
-    figure, places = panels([title for title, *_ in PANELS], across, **room)
+    figure, places = make_panels([title for title, *_ in PANELS], across, **room)
     ticks = {"tickvals": [scale(duration_us(cut)) for cut in cuts], "ticktext": cuts}
     for (_, measure, axis), at in zip(PANELS, places):
         here = [one for one in answers if one.measure == measure and one.simulated is not None]
-        for i, (name, look) in enumerate(looks(names).items()):
+        for i, (name, look) in enumerate(assign_line_styles(names).items()):
             own = [one for one in here if one["label"] == name]
-            line = dots(
+            line = make_scatter(
                 name,
                 [scale(duration_us(one["cut"])) + dodge(i, len(names)) for one in own],
                 [(one.simulated, one.low, one.high) for one in own],
@@ -229,7 +240,7 @@ def combinations_figure(answers: Sequence[Answer], across: int = 2) -> go.Figure
     said = "trials a point; mean with its 95 % interval; points set a little apart sideways"
     trials = max(one["trials"] for one in answers)
     height = (790 if across == 2 else 1400) + below
-    style(figure, "What brings replicas together again", f"{trials} {said}", height)
+    apply_common_layout(figure, "What brings replicas together again", f"{trials} {said}", height)
     return figure.update_layout(margin_b=66 + below)
 
 
@@ -238,7 +249,7 @@ def windows_figure(answers: Sequence[Answer]) -> go.Figure:
     own = [one for one in answers if one.measure == "divergence_final" and one["window"]]
     windows, cuts = (list(dict.fromkeys(one[name] for one in own)) for name in ("window", "cut"))
     boxes = [
-        Box(
+        ColouredCell(
             cuts.index(one["cut"]),
             windows.index(one["window"]),
             APART if one.simulated else TOGETHER,
@@ -247,8 +258,8 @@ def windows_figure(answers: Sequence[Answer]) -> go.Figure:
         for one in own
         if one.simulated is not None
     ]
-    trials = trials_told((one["trials"] for one in own), "cell")
-    return cells(
+    trials = describe_trial_count((one["trials"] for one in own), "cell")
+    return plot_cell_table(
         "Hints alone: how long must their window be?",
         f"{trials}; share of (key, pair of replicas) that differ after the last reads",
         boxes,

@@ -26,13 +26,13 @@ import plotly.graph_objects as go
 from capray.record.record import Record
 from capray.replica import majority
 from capray.scenario.scenario import Scenario
-from capray.studies.framework.answers import Answer, grouped, table
-from capray.studies.framework.drawing import Box, cells, trials_told
+from capray.studies.framework.answers import Answer, group_by, render_html_table
+from capray.studies.framework.drawing import ColouredCell, describe_trial_count, plot_cell_table
 from capray.studies.framework.page import Page, Part
-from capray.studies.framework.study import Study, one_of
+from capray.studies.framework.study import Study, select_names
 from capray.sweep.grid import Grid, Sweep, Variant
 from capray.sweep.results import Row
-from capray.sweep.run import measured
+from capray.sweep.run import build_default_row
 from capray.theme import DARK, LIGHT
 
 SECOND = 1_000_000
@@ -56,7 +56,7 @@ _ALONE = (
 )
 
 
-class Store(NamedTuple):
+class StoreConfig(NamedTuple):
     """A line of the table, with the rule of the real system that decides where a server is added first,
     and where one is removed first (empty: the same). `asks_again`: an administrator whose addition was
     refused tries again after the second step."""
@@ -71,7 +71,7 @@ class Store(NamedTuple):
 
 SENTINEL = {"down_after": "5s", "quorum": 2, "failover_timeout": "10s"}
 STORES = (
-    Store(
+    StoreConfig(
         "etcd",
         "etcd",
         {},
@@ -80,7 +80,7 @@ STORES = (
         _STAY,
         asks_again=True,
     ),
-    Store(
+    StoreConfig(
         "etcd, unchecked",
         "etcd",
         {"strict_reconfig_check": False},
@@ -88,7 +88,7 @@ STORES = (
         "applyConfChange): {run} of {size} run, and {needed} must.",
         _STAY,
     ),
-    Store(
+    StoreConfig(
         "ZooKeeper, reconfig",
         "zookeeper",
         {"reconfig_enabled": True},
@@ -96,41 +96,41 @@ STORES = (
         _IN_STEP + ": {needed} of {size} are.",
         asks_again=True,
     ),
-    Store(
+    StoreConfig(
         "ZooKeeper, restarts",
         "zookeeper",
         {"restart_pause": "5s"},
         _FILES + ", and {run} do.",
         _FILES + ".",
     ),
-    Store(
+    StoreConfig(
         "Redis, Sentinels reset",
         "redis",
         {**SENTINEL, "reset_sentinels": True},
         _ALONE + "; SENTINEL RESET makes them forget the dead.",
     ),
-    Store(
+    StoreConfig(
         "Redis, not reset",
         "redis",
         SENTINEL,
         _ALONE + ", the dead ones too. A newcomer has not seen those, so that it alone can win: "
         "whether it asks first is chance.",
     ),
-    Store(
+    StoreConfig(
         "PostgreSQL, Patroni",
         "patroni",
         {"ttl": "20s", "loop_wait": "5s", "retry_timeout": "5s"},
         "A new PostgreSQL copies the leader's data by itself (Patroni, bootstrap). Its host has no etcd: "
         "of the {etcds} that there were {quorum} must run.",
     ),
-    Store(
+    StoreConfig(
         "PostgreSQL, repmgr",
         "postgres",
         {"promotion": "automatic", "reconnect_interval": "1s", "rejoin": "never"},
         "A primary answers alone. Its successor must see more than half of the standbys that are "
         "registered, dead or not (repmgr, do_election).",
     ),
-    Store(
+    StoreConfig(
         "Cassandra, QUORUM",
         "cassandra",
         {"read_consistency": "QUORUM", "write_consistency": "QUORUM"},
@@ -140,7 +140,7 @@ STORES = (
 )
 
 
-class Case(NamedTuple):
+class ReplacementCase(NamedTuple):
     """How many servers there are, and how many of them are dead."""
 
     nodes: int
@@ -151,12 +151,12 @@ class Case(NamedTuple):
         return f"{self.nodes} servers, {('one', 'two')[self.dead - 1]} dead"
 
 
-CASES = (Case(3, 1), Case(5, 1), Case(5, 2))
+CASES = (ReplacementCase(3, 1), ReplacementCase(5, 1), ReplacementCase(5, 2))
 
 
-def case_of(answer: Answer) -> Case:
+def case_of(answer: Answer) -> ReplacementCase:
     """Of which case an answer is."""
-    return Case(answer["servers"], answer["dead"])
+    return ReplacementCase(answer["servers"], answer["dead"])
 
 
 class Outcome(NamedTuple):
@@ -183,7 +183,7 @@ def options(parser: ArgumentParser) -> None:
 
 def sweep_of(given: Namespace) -> Sweep:
     """Each store in each case, in both orders.  Raises InputError."""
-    names = one_of("store", given.store, [store.name for store in STORES])
+    names = select_names("store", given.store, [store.name for store in STORES])
     variants = {
         case: [
             Variant(
@@ -213,13 +213,13 @@ def sweep_of(given: Namespace) -> Sweep:
     )
 
 
-def settings_of(store: Store, case: Case) -> dict[str, Any]:
+def settings_of(store: StoreConfig, case: ReplacementCase) -> dict[str, Any]:
     """PostgreSQL's settings name all standbys, the new one too."""
     standbys = {"standbys": list(range(1, case.nodes + 1))} if store.policy == "postgres" else {}
     return {**store.settings, **standbys}
 
 
-def schedule(store: Store, case: Case, order: str) -> Iterator[dict[str, Any]]:
+def schedule(store: StoreConfig, case: ReplacementCase, order: str) -> Iterator[dict[str, Any]]:
     """What happens, as a scenario's faults."""
     new, dead = case.nodes, case.nodes - 1
     added = STEP_1 if order == ADD else STEP_2
@@ -250,7 +250,7 @@ def row_of(scenario: Scenario, record: Record) -> Row:
     changing = [STEP_1, *(at for at in answered if STEP_1 < at < LAST_LOSS), LAST_LOSS]
     first = next(fault for fault in record.faults if fault.at == STEP_1 * SECOND)
     return {
-        **measured(scenario, record),
+        **build_default_row(scenario, record),
         "beside_pause_s": max(b - a for a, b in pairwise(changing)),
         "beside_end": sum(at > SURVIVED for at in answered),
         "beside_refused": first.note,
@@ -259,7 +259,7 @@ def row_of(scenario: Scenario, record: Record) -> Row:
 
 def answers(sweep: Sweep, rows: Sequence[Row]) -> list[Answer]:
     """One answer for each store, case and order: a cell of the table, line by line."""
-    by_label = grouped(rows, lambda row: str(row["label"]))
+    by_label = group_by(rows, lambda row: str(row["label"]))
     place_of = itemgetter("store", "case", "order")
     labels = {place_of(one.about): one.label for one in sweep.variants}
     return [
@@ -269,7 +269,9 @@ def answers(sweep: Sweep, rows: Sequence[Row]) -> list[Answer]:
     ]
 
 
-def answer_of(store: Store, case: Case, order: str, label: str, rows: Sequence[Row]) -> Answer:
+def answer_of(
+    store: StoreConfig, case: ReplacementCase, order: str, label: str, rows: Sequence[Row]
+) -> Answer:
     """What most of its trials came to."""
     pause = median(row["beside_pause_s"] for row in rows)
     survives = sum(row["beside_end"] > 0 for row in rows) * 2 > len(rows)
@@ -295,7 +297,7 @@ def answer_of(store: Store, case: Case, order: str, label: str, rows: Sequence[R
     return Answer(measure="outcome", simulated=outcome.name, place=label, about=about)
 
 
-def rule_of(store: Store, case: Case, order: str) -> str:
+def rule_of(store: StoreConfig, case: ReplacementCase, order: str) -> str:
     """The rule of the real system that decides."""
     nodes, dead = case
     size = nodes + 1 if order == ADD else nodes - 1
@@ -305,7 +307,7 @@ def rule_of(store: Store, case: Case, order: str) -> str:
     return text.format(run=nodes - dead, **numbers) + _BOTH_DEAD * both
 
 
-def cell(answer: Answer) -> str:
+def format_case_cell(answer: Answer) -> str:
     """What stands in its cell."""
     if answer.simulated == STOPS.name:
         return f"stops {int(answer['longest_pause_s'] + 0.5)} s"
@@ -333,29 +335,32 @@ def page(sweep: Sweep, rows: Sequence[Row], answers: Sequence[Answer]) -> Page:
     names = " and ".join(f"<b>{html.escape(name)}</b>" for name in stopping)
     heads = ("store", "case", "order", "outcome", "the rule that decides")
     lines = [
-        (one["store"], case_of(one).said, one["order"], cell(one), one["rule"]) for one in answers
+        (one["store"], case_of(one).said, one["order"], format_case_cell(one), one["rule"])
+        for one in answers
     ]
     return Page(
         answer=ANSWER.format(stopping=names) if stopping else SAFE,
         figures={"table": figure(answers, CASES)},
         narrow={"table": figure(answers, (CASES[0], CASES[-1]), narrow=True)},
-        parts=[Part("Why", table(heads, lines))],
+        parts=[Part("Why", render_html_table(heads, lines))],
         reading=READING,
     )
 
 
-def figure(answers: Sequence[Answer], cases: Sequence[Case], narrow: bool = False) -> go.Figure:
+def figure(
+    answers: Sequence[Answer], cases: Sequence[ReplacementCase], narrow: bool = False
+) -> go.Figure:
     """Stores against cases, each in both orders, coloured by what became of the writes."""
     stores = list(dict.fromkeys(one["store"] for one in answers))
     columns = [(case, order) for case in cases for order in ORDERS]
     places = [column + 0.25 * (column // 2) for column in range(len(columns))]  # cases stand apart
     answers = [one for one in answers if case_of(one) in cases]
     boxes = [
-        Box(
+        ColouredCell(
             places[columns.index((case_of(one), one["order"]))],
             stores.index(one["store"]),
             OUTCOMES[one.simulated].colour,
-            cell(one).replace("loss ", "<br>") if narrow else cell(one),
+            format_case_cell(one).replace("loss ", "<br>") if narrow else format_case_cell(one),
         )
         for one in answers
     ]
@@ -364,9 +369,9 @@ def figure(answers: Sequence[Answer], cases: Sequence[Case], narrow: bool = Fals
         + (order.replace(" ", "<br>") if narrow else order)
         for case, order in columns
     ]
-    trials = trials_told((one["trials"] for one in answers), "cell")
+    trials = describe_trial_count((one["trials"] for one in answers), "cell")
     below = 130 if narrow else 60
-    drawn = cells(
+    drawn = plot_cell_table(
         QUESTION,
         f"{trials}; the new server runs {STARTS} s after its addition",
         boxes,

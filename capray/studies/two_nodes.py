@@ -46,7 +46,7 @@ Seen = dict[str, Any]  # what one client saw
 PAUSE = "100ms"  # between one client's answer and the next one's request
 
 
-def seen_by_a_client(cluster: Cluster, choice: str, step: str, operation: Operation) -> Seen:
+def record_client_view(cluster: Cluster, choice: str, step: str, operation: Operation) -> Seen:
     """What one client saw, and what each node held then."""
     refused = (
         "no answer in time" if operation.error == "timeout" else f"refused ({operation.error})"
@@ -77,7 +77,7 @@ def story(
 ) -> Iterator[Seen]:
     """What the clients of A and B see before, during and after a cut."""
     with Cluster(policy, nodes=2, engine=engine, seed=seed, **settings) as cluster:
-        tell = partial(seen_by_a_client, cluster, choice)
+        tell = partial(record_client_view, cluster, choice)
         cluster.advance("1s")
         yield tell("before", cluster.write(0, "x", 1))
         yield tell("before", cluster.read(1, "x"))
@@ -93,7 +93,7 @@ def story(
             yield tell("healed", cluster.read(node, "x"))
 
 
-def line_of(seen: Seen) -> str:
+def format_client_view(seen: Seen) -> str:
     """One line of the story, for a person."""
     took = show_us(seen["took_us"])
     return f"  {seen['step']:7s} client of {seen['client']}: {seen['asked']:12s} -> {seen['answer']!s:32s} in {took:10s} {values_held(seen)}"
@@ -104,7 +104,7 @@ def values_held(seen: Seen, verb: str = "holds", between: str = "  ") -> str:
     return between.join(f"{name} {verb} {value}" for name, value in seen["data"].items())
 
 
-def moral(story: list[Seen]) -> str:
+def summarize_story(story: list[Seen]) -> str:
     """What the story shows, from what was seen in it."""
     cut = [seen for seen in story if seen["step"] == "cut"]
     writes = [seen["type"] for seen in cut if seen["asked"].startswith("write")]
@@ -125,7 +125,7 @@ def options(parser: ArgumentParser) -> None:
     parser.add_argument("--seed", type=int, default=0, help="of the story")
 
 
-def tell_stories(given: Namespace) -> None:
+def print_stories(given: Namespace) -> None:
     """Print what the clients see, for each of the two choices."""
     cut_us, engine = duration_us(given.cut, "cut"), given.engine
     engine = engine if engine == "actors" else "local"
@@ -134,9 +134,9 @@ def tell_stories(given: Namespace) -> None:
             print(f"\nChoose {choice} ({policy}): {meaning}")
         seen = list(story(choice, policy, settings, cut_us, engine, given.seed))
         for line in seen:
-            print(json.dumps(line) if given.json else line_of(line))
+            print(json.dumps(line) if given.json else format_client_view(line))
         if not given.json:
-            print(f"  => {moral(seen)}")
+            print(f"  => {summarize_story(seen)}")
     if not given.json:
         print()
     sys.stdout.flush()
@@ -165,7 +165,7 @@ STUDY = Study(
     question="What is left of two nodes that are cut apart?",
     sweep=sweep_of,
     options=options,
-    before=tell_stories,
+    before=print_stories,
     seeds={"ci": 3, "default": 8, "full": 100},
     engine="local",
 )

@@ -36,18 +36,18 @@ from typing import Any
 
 import plotly.graph_objects as go
 
-from capray.errors import duration_us, show_us, wrong
+from capray.errors import duration_us, invalid_value, show_us
 from capray.measures.inputs.phases import is_ok, kind_of
 from capray.record.record import Record
-from capray.report.figures.interactive.style import FAINT, INK, Look, style
+from capray.report.figures.interactive.style import FAINT, INK, LineStyle, apply_common_layout
 from capray.scenario.scenario import Scenario
-from capray.studies.framework.answers import Answer, answer_from, grouped
-from capray.studies.framework.drawing import against, trials_told
+from capray.studies.framework.answers import Answer, answer_from, group_by
+from capray.studies.framework.drawing import describe_trial_count, plot_against_setting
 from capray.studies.framework.page import Page
-from capray.studies.framework.study import Study, every_answer
+from capray.studies.framework.study import Study, all_answers_section
 from capray.sweep.grid import Grid, Sweep, Variant
 from capray.sweep.results import Row
-from capray.sweep.run import measured
+from capray.sweep.run import build_default_row
 
 SECOND = 1_000_000
 SHAPES = {"follower_cut": "majority", "leader_cut": "leader-minority"}
@@ -96,7 +96,7 @@ def options(parser: ArgumentParser) -> None:
     add("--for", dest="cut", nargs="+", help=said)
 
 
-def chosen(given: Namespace) -> list[tuple[str, int]]:
+def tick_and_limit_pairs(given: Namespace) -> list[tuple[str, int]]:
     """The pairs of tickTime and syncLimit: each default tickTime with syncLimit 5, and 2 s with
     each default syncLimit; or those asked for, each with each."""
     if given.tick_time or given.sync_limit:
@@ -105,7 +105,7 @@ def chosen(given: Namespace) -> list[tuple[str, int]]:
     return list(dict.fromkeys([*pairs, *((TICK, limit) for limit in LIMITS[given.scale])]))
 
 
-def cuts(given: Namespace, tick: str, limit: int) -> tuple[str, ...]:
+def partition_durations(given: Namespace, tick: str, limit: int) -> tuple[str, ...]:
     """The lengths of the cut for one pair."""
     if given.cut:
         return tuple(dict.fromkeys(given.cut))
@@ -123,13 +123,15 @@ def sweep_of(given: Namespace) -> Sweep:
         labels = tuple(one.label for one in added)
         grids.append(Grid(nodes=(5,), durations=durations, labels=labels))
 
-    for tick, limit in chosen(given):
+    for tick, limit in tick_and_limit_pairs(given):
         if limit < 1:
-            raise wrong("sync-limit", limit, "at least 1 tick")
+            raise invalid_value("sync-limit", limit, "at least 1 tick")
         if not duration_us(tick, "tick-time"):
-            raise wrong("tick-time", tick, "a tick longer than 0")
+            raise invalid_value("tick-time", tick, "a tick longer than 0")
         settings = {"tick_time": tick, "sync_limit": limit}
-        add(settings, cuts(given, tick, limit), f"tickTime {tick}, syncLimit {limit}")
+        add(
+            settings, partition_durations(given, tick, limit), f"tickTime {tick}, syncLimit {limit}"
+        )
         if (duration_us(tick), limit) == (duration_us(TICK), LIMIT) and not given.cut:
             add({**settings, **MEASURED_PHASE}, (MEASURED_CUT,), "as measured")
     return Sweep(
@@ -157,10 +159,10 @@ def variant(where: str, rest: str, settings: dict[str, Any]) -> Variant:
 # ---- the measures --------------------------------------------------------------------------------
 def row_of(scenario: Scenario, record: Record) -> Row:
     """A trial's measures, and how long its minority served."""
-    return {**measured(scenario, record), SERVES: serves(record)}
+    return {**build_default_row(scenario, record), SERVES: minority_serving_time_s(record)}
 
 
-def serves(record: Record) -> float | None:
+def minority_serving_time_s(record: Record) -> float | None:
     """Seconds from the cut to the minority's last answered read within it; null where it answered
     none."""
     cut, heal = record.faults[0].at, record.faults[0].until or record.end
@@ -176,15 +178,15 @@ def serves(record: Record) -> float | None:
 
 def answers(sweep: Sweep, rows: Sequence[Row]) -> list[Answer]:
     """An answer for each measure of each point, in the order of keys."""
-    groups = grouped(rows, lambda row: (str(row["label"]), str(row["duration"])))
+    groups = group_by(rows, lambda row: (str(row["label"]), str(row["duration"])))
     return [
         answer
         for (label, cut), group in groups.items()
-        for answer in of_point(sweep, label, cut, group)
+        for answer in answers_for_point(sweep, label, cut, group)
     ]
 
 
-def of_point(sweep: Sweep, label: str, cut: str, rows: list[Row]) -> Iterator[Answer]:
+def answers_for_point(sweep: Sweep, label: str, cut: str, rows: list[Row]) -> Iterator[Answer]:
     """The measures of one variant under cuts of one length."""
     variant = next(one for one in sweep.variants if one.label == label)
     where = next(where for where, shape in SHAPES.items() if shape == variant.shape)
@@ -253,7 +255,7 @@ def page(sweep: Sweep, rows: Sequence[Row], answers: list[Answer]) -> Page:
     return Page(
         answer=ANSWER.format(limit=limit, whose="the usual" if usual else "these", **said),
         figures={"zookeeper_minority": figure(answers)},
-        parts=[every_answer(answers)],
+        parts=[all_answers_section(answers)],
         reading=READING,
     )
 
@@ -271,10 +273,10 @@ def figure(answers: Sequence[Answer]) -> go.Figure:
         ]
         for variant, measure, name in LINES
     }
-    drawn = against(
+    drawn = plot_against_setting(
         lines,
         lambda one: places[one["limit"], one["sync_limit"], one["tick_time"]],
-        {"published": ("real servers", Look(INK, "line-ew-open", ""))},
+        {"published": ("real servers", LineStyle(INK, "line-ew-open", ""))},
         aside=0.12,
     )
     drawn.add_scatter(
@@ -290,8 +292,8 @@ def figure(answers: Sequence[Answer]) -> go.Figure:
         tickvals=list(places.values()),
         ticktext=[f"{limit:g} s<br>{ticks} x {tick}" for limit, ticks, tick in places],
     )
-    said = trials_told(answer["trials"] for answer in answers)
-    return style(
+    said = describe_trial_count(answer["trials"] for answer in answers)
+    return apply_common_layout(
         drawn,
         "ZooKeeper under a cut: who still answers, and when the larger side takes writes again",
         f"{said}; cuts that outlast the limit by 3 ticks and 10 s",

@@ -21,8 +21,8 @@ from typing import Any
 
 import msgspec
 
-from capray.errors import UNITS_US, duration_us, wrong
-from capray.measures.applications import bank as money
+from capray.errors import UNITS_US, duration_us, invalid_value
+from capray.measures.applications import bank
 from capray.measures.measure import current_name, measure
 from capray.record.record import FaultWindow, Record
 
@@ -49,10 +49,10 @@ def known_measures() -> tuple[str, ...]:
         counters={"messages": 0, "bytes": 0},
         end=2,
     )
-    return tuple(sorted([*measure(empty), *money.COLUMNS]))
+    return tuple(sorted([*measure(empty), *bank.COLUMNS]))
 
 
-class Until(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
+class SeedStoppingRule(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
     """Add seeds to a point until the 95 % interval of `measure` is at most `width` wide (in the
     measure's unit), or it has `max_seeds` seeds. With the width 0 it gets all of those at once,
     where any of the first trials has a value."""
@@ -68,18 +68,20 @@ class Until(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=Tru
         if self.width == 0 and seeds <= self.max_seeds:
             return
         if not self.width > 0:
-            raise wrong("until-interval", f"{self.measure}={self.width:g}", "a width above 0")
+            raise invalid_value(
+                "until-interval", f"{self.measure}={self.width:g}", "a width above 0"
+            )
         if seeds < FEWEST:
             why = "an interval of fewer says too little"
-            raise wrong("seeds", seeds, f"at least {FEWEST} with --until-interval: {why}")
+            raise invalid_value("seeds", seeds, f"at least {FEWEST} with --until-interval: {why}")
         if not seeds <= self.max_seeds <= 1_000_000:
             accepts = f"a whole number from --seeds, {seeds}, to 1000000"
-            raise wrong("max-seeds", self.max_seeds, accepts)
+            raise invalid_value("max-seeds", self.max_seeds, accepts)
         known = known_measures()
         if current_name(self.measure) not in known and not any_measure:
             near = ", ".join(get_close_matches(self.measure, known, 3, 0.5) or USUAL)
             accepts = f"a measure, narrowed or not: one of {len(known)} columns of the table, such as {near}"
-            raise wrong("until-interval", self.measure, accepts)
+            raise invalid_value("until-interval", self.measure, accepts)
 
     def narrow(self, values: list[Any]) -> bool:
         """Whether a point with these values, in the order of its seeds, gets no more: narrow
@@ -100,7 +102,7 @@ class Until(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=Tru
         return min(left, max(1, seeds // 2)) if self.width else left
 
 
-def parse_until(text: str, seeds: int, max_seeds: int | None = None) -> Until:
+def parse_until(text: str, seeds: int, max_seeds: int | None = None) -> SeedStoppingRule:
     """`MEASURE=WIDTH` (a width of a `_us` measure may have a unit: `500ms`).  Raises InputError."""
     measure, equals, width = text.partition("=")
     is_time = measure.endswith("_us") and width.strip().endswith(tuple(UNITS_US))
@@ -110,6 +112,6 @@ def parse_until(text: str, seeds: int, max_seeds: int | None = None) -> Until:
         number = 0.0
     if not equals or not measure or not 0 < number < float("inf"):
         accepts = "MEASURE=WIDTH, such as availability=0.02 or failover_write_us=500ms"
-        raise wrong("until-interval", text, accepts)
+        raise invalid_value("until-interval", text, accepts)
     limit = AT_MOST * seeds if max_seeds is None else max_seeds
-    return Until(measure=measure, width=number, max_seeds=limit)
+    return SeedStoppingRule(measure=measure, width=number, max_seeds=limit)

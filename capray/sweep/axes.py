@@ -20,10 +20,10 @@ from typing import Any, NamedTuple
 
 import msgspec
 
-from capray.errors import duration_us, wrong
+from capray.errors import duration_us, invalid_value
 from capray.scenario.links import Link, link_preset
 from capray.scenario.scenario import Scenario
-from capray.scenario.toml_format import with_units
+from capray.scenario.toml_format import convert_units
 from capray.scenario.workload import Workload
 from capray.sweep.user_measures import GRID
 
@@ -41,7 +41,7 @@ ELSEWHERE = {
 }
 
 
-class Place(NamedTuple):
+class AxisTarget(NamedTuple):
     """Where a name leads: a part of the scenario, and its field there."""
 
     part: str
@@ -49,7 +49,7 @@ class Place(NamedTuple):
     is_time: bool
 
 
-def place_of(name: str, policy: str) -> Place | None:
+def resolve_axis(name: str, policy: str) -> AxisTarget | None:
     """Where a name leads in the scenarios of a policy; None where it leads nowhere."""
     part, dot, field = name.rpartition(".")
     structs = {**PARTS, SETTINGS: _settings(policy)}
@@ -57,9 +57,9 @@ def place_of(name: str, policy: str) -> Place | None:
         if where == part or not dot:
             fields = struct.__struct_fields__
             if f"{field}_us" in fields:
-                return Place(where, field, True)
+                return AxisTarget(where, field, True)
             if field in fields and (where != "scenario" or field not in ELSEWHERE):
-                return Place(where, field, field.endswith("_us"))
+                return AxisTarget(where, field, field.endswith("_us"))
     return None
 
 
@@ -68,42 +68,44 @@ def _settings(policy: str) -> Any:
     return Scenario(policy=policy).policy_class.Settings
 
 
-def refuse_nowhere(name: str, values: Any, policies: list[str]) -> None:
+def validate_axis(name: str, values: Any, policies: list[str]) -> None:
     """Raise InputError for a name that leads nowhere in any policy's scenarios, for no values, and for
     one that stands there twice."""
     if name in ELSEWHERE:
-        raise wrong("over", name, f"another field: {ELSEWHERE[name]}")
+        raise invalid_value("over", name, f"another field: {ELSEWHERE[name]}")
     if not values:
-        raise wrong(f"over.{name}", values, "at least one value")
-    if places := [place for policy in policies if (place := place_of(name, policy))]:
+        raise invalid_value(f"over.{name}", values, "at least one value")
+    if places := [place for policy in policies if (place := resolve_axis(name, policy))]:
         times = places[0].is_time
         read = [duration_us(value, name) if times else value for value in values]
         for i, value in enumerate(values):
             if read[i] in read[:i]:
-                raise wrong(f"over.{name}", value, "each value once")
+                raise invalid_value(f"over.{name}", value, "each value once")
         return
     structs = [*PARTS.values(), *(_settings(policy) for policy in policies)]
     known = {field.removesuffix("_us") for one in structs for field in one.__struct_fields__}
     near = get_close_matches(name, sorted(known - {*ELSEWHERE}), 4, 0.5) or ["rate", "read_share"]
-    raise wrong("over", name, f"a field of the scenario or a setting, such as {', '.join(near)}")
+    raise invalid_value(
+        "over", name, f"a field of the scenario or a setting, such as {', '.join(near)}"
+    )
 
 
 def combinations(over: Mapping[str, tuple[Any, ...]], policy: str) -> Iterator[Values]:
     """Every combination of the values that make a difference to a policy."""
-    taken = [name for name in over if place_of(name, policy)]
+    taken = [name for name in over if resolve_axis(name, policy)]
     for values in product(*[over[name] for name in taken]):
         yield dict(zip(taken, values, strict=True))
 
 
-def put(raw: dict[str, Any], values: Values) -> None:
+def apply_axis_values(raw: dict[str, Any], values: Values) -> None:
     """Put values into a scenario's plain data, each in its place."""
     for name, value in values.items():
-        place = place_of(name, raw["policy"])
+        place = resolve_axis(name, raw["policy"])
         assert place is not None, name
         if place.part == SETTINGS:
             raw[SETTINGS] = {**raw[SETTINGS], place.field: value}
             continue
-        plain = with_units({place.field: value})
+        plain = convert_units({place.field: value})
         if place.part == "scenario":
             raw.update(plain)
         else:
@@ -113,7 +115,7 @@ def put(raw: dict[str, Any], values: Values) -> None:
             raw[place.part] = {**table, **plain}
 
 
-def in_words(values: Values) -> str:
+def format_label_suffix(values: Values) -> str:
     """What the values are called after a variant's label: `, rate 10`."""
     return "".join(f", {name} {_text(value)}" for name, value in values.items())
 
@@ -122,7 +124,7 @@ def _text(value: Any) -> str:
     return str(value) if isinstance(value, str | int | float) else json.dumps(value)
 
 
-def columns(label: str, policy: str, values: Values) -> dict[str, Any]:
+def axis_columns(label: str, policy: str, values: Values) -> dict[str, Any]:
     """The columns that say where on the grid a trial stands: `grid_label`, what the variant is called
     without its values; by name each value (`grid_rate`), and a time in microseconds too
     (`grid_election_timeout_us`)."""
@@ -130,7 +132,7 @@ def columns(label: str, policy: str, values: Values) -> dict[str, Any]:
         return {}
     row: dict[str, Any] = {f"{GRID}label": label}
     for name, value in values.items():
-        place, column = place_of(name, policy), GRID + name.replace(".", "_")
+        place, column = resolve_axis(name, policy), GRID + name.replace(".", "_")
         row[column] = value if isinstance(value, int | float) else _text(value)
         if place is not None and place.is_time:
             row[f"{column.removesuffix('_us')}_us"] = duration_us(value, name)
@@ -144,7 +146,7 @@ def parse_over(texts: list[str]) -> dict[str, tuple[Any, ...]]:
         name, equals, values = text.partition("=")
         found = tuple(_value(one.strip()) for one in values.split(","))
         if not equals or not name or "" in found or name in over:
-            raise wrong("grid", text, "NAME=VALUE,VALUE,..., each name once")
+            raise invalid_value("grid", text, "NAME=VALUE,VALUE,..., each name once")
         over[name.strip().replace("-", "_")] = found
     return over
 

@@ -24,10 +24,10 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from itertools import product
 from typing import Any, NamedTuple
 
-from capray.errors import UNITS_US, InputError, duration_us, wrong
+from capray.errors import UNITS_US, InputError, duration_us, invalid_value
 from capray.sweep.results import Row
 from capray.sweep.stats import Difference, difference, independent_difference, summarize
-from capray.sweep.user_measures import GRID, PLACES, is_own
+from capray.sweep.user_measures import GRID, PLACES, is_user_measure
 
 DEFAULT_MEASURES = (
     *("availability", "availability_during"),
@@ -58,7 +58,7 @@ Line = dict[str, Any]
 Place = tuple[str, int, str]  # label, nodes, duration
 
 
-class Point(NamedTuple):
+class PointValues(NamedTuple):
     """One point of a table: the mean length of its cuts, and each measure's known values by seed."""
 
     duration_us: float
@@ -86,7 +86,7 @@ def parse_thresholds(texts: Sequence[str]) -> Thresholds:
             accepts = (
                 "NUMBER or MEASURE=NUMBER, 0 or more; durations with a unit: convergence_us=500ms"
             )
-            raise wrong("threshold", text, accepts)
+            raise invalid_value("threshold", text, accepts)
         if equals:
             own[name] = number
         else:
@@ -104,7 +104,7 @@ def _number(text: str, measure: str) -> float:
     return number if number < float("inf") else -1.0
 
 
-def points_of(rows: Iterable[Row], measures: Sequence[str]) -> dict[Place, Point]:
+def points_of(rows: Iterable[Row], measures: Sequence[str]) -> dict[Place, PointValues]:
     """The points of a table, in the order of their keys."""
     lengths: dict[Place, list[float]] = {}
     values: dict[Place, dict[str, dict[int, Any]]] = {}
@@ -115,11 +115,11 @@ def points_of(rows: Iterable[Row], measures: Sequence[str]) -> dict[Place, Point
         for measure in measures:
             if row.get(measure) is not None:
                 known.setdefault(measure, {})[row["seed"]] = row[measure]
-    return {place: Point(sum(us) / len(us), values[place]) for place, us in lengths.items()}
+    return {place: PointValues(sum(us) / len(us), values[place]) for place, us in lengths.items()}
 
 
-def matched(
-    a: Mapping[Place, Point], b: Mapping[Place, Point], pairs: Mapping[str, str]
+def match_points(
+    a: Mapping[Place, PointValues], b: Mapping[Place, PointValues], pairs: Mapping[str, str]
 ) -> Iterator[tuple[Place, Place]]:
     """The places of both tables that belong together. Raises InputError for a pair whose label is
     not there."""
@@ -127,7 +127,7 @@ def matched(
     for one, other in pairs.items():
         if one not in ours or other not in theirs:
             accepts = f"a label of the first results ({_some(ours)}) and one of the second ({_some(theirs)})"
-            raise wrong("pair", f"{one}={other}", accepts)
+            raise invalid_value("pair", f"{one}={other}", accepts)
     if not pairs and not ours & theirs and len(ours) == len(theirs) == 1:
         pairs = {min(ours): min(theirs)}
     for place in a:
@@ -144,14 +144,16 @@ def matched(
                 yield place, near
 
 
-def missing(a: Iterable[Row], b: Iterable[Row], pairs: Mapping[str, str]) -> list[Place]:
+def find_unmatched_points(
+    a: Iterable[Row], b: Iterable[Row], pairs: Mapping[str, str]
+) -> list[Place]:
     """The points of the first table that the second has none for."""
     first, second = points_of(a, ()), points_of(b, ())
-    both = {here for here, _ in matched(first, second, pairs)}
+    both = {here for here, _ in match_points(first, second, pairs)}
     return [place for place in first if place not in both]
 
 
-def unmeasured(
+def find_missing_measures(
     a: Iterable[Row], b: Iterable[Row], measures: Sequence[str], pairs: Mapping[str, str]
 ) -> list[tuple[Place, str]]:
     """The points of both tables, each with a measure that the first has values of and the second
@@ -159,7 +161,7 @@ def unmeasured(
     first, second = points_of(a, measures), points_of(b, measures)
     return [
         (here, measure)
-        for here, there in matched(first, second, pairs)
+        for here, there in match_points(first, second, pairs)
         for measure in measures
         if measure in first[here].values
         and measure not in second[there].values
@@ -189,7 +191,7 @@ def compare_rows(
     """
     limits = threshold if isinstance(threshold, Thresholds) else Thresholds(threshold)
     first, second = points_of(a, measures), points_of(b, measures)
-    both = list(matched(first, second, pairs or {}))
+    both = list(match_points(first, second, pairs or {}))
     if not both:
         labels = [_some({label for label, _, _ in points}) for points in (first, second)]
         raise InputError(
@@ -248,7 +250,7 @@ def default_measures(a: Sequence[Row], b: Sequence[Row]) -> list[str]:
     numbers = sorted((ours & theirs) - PLACES)
     both = [name for name in numbers if not name.startswith(("wall_", GRID))]
     usual = [name for name in DEFAULT_MEASURES if name in both]
-    return [*usual, *filter(is_own, both)] if usual else both
+    return [*usual, *filter(is_user_measure, both)] if usual else both
 
 
 def _line_of(measure: str, found: Difference, limit: float) -> Line:
@@ -265,11 +267,11 @@ def _line_of(measure: str, found: Difference, limit: float) -> Line:
         "trials": found.trials,
         "paired": found.paired,
         "told_apart": apart,
-        "worse": worse(measure, found.mean),
+        "worse": is_regression(measure, found.mean),
     }
 
 
-def worse(measure: str, change: float) -> bool | None:
+def is_regression(measure: str, change: float) -> bool | None:
     """Whether a change of a measure is for the worse; null where it is none, or where the measure
     has no better end."""
     if not change:

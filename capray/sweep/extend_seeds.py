@@ -35,7 +35,7 @@ def with_more_seeds(there: dict[str, Any], wanted: Spec) -> dict[str, Any]:
     return there
 
 
-def as_begun(sweep: Sweep, directory: Path) -> Sweep:
+def restore_initial_seeds(sweep: Sweep, directory: Path) -> Sweep:
     """A sweep that adds seeds where an interval is wide, as its directory was begun: with all that it
     could add for every point, if that is so. Earlier versions began the main job like that."""
     with suppress(OSError, ValueError, KeyError, TypeError, AttributeError):
@@ -45,7 +45,7 @@ def as_begun(sweep: Sweep, directory: Path) -> Sweep:
     return sweep
 
 
-def begin_with_fewer(manifest: Mapping[str, Any], directory: Path) -> Path | None:
+def reuse_trials_of_fewer_seeds(manifest: Mapping[str, Any], directory: Path) -> Path | None:
     """Begin a new directory with the trials of one beside it that was asked the same of fewer seeds,
     by the same code. Returns that one; None where there is none, or the new directory is there."""
     if directory.exists() or manifest["spec"].get("until"):

@@ -13,16 +13,29 @@ from typing import Any
 
 import msgspec
 
-from capray.errors import InputError, complaint, duration_us, note, note_bare, wrong
+from capray.errors import (
+    InputError,
+    duration_us,
+    invalid_value,
+    translate_msgspec_error,
+    warn_input,
+    warn_unitless_duration,
+)
 from capray.replica import majority
 from capray.scenario.faults import FIELD_DURATIONS, draw_duration
-from capray.scenario.links import inlined
+from capray.scenario.links import inline_sample_files
 from capray.scenario.scenario import Scenario, from_dict
-from capray.scenario.toml_format import with_units
-from capray.sweep.adaptive_seeds import Until, parse_until
-from capray.sweep.axes import columns, combinations, in_words, put, refuse_nowhere
+from capray.scenario.toml_format import convert_units
+from capray.sweep.adaptive_seeds import SeedStoppingRule, parse_until
+from capray.sweep.axes import (
+    apply_axis_values,
+    axis_columns,
+    combinations,
+    format_label_suffix,
+    validate_axis,
+)
 from capray.sweep.results import VERSION, Row
-from capray.sweep.user_measures import function_named
+from capray.sweep.user_measures import load_user_measure
 
 # Fields of a scenario that a sweep says in its own words: where.
 OWN = {
@@ -98,7 +111,9 @@ class Sweep(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=Tru
     at_us: int = 5_000_000
     after_us: int = 20_000_000
     base: dict[str, Any] = {}
-    until: Until | None = None  # add seeds to a point until its interval is narrow enough
+    until: SeedStoppingRule | None = (
+        None  # add seeds to a point until its interval is narrow enough
+    )
     # the study that measures the trials and draws the page (capray/studies/framework/study.py); empty:
     # capray.measures and the ordinary report
     study: str = ""
@@ -109,33 +124,35 @@ class Sweep(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=Tru
         if self.study:
             study_named(self.study)
         if not 1 <= self.seeds <= 1_000_000:
-            raise wrong("seeds", self.seeds, "a whole number from 1 to 1000000")
+            raise invalid_value("seeds", self.seeds, "a whole number from 1 to 1000000")
         for name in self.measures:
-            function_named(name)
+            load_user_measure(name)
         if self.until is not None:
             self.until.validate(self.seeds, any_measure=bool(self.measures))
         if not self.variants or not self.grids:
-            raise wrong("sweep", self.name, "at least one variant and one grid")
+            raise invalid_value("sweep", self.name, "at least one variant and one grid")
         parts: tuple[Sweep | Variant | Grid, ...] = (self, *self.variants, *self.grids)
         for base in (part.base for part in parts):
             for name in (one for one in OWN if one in base):
                 field = name.removesuffix("_us")
-                note(f"base.{field} is not looked at in a sweep: {OWN[name]}")
+                warn_input(f"base.{field} is not looked at in a sweep: {OWN[name]}")
         labels = [variant.label for variant in self.variants]
         if len(set(labels)) != len(labels):
-            raise wrong("label", labels, "a different label for each variant")
+            raise invalid_value("label", labels, "a different label for each variant")
         for grid in self.grids:
             if not grid.nodes or not grid.durations:
                 accepts = "in each grid at least one of nodes and one of durations"
-                raise wrong("grids", self.name, accepts)
+                raise invalid_value("grids", self.name, accepts)
             for label in grid.labels:
                 if label not in labels:
-                    raise wrong("labels", label, "the labels of variants: " + ", ".join(labels))
+                    raise invalid_value(
+                        "labels", label, "the labels of variants: " + ", ".join(labels)
+                    )
             for duration in grid.durations:
                 if duration not in FIELD_DURATIONS:
                     duration_us(duration, "duration")
             for name, values in grid.over.items():
-                refuse_nowhere(name, values, [variant.policy for variant in self.variants])
+                validate_axis(name, values, [variant.policy for variant in self.variants])
 
 
 def study_named(name: str) -> Any:
@@ -156,14 +173,14 @@ class Point(msgspec.Struct, frozen=True):
     line: str = ""  # the variant's label without them
 
 
-def with_files_read(sweep: Sweep) -> Sweep:
+def inline_sweep_sample_files(sweep: Sweep) -> Sweep:
     """The sweep with measured times in place of the files that hold them: its results can be sent
     to somebody who does not have those. Raises InputError."""
 
     replace = msgspec.structs.replace
 
     def read(parts: tuple[Any, ...]) -> tuple[Any, ...]:
-        return tuple(replace(part, base=inlined(part.base)) for part in parts)
+        return tuple(replace(part, base=inline_sample_files(part.base)) for part in parts)
 
     return replace(  # type: ignore[no-any-return]
         *read((sweep,)), variants=read(sweep.variants), grids=read(sweep.grids)
@@ -188,7 +205,7 @@ def _lines(sweep: Sweep, grid: Grid) -> Iterator[tuple[Variant, dict[str, Any], 
         if grid.labels and one.label not in grid.labels:
             continue
         for values in combinations(grid.over, one.policy) if grid.over else ({},):
-            more = in_words(values)
+            more = format_label_suffix(values)
             name = one.name and one.name + more
             variant = msgspec.structs.replace(one, label=one.label + more, name=name)
             yield variant if values else one, dict(values), one.label
@@ -198,13 +215,13 @@ def scenario_of(sweep: Sweep, point: Point, seed: int) -> Scenario:
     """The scenario of one point under one seed (a field duration is drawn with the seed). Raises
     InputError."""
     try:
-        return from_dict(raw_scenario(sweep, point, cut_us(point, seed)))
+        return from_dict(raw_scenario(sweep, point, partition_duration_us(point, seed)))
     except InputError as error:
         where = f"variant {point.variant.label!r}, {point.nodes} nodes, duration {point.duration}"
         raise InputError(f"{error} ({where})") from None
 
 
-def cut_us(point: Point, seed: int) -> int:
+def partition_duration_us(point: Point, seed: int) -> int:
     """The length of the cut that a point asks for, under one seed. Cuts that stand in `base` are not
     the point's."""
     if point.duration in FIELD_DURATIONS:
@@ -220,7 +237,7 @@ def raw_scenario(sweep: Sweep, point: Point, us: int) -> dict[str, Any]:
     raw["settings"] = {
         name: point.nodes if value == "nodes" else value for name, value in variant.settings.items()
     }
-    put(raw, point.over)
+    apply_axis_values(raw, point.over)
     raw["duration_us"] = sweep.at_us + us + sweep.after_us
     if us and variant.shape != "none":
         cut = {"kind": "partition", "shape": variant.shape, "at_us": sweep.at_us, "for_us": us}
@@ -236,7 +253,7 @@ def key_of(point: Point, seed: int) -> str:
 def coordinates(sweep: Sweep, point: Point, scenario: Scenario, seed: int) -> Row:
     """The columns that say where a row stands: `shape` and `duration_us` are the variant's own cut,
     whatever else `base` cuts."""
-    length = 0 if point.variant.shape == "none" else cut_us(point, seed)
+    length = 0 if point.variant.shape == "none" else partition_duration_us(point, seed)
     return {
         "key": key_of(point, seed),
         "label": point.variant.label,
@@ -247,16 +264,16 @@ def coordinates(sweep: Sweep, point: Point, scenario: Scenario, seed: int) -> Ro
         "duration_us": length,
         "seed": seed,
         "scenario": scenario.digest(),
-        **columns(point.line, point.variant.policy, point.over),
+        **axis_columns(point.line, point.variant.policy, point.over),
     }
 
 
-def with_interval(sweep: Sweep, until_interval: str | None, max_seeds: int | None) -> Sweep:
+def apply_until_interval(sweep: Sweep, until_interval: str | None, max_seeds: int | None) -> Sweep:
     """The sweep with what `--until-interval` and `--max-seeds` say. One that has an interval of its
     own begins with as many seeds as that would add up to. Raises InputError."""
     if until_interval is None:
         if max_seeds is not None:
-            raise wrong("max-seeds", max_seeds, "--until-interval beside it")
+            raise invalid_value("max-seeds", max_seeds, "--until-interval beside it")
         return sweep
     first = sweep.until.max_seeds if sweep.until else sweep.seeds
     until = parse_until(until_interval, first, max_seeds)
@@ -265,7 +282,9 @@ def with_interval(sweep: Sweep, until_interval: str | None, max_seeds: int | Non
     return wanted
 
 
-def with_more(sweep: Sweep, measures: Iterable[str], over: Mapping[str, tuple[Any, ...]]) -> Sweep:
+def extend_sweep(
+    sweep: Sweep, measures: Iterable[str], over: Mapping[str, tuple[Any, ...]]
+) -> Sweep:
     """The sweep with more measures, and its grids over more values. Raises InputError."""
     replace = msgspec.structs.replace
     grids = tuple(replace(grid, over={**grid.over, **over}) for grid in sweep.grids)
@@ -274,7 +293,7 @@ def with_more(sweep: Sweep, measures: Iterable[str], over: Mapping[str, tuple[An
     return wanted
 
 
-def as_plain(sweep: Sweep) -> dict[str, Any]:
+def sweep_to_dict(sweep: Sweep) -> dict[str, Any]:
     """A sweep as plain data, for a manifest. A variant's `about` is left out where it is empty."""
     plain: dict[str, Any] = msgspec.to_builtins(sweep)
     for variant in plain["variants"]:
@@ -283,10 +302,10 @@ def as_plain(sweep: Sweep) -> dict[str, Any]:
     return plain
 
 
-def without_news(sweep: Sweep) -> dict[str, Any]:
+def backward_compatible_spec(sweep: Sweep) -> dict[str, Any]:
     """What a sweep asks, without what earlier versions did not know and nobody asked for: so that a
     directory named after its request is found again."""
-    plain = as_plain(sweep)
+    plain = sweep_to_dict(sweep)
     if not plain["measures"]:
         del plain["measures"]
     for variant in plain["variants"]:
@@ -298,7 +317,7 @@ def without_news(sweep: Sweep) -> dict[str, Any]:
     return plain
 
 
-def title_of(sweep: Sweep) -> str:
+def dashboard_title(sweep: Sweep) -> str:
     """What the sweep's actors are called in Ray's dashboard: the policies that they serve, or the
     sweep's name where those are many."""
     policies = sorted({variant.policy.rpartition(":")[2] for variant in sweep.variants})
@@ -317,7 +336,7 @@ def sweep_from_dict(raw: dict[str, Any], name: str) -> Sweep:
             part: [field.removesuffix("_us") for field in struct.__struct_fields__]
             for part, struct in (("", Sweep), ("grids", Grid), ("variants", Variant))
         }
-        raise complaint("sweep", plain, str(error), known) from None
+        raise translate_msgspec_error("sweep", plain, str(error), known) from None
     sweep.validate()
     return sweep
 
@@ -333,7 +352,7 @@ def sweep_of(manifest: dict[str, Any]) -> Sweep:
         raise InputError(f"manifest: {said}; it was written by {writer}") from None
 
 
-def plain_names(manifest: dict[str, Any], nodes: int) -> dict[str, str]:
+def variant_display_names(manifest: dict[str, Any], nodes: int) -> dict[str, str]:
     """What the labels of a results directory are called in clusters of so many nodes, for people;
     empty where it is no sweep's."""
     if manifest["kind"] != "sweep":
@@ -350,19 +369,21 @@ def _listed(value: Any) -> list[Any]:
 def _sweep_units(raw: dict[str, Any]) -> dict[str, Any]:
     out = dict(raw)
     if "base" in out:
-        out["base"] = with_units(out["base"])
+        out["base"] = convert_units(out["base"])
     for part in ("grids", "variants"):
         items = out.get(part, [])
         if not isinstance(items, list) or not all(isinstance(item, dict) for item in items):
-            raise wrong(part, items, f"tables [[{part}]]")
-        out[part] = [{**item, "base": with_units(item.get("base", {}))} for item in items]
+            raise invalid_value(part, items, f"tables [[{part}]]")
+        out[part] = [{**item, "base": convert_units(item.get("base", {}))} for item in items]
     for duration in (one for grid in out["grids"] for one in _listed(grid.get("durations"))):
         if not isinstance(duration, str):
-            raise wrong("durations", duration, 'a duration with its unit, as text: "200ms", "10s"')
+            raise invalid_value(
+                "durations", duration, 'a duration with its unit, as text: "200ms", "10s"'
+            )
     for name in ("at", "after"):
         if name in out:
             value = out.pop(name)
             out[name + "_us"] = duration_us(value, name)
             if isinstance(value, int):
-                note_bare(name, value)
+                warn_unitless_duration(name, value)
     return out

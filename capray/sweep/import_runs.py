@@ -40,26 +40,26 @@ from typing import Any
 import msgspec
 
 from capray.atomic_write import replace_file
-from capray.errors import InputError, duration_us, note_bare, show_us, wrong
+from capray.errors import InputError, duration_us, invalid_value, show_us, warn_unitless_duration
 from capray.measures.inputs.phases import Groups
 from capray.measures.inputs.register_view import as_registers, initial_of
 from capray.measures.measure import count_nodes, measure
 from capray.measures.service.availability_bound import Placement
 from capray.record.history import HistoryFile, read_file, read_history
-from capray.record.importers.timestamps import DAY_NS, is_of_a_day, nanoseconds
+from capray.record.importers.timestamps import DAY_NS, is_time_of_day, parse_times_ns
 from capray.record.record import FaultWindow, Operation, Record
 from capray.scenario.faults import Fault
 from capray.scenario.partition_shapes import SHAPES, resolve
-from capray.scenario.toml_format import read_toml, with_units
+from capray.scenario.toml_format import convert_units, read_toml
 from capray.sweep.results import Results, Row, new_manifest
-from capray.text_files import ending, read_text
+from capray.text_files import file_extension, read_text
 
 FOLDER = "histories"
 EPOCH_US = 1_000_000_000_000_000  # times later than this are of the day, not of a run: 2001
 FIELDS = ("history", "label", "nodes", "duration", "faults")
 
 
-class Run(msgspec.Struct, kw_only=True, forbid_unknown_fields=True):
+class RecordedRun(msgspec.Struct, kw_only=True, forbid_unknown_fields=True):
     """One recorded run as the manifest keeps it. `history` is the file's name in the directory's
     `histories/`; `seed` counts the runs of a point; `origin` is the microsecond of the history's
     clock from which the faults count."""
@@ -81,9 +81,11 @@ def import_runs(
     there. Returns (digest, number of runs). Raises InputError; then nothing is written."""
     found = [one for source in sources for one in _described(source)]
     if not found:
-        raise wrong("runs", " ".join(map(str, sources)), "a description with at least one run")
+        raise invalid_value(
+            "runs", " ".join(map(str, sources)), "a description with at least one run"
+        )
     files: dict[str, Path] = {}
-    runs: list[Run] = []
+    runs: list[RecordedRun] = []
     rows: list[Row] = []
     for file, run in found:
         seed = sum(
@@ -109,18 +111,18 @@ def import_runs(
         return results.finish(manifest, rows), len(rows)
 
 
-def _plain(run: Run) -> dict[str, Any]:
+def _plain(run: RecordedRun) -> dict[str, Any]:
     """A run for the manifest; an origin only where there is one."""
     plain: dict[str, Any] = msgspec.to_builtins(run)
     return plain if run.origin else {name: plain[name] for name in plain if name != "origin"}
 
 
-def runs_of(manifest: dict[str, Any]) -> list[Run]:
+def runs_of(manifest: dict[str, Any]) -> list[RecordedRun]:
     """The runs of a manifest."""
-    return msgspec.convert(manifest["spec"]["runs"], list[Run])
+    return msgspec.convert(manifest["spec"]["runs"], list[RecordedRun])
 
 
-def measured_again(manifest: dict[str, Any], directory: Path) -> list[Row]:
+def remeasure_runs(manifest: dict[str, Any], directory: Path) -> list[Row]:
     """The rows of a directory, measured again from its histories, in the order of their keys.
     Raises InputError."""
     rows = [
@@ -129,7 +131,7 @@ def measured_again(manifest: dict[str, Any], directory: Path) -> list[Row]:
     return sorted(rows, key=lambda row: str(row["key"]))
 
 
-def shown_runs(manifest: dict[str, Any], directory: Path) -> Iterator[tuple[str, Record]]:
+def first_run_per_label(manifest: dict[str, Any], directory: Path) -> Iterator[tuple[str, Record]]:
     """The first run of each label, with a title, for the report's timelines."""
     seen: set[str] = set()
     for run in runs_of(manifest):
@@ -141,7 +143,7 @@ def shown_runs(manifest: dict[str, Any], directory: Path) -> Iterator[tuple[str,
             )
 
 
-def record_of(run: Run, file: Path) -> Record:
+def record_of(run: RecordedRun, file: Path) -> Record:
     """A recorded run as a record: versions and counters are not known.  Raises InputError."""
     history = as_registers(_since(read_history(file), run.origin))
     return _record(run.label, run.nodes, history, run.faults, run.placement, run.seed)
@@ -183,7 +185,7 @@ def _since(history: list[Operation], origin: int) -> list[Operation]:
     return history
 
 
-def _row(run: Run, record: Record) -> Row:
+def _row(run: RecordedRun, record: Record) -> Row:
     cut = next((fault for fault in run.faults if fault.kind == "partition"), None)
     length = 0 if cut is None else (record.end if cut.until is None else cut.until) - cut.at
     return {
@@ -201,12 +203,12 @@ def _row(run: Run, record: Record) -> Row:
 
 
 # ---- descriptions --------------------------------------------------------------------------------
-def _described(source: Path) -> Iterator[tuple[Path, Run]]:
+def _described(source: Path) -> Iterator[tuple[Path, RecordedRun]]:
     if source.is_dir() or source.name == "index.json":
         folder = source if source.is_dir() else source.parent
         for name, one in real_server_index(folder).items():
             record = real_server_record(name, folder)
-            run = Run(
+            run = RecordedRun(
                 label=f"{one['system']} {one['variant']}",
                 nodes=record.nodes,
                 duration=show_us(_us(one["D"])),
@@ -215,14 +217,14 @@ def _described(source: Path) -> Iterator[tuple[Path, Run]]:
             )
             yield folder / f"{name}.jsonl.gz", run
         return
-    if ending(source) != ".toml":
+    if file_extension(source) != ".toml":
         accepts = 'a TOML file of [[runs]], or a folder with an index.json (docs/results.md, "In and out")'
-        raise wrong("runs", str(source), accepts)
+        raise invalid_value("runs", str(source), accepts)
     raw = read_toml(source)
     tables = raw.get("runs")
     listed = isinstance(tables, list) and all(isinstance(one, dict) for one in tables)
     if set(raw) != {"runs"} or not listed:
-        raise wrong(str(source), sorted(raw), "tables [[runs]] and nothing else")
+        raise invalid_value(str(source), sorted(raw), "tables [[runs]] and nothing else")
     for number, table in enumerate(tables or (), 1):
         try:
             found = _from_table(table, source)
@@ -231,16 +233,16 @@ def _described(source: Path) -> Iterator[tuple[Path, Run]]:
         yield found
 
 
-def _from_table(table: dict[str, Any], source: Path) -> tuple[Path, Run]:
+def _from_table(table: dict[str, Any], source: Path) -> tuple[Path, RecordedRun]:
     for name in table:
         if name not in FIELDS:
-            raise wrong("field", name, "one of " + ", ".join(FIELDS))
+            raise invalid_value("field", name, "one of " + ", ".join(FIELDS))
     file, label = table.get("history"), table.get("label")
     if not isinstance(file, str) or not isinstance(label, str) or not label:
         raise InputError("history and label: it takes the name of a file and the name of a line")
     described = table.get("faults", [])
     if not isinstance(described, list):
-        raise wrong("faults", described, "tables [[runs.faults]]")
+        raise invalid_value("faults", described, "tables [[runs.faults]]")
     path = source.parent / file
     found = read_file(path)
     history = found.operations
@@ -249,11 +251,13 @@ def _from_table(table: dict[str, Any], source: Path) -> tuple[Path, Run]:
     if nodes == 0 and "nodes" not in table:
         raise InputError("nodes: is missing, and neither history nor faults name a node")
     if not isinstance(nodes, int) or isinstance(nodes, bool) or nodes < 1:
-        raise wrong("nodes", nodes, "a whole number of 1 or more")
+        raise invalid_value("nodes", nodes, "a whole number of 1 or more")
     faults = [_window(_by_the_clock(raw, history), nodes) for raw in described]
     named = [op.node for op in history if op.node is not None and not 0 <= op.node < nodes]
     if named:
-        raise wrong("nodes", nodes, f"more nodes than that: the history names node {named[0]}")
+        raise invalid_value(
+            "nodes", nodes, f"more nodes than that: the history names node {named[0]}"
+        )
     _meet(history, faults)
     origin = _origin(history)
     for fault in faults:
@@ -264,9 +268,9 @@ def _from_table(table: dict[str, Any], source: Path) -> tuple[Path, Run]:
     duration = table.get("duration", show_us(length) if length else "0s")
     meant = duration_us(duration, "duration")
     if isinstance(duration, int):
-        note_bare("duration", duration)
+        warn_unitless_duration("duration", duration)
         duration = show_us(meant)
-    run = Run(label=label, nodes=nodes, duration=duration, faults=faults, origin=origin)
+    run = RecordedRun(label=label, nodes=nodes, duration=duration, faults=faults, origin=origin)
     return path, run
 
 
@@ -282,7 +286,7 @@ def _refuse_wide(path: Path, file: HistoryFile) -> None:
                     msgspec.msgpack.encode(getattr(op, name))
                 except OverflowError:
                     accepts = "whole numbers of at most 64 bits; write larger ones as text"
-                    problem = wrong(name, getattr(op, name), accepts)
+                    problem = invalid_value(name, getattr(op, name), accepts)
                     raise InputError(f"{path}:{file.line(i)}: {problem}") from None
 
 
@@ -331,10 +335,12 @@ def _by_the_clock(raw: Any, history: Sequence[Operation]) -> Any:
     if not isinstance(at, str) or ":" not in at:
         return raw
     try:
-        at_ns = nanoseconds([at], "at", "us")[0] or 0
+        at_ns = parse_times_ns([at], "at", "us")[0] or 0
     except ValueError:
-        raise wrong("faults: at", at, "10s, 23:59:59.125 or 2026-01-31T23:59:59.125Z") from None
-    if is_of_a_day(at):
+        raise invalid_value(
+            "faults: at", at, "10s, 23:59:59.125 or 2026-01-31T23:59:59.125Z"
+        ) from None
+    if is_time_of_day(at):
         begins_ns = 1000 * min((op.invoke for op in history), default=0)
         at_ns += (begins_ns - at_ns + DAY_NS // 2) // DAY_NS * DAY_NS
     return {"at_us": at_ns // 1000} | {name: raw[name] for name in raw if name != "at"}
@@ -342,7 +348,7 @@ def _by_the_clock(raw: Any, history: Sequence[Operation]) -> Any:
 
 def _window(raw: Any, nodes: int) -> FaultWindow:
     try:
-        fault = msgspec.convert(with_units(raw), Fault).numbered(nodes, ())
+        fault = msgspec.convert(convert_units(raw), Fault).numbered(nodes, ())
     except (msgspec.ValidationError, InputError) as error:
         raise InputError(f"faults: {error}") from None
     if problems := fault.problems(nodes):
@@ -352,7 +358,7 @@ def _window(raw: Any, nodes: int) -> FaultWindow:
         return FaultWindow(kind=fault.kind, at=fault.at_us, until=until, nodes=fault.numbers)
     if fault.shape in SHAPES:
         accepts = "the cut's groups written out, as they were: 0,1|2,3,4; or its links: 0-3, 1>2"
-        raise wrong("shape", fault.shape, accepts)
+        raise invalid_value("shape", fault.shape, accepts)
     cut = resolve(fault.shape, nodes, 0, fault.numbers)
     return _cut(fault.at_us, until, fault.shape, cut.groups, cut.blocked)
 
@@ -363,7 +369,7 @@ def _cut(at: int, until: int | None, shape: str, groups: Groups, blocked: Any = 
     return window
 
 
-def foreign_record(
+def record_from_history(
     name: str,
     history: Sequence[Operation],
     nodes: int,
@@ -400,10 +406,10 @@ def real_server_record(name: str, folder: str | Path) -> Record:
     InputError for a name that is not there."""
     index = real_server_index(folder)
     if name not in index:
-        raise wrong("run", name, "one of " + ", ".join(index))
+        raise invalid_value("run", name, "one of " + ", ".join(index))
     run = index[name]
     sides = [sorted(map(_node, run[side])) for side in ("minority", "majority")]
-    return foreign_record(
+    return record_from_history(
         run["system"],
         read_history(Path(folder) / f"{name}.jsonl.gz"),
         run["nodes"],

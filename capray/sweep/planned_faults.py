@@ -13,7 +13,7 @@ from capray.scenario.workload import LEADER
 from capray.sweep.grid import Point, Sweep, raw_scenario
 
 
-def faults_asked(sweep: Sweep, point: Point) -> list[FaultWindow]:
+def planned_fault_windows(sweep: Sweep, point: Point) -> list[FaultWindow]:
     """Those of its `base`. Among their nodes LEADER is whoever leads then."""
     raw = raw_scenario(sweep, point, 0)
     if not raw.get("faults"):

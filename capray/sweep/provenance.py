@@ -22,11 +22,11 @@ from pathlib import Path
 from typing import Any
 
 from capray.errors import NOTED
-from capray.measures.measure import as_known_to
+from capray.measures.measure import downgrade_row
 from capray.replica.user_modules import MAIN
-from capray.scenario.faults import own_kind
+from capray.scenario.faults import load_user_fault_kind
 from capray.scenario.scenario import Scenario
-from capray.sweep.user_measures import function_named
+from capray.sweep.user_measures import load_user_measure
 from capray.sweep.user_sources import MAIN_FILE, sources_from, sources_of_main
 
 # the folders whose code decides what a row holds
@@ -45,14 +45,14 @@ PLAIN = (tokenize.COMMENT, tokenize.NL, tokenize.ENCODING, tokenize.ENDMARKER)
 Row = Mapping[str, Any]
 
 
-def made_of(policies: Iterable[str], spec: Any = None) -> dict[str, Any]:
+def build_provenance(policies: Iterable[str], spec: Any = None) -> dict[str, Any]:
     """What a manifest says of it: `capray`, the digest of its code; `sources`, the text of each file
     of policies, and of faults, measures and a study in `spec`, that are not capray's, by its name on
     Python's path; and how the request was read, where it may have been meant otherwise."""
     asked = spec if isinstance(spec, Mapping) else {}
     owners: list[Any] = [Scenario(policy=name).policy_class for name in sorted(set(policies))]
-    owners += map(function_named, asked.get("measures", ()))
-    owners += map(own_kind, sorted(_own_faults(spec)))
+    owners += map(load_user_measure, asked.get("measures", ()))
+    owners += map(load_user_fault_kind, sorted(_own_faults(spec)))
     sources = sources_of_main([one.__qualname__ for one in owners if one.__module__ == MAIN])
     study = str(asked.get("study", ""))
     modules = (
@@ -116,7 +116,7 @@ def changed_sources(there: Mapping[str, str], now: Mapping[str, str]) -> list[st
     return sorted(name for name in names if there.get(name) != now.get(name))
 
 
-def one_of_each(rows: Iterable[Row]) -> list[Row]:
+def cheapest_trial_per_policy(rows: Iterable[Row]) -> list[Row]:
     """The trial of each policy that costs least, one with a cut where there is any."""
     chosen: dict[str, Row] = {}
     for row in rows:
@@ -134,7 +134,7 @@ def _cost(row: Row) -> tuple[int, bool, int, str]:
 def first_change(there: Row, now: Row) -> str:
     """The first value of a trial that is another now, in words; empty where none is. Columns that
     only one of the two has are no change: capray measures more than it did."""
-    now = as_known_to(there.keys(), now)
+    now = downgrade_row(there.keys(), now)
     digests_last = sorted(
         there.keys() & now.keys(), key=lambda name: (name in ("record", "scenario"), name)
     )

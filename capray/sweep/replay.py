@@ -16,10 +16,18 @@ from typing import Any
 import msgspec
 import tomli_w
 
-from capray.errors import InputError, wrong
+from capray.errors import InputError, invalid_value
 from capray.record.record import Record
 from capray.scenario.scenario import Scenario
-from capray.sweep.grid import Point, Sweep, cut_us, points, raw_scenario, scenario_of, sweep_of
+from capray.sweep.grid import (
+    Point,
+    Sweep,
+    partition_duration_us,
+    points,
+    raw_scenario,
+    scenario_of,
+    sweep_of,
+)
 
 Row = Mapping[str, Any]
 
@@ -30,7 +38,11 @@ def scenario_toml(manifest: Mapping[str, Any], row: Row) -> str | None:
     if manifest.get("kind") != "sweep" or not isinstance(manifest.get("spec"), dict):
         return None
     sweep, point = _planned(manifest, row)
-    return None if point is None else toml(raw_scenario(sweep, point, cut_us(point, row["seed"])))
+    return (
+        None
+        if point is None
+        else format_toml(raw_scenario(sweep, point, partition_duration_us(point, row["seed"])))
+    )
 
 
 def _planned(manifest: Mapping[str, Any], row: Row) -> tuple[Sweep, Point | None]:
@@ -58,7 +70,7 @@ def replay_command(manifest: Mapping[str, Any], row: Row) -> str:
     return f"capray run /dev/stdin --seed {row['seed']} <<'EOF'\n{text}EOF"
 
 
-def toml(raw: Mapping[str, Any]) -> str:
+def format_toml(raw: Mapping[str, Any]) -> str:
     """Plain data as a TOML document; nulls and empty tables are left out."""
     return tomli_w.dumps({name: _known(one) for name, one in raw.items() if one not in (None, {})})
 
@@ -80,10 +92,10 @@ def scenario_of_row(manifest: dict[str, Any], row: Row) -> Scenario:
                 f"manifest: its spec is no scenario that this version of capray reads ({error})"
             ) from None
     if manifest["kind"] != "sweep":
-        raise wrong("kind", manifest["kind"], "a directory of `capray run` or of a sweep")
+        raise invalid_value("kind", manifest["kind"], "a directory of `capray run` or of a sweep")
     sweep, point = _planned(manifest, row)
     if point is None:
-        raise wrong("key", row["key"], "a trial of this sweep")
+        raise invalid_value("key", row["key"], "a trial of this sweep")
     return scenario_of(sweep, point, row["seed"])
 
 

@@ -38,12 +38,17 @@ import msgspec
 
 from capray._compat.manifests import as_of_today, deciding
 from capray.atomic_write import replace_file
-from capray.errors import UNWRITABLE, InputError, wrong
-from capray.measures.measure import as_known_to, as_named_today, current_name
-from capray.scenario.links import inlined
+from capray.errors import UNWRITABLE, InputError, invalid_value
+from capray.measures.measure import current_name, downgrade_row, upgrade_column_names
+from capray.scenario.links import inline_sample_files
 from capray.sweep.export_tables import TABLES, schema_of, write_tables
 from capray.sweep.extend_seeds import with_more_seeds
-from capray.sweep.provenance import changed_sources, code_digest, first_change, one_of_each
+from capray.sweep.provenance import (
+    changed_sources,
+    cheapest_trial_per_policy,
+    code_digest,
+    first_change,
+)
 from capray.sweep.user_measures import GRID
 from capray.sweep.user_sources import MAIN_FILE
 
@@ -90,7 +95,7 @@ _row_in = msgspec.json.Decoder().decode
 Again = Callable[[Row], Row]  # runs the trial of a row once more
 
 
-class Rows(Sequence[Row]):
+class LazyRows(Sequence[Row]):
     """The rows of a results directory in the fixed order of their keys, each read from the file
     when it is asked for."""
 
@@ -123,7 +128,9 @@ class Rows(Sequence[Row]):
         for name in measures:
             if now[name] not in schema:
                 near = get_close_matches(name, schema, 5, 0.5) or list(USUAL)
-                raise wrong("measure", name, "a column of the table, such as " + ", ".join(near))
+                raise invalid_value(
+                    "measure", name, "a column of the table, such as " + ", ".join(near)
+                )
         usual = [name for name in USUAL if name in schema]
         grid = [name for name in schema if name.startswith(GRID)]
         names = [*PLACE, *grid, *(measures or dict.fromkeys([*usual, *schema]))]
@@ -148,12 +155,12 @@ def _read_at(path: Path, offsets: list[int]) -> Iterator[Row]:
     with path.open("rb") as file:
         for offset in offsets:
             file.seek(offset)
-            row = parsed(file.readline())
+            row = parse_json_line(file.readline())
             shape = tuple(row)
-            yield as_named_today(dict(zip(names.setdefault(shape, shape), row.values())))
+            yield upgrade_column_names(dict(zip(names.setdefault(shape, shape), row.values())))
 
 
-def parsed(line: bytes) -> Any:
+def parse_json_line(line: bytes) -> Any:
     """A line as `json` reads it, mostly in a fraction of the time."""
     try:
         return _row_in(line)
@@ -184,32 +191,34 @@ class Results:
             found = json.loads(self.manifest_path.read_text(encoding="utf-8"))
         except (OSError, UnicodeDecodeError, json.JSONDecodeError) as error:
             accepts = f"a results directory with a readable manifest.json ({_short(error)})"
-            raise wrong("directory", str(self.path), accepts) from None
+            raise invalid_value("directory", str(self.path), accepts) from None
         whole = isinstance(found, dict) and isinstance(found.get("spec"), dict) and "kind" in found
         if not whole:
-            raise wrong("directory", str(self.path), "a results directory written by capray")
+            raise invalid_value(
+                "directory", str(self.path), "a results directory written by capray"
+            )
         if found.get("format") != FORMAT:
             accepts = (
                 f"format {FORMAT}, which this version of capray writes, in {self.manifest_path}"
             )
-            raise wrong("format", found.get("format"), accepts)
+            raise invalid_value("format", found.get("format"), accepts)
         return as_of_today(found, self._labels())
 
     def _labels(self) -> Iterator[str]:
         """The labels of the first trials that are there."""
         with suppress(OSError, ValueError), self.trials_path.open("rb") as file:
             for line in islice(file, FIRST):
-                yield str(parsed(line).get("label"))
+                yield str(parse_json_line(line).get("label"))
 
     def rows(self) -> list[Row]:
         """Every finished trial's row, in the order of finishing. A last line cut short is left out;
         any other bad line is an InputError."""
         return list(_read_at(self.trials_path, sorted(self.index().values())))
 
-    def ordered(self) -> Rows:
+    def ordered(self) -> LazyRows:
         """Every finished trial's row, in the order of keys, read when asked for. Raises InputError
         as `rows`."""
-        return Rows(self.trials_path, self.index())
+        return LazyRows(self.trials_path, self.index())
 
     def frame(self, *measures: str) -> polars.DataFrame:
         """Every finished trial as a row of a polars data frame.
@@ -221,7 +230,7 @@ class Results:
         cuts first. Raises InputError for a name that no row has, and where there are no results.
         """
         if not self.path.is_dir():
-            raise wrong("directory", str(self.path), "a results directory")
+            raise invalid_value("directory", str(self.path), "a results directory")
         return self.ordered().frame(*measures)
 
     def index(self) -> dict[str, int]:
@@ -239,7 +248,7 @@ class Results:
                     offset += len(line)
         except OSError as error:
             accepts = f"a readable JSON Lines file ({_short(error)})"
-            raise wrong("file", str(self.trials_path), accepts) from None
+            raise invalid_value("file", str(self.trials_path), accepts) from None
         return found
 
     def _key(self, line: bytes, number: int) -> str:
@@ -262,7 +271,7 @@ class Results:
     # ---- writing ---------------------------------------------------------------------------------
     def _refused(self, accepts: str, why: str = "") -> InputError:
         """The complaint that this directory cannot be written to."""
-        return wrong("out", str(self.path), f"{accepts}: {why}" if why else accepts)
+        return invalid_value("out", str(self.path), f"{accepts}: {why}" if why else accepts)
 
     @contextmanager
     def writing(
@@ -344,7 +353,7 @@ class Results:
         there = self.manifest()
         wanted = json.loads(json.dumps(manifest))
         # a manifest of old names the tables that ours holds
-        spec = json.loads(json.dumps(inlined(there["spec"])))
+        spec = json.loads(json.dumps(inline_sample_files(there["spec"])))
         for name in ("kind", "name"):
             if there.get(name) != wanted.get(name):
                 raise self._refused(
@@ -379,7 +388,7 @@ class Results:
                 return
             said = f"version there is {there.get('version')!r}, not {manifest.get('version')!r}"
             raise self._refused(ANEW, said)
-        for row in one_of_each(Rows(self.trials_path, index)):
+        for row in cheapest_trial_per_policy(LazyRows(self.trials_path, index)):
             self.refuse_changed(row, again(dict(row)))
 
     def refuse_changed(self, there: Mapping[str, Any], now: Row) -> None:
@@ -460,7 +469,7 @@ class Results:
     def finish(self, manifest: dict[str, Any], rows: Iterable[Row] | None = None) -> str:
         """Write the table and the digest, of the rows in the file unless others are given. Returns
         the digest."""
-        ordered: Sequence[Row] = self.ordered() if rows is None else in_order(list(rows))
+        ordered: Sequence[Row] = self.ordered() if rows is None else sort_rows_by_key(list(rows))
         if self.file is not None:
             os.fsync(self.file)
         write_tables(ordered, self.path)
@@ -495,7 +504,7 @@ def _digests(manifest: dict[str, Any]) -> dict[str, str]:
 def _is_whole(line: bytes) -> bool:
     """Whether a last line without its end is a whole row: an editor may have saved it so."""
     try:
-        return isinstance(parsed(line), dict)
+        return isinstance(parse_json_line(line), dict)
     except ValueError:
         return False
 
@@ -519,16 +528,18 @@ def _append(file: int, row: Row) -> int:
     return offset
 
 
-def placed(rows: Rows, directory: Path) -> Rows:
+def require_coordinates(rows: LazyRows, directory: Path) -> LazyRows:
     """The rows, each known to say where it stands.  Raises InputError for one that does not."""
     for row in rows:
         if missing := [name for name in ("label", "nodes", "duration", "seed") if name not in row]:
             said = f"its trial {row['key']!r} has no {missing[0]}"
-            raise wrong("directory", str(directory), f"results as capray writes them; {said}")
+            raise invalid_value(
+                "directory", str(directory), f"results as capray writes them; {said}"
+            )
     return rows
 
 
-def in_order(rows: Iterable[Row]) -> list[Row]:
+def sort_rows_by_key(rows: Iterable[Row]) -> list[Row]:
     """Rows in the fixed order of their keys."""
     return sorted(rows, key=lambda row: str(row["key"]))
 
@@ -537,8 +548,8 @@ def digest(rows: Sequence[Row]) -> str:
     """BLAKE2b-128, in hex, of rows in their fixed order (floats by their shortest decimal form);
     `wall_` columns and measures that came later are left out."""
     state = hashlib.blake2b(digest_size=16)
-    for row in rows if isinstance(rows, Rows) else in_order(rows):
-        known = {k: v for k, v in as_known_to((), row).items() if not k.startswith("wall_")}
+    for row in rows if isinstance(rows, LazyRows) else sort_rows_by_key(rows):
+        known = {k: v for k, v in downgrade_row((), row).items() if not k.startswith("wall_")}
         state.update(json.dumps(known, sort_keys=True).encode() + b"\n")
     return state.hexdigest()
 

@@ -17,9 +17,9 @@ from typing import Any
 
 import msgspec
 
-from capray.engines.engine import Engine, Where, placed
+from capray.engines.engine import Engine, EngineConfig, make_engine_config
 from capray.engines.trial_jobs import Job, run_local
-from capray.errors import Failed, Failure
+from capray.errors import TrialFailure, TrialsFailed
 from capray.measures.measure import current_name, measure
 from capray.record.record import Record
 from capray.scenario.faults import FIELD_DURATIONS
@@ -27,32 +27,38 @@ from capray.scenario.scenario import Scenario
 from capray.sweep.grid import (
     Point,
     Sweep,
-    as_plain,
     coordinates,
+    dashboard_title,
+    inline_sweep_sample_files,
     key_of,
     points,
     scenario_of,
     study_named,
-    title_of,
-    with_files_read,
+    sweep_to_dict,
 )
-from capray.sweep.provenance import made_of
+from capray.sweep.provenance import build_provenance
 from capray.sweep.replay import replay_command
-from capray.sweep.results import Results, Row, Rows, new_manifest
-from capray.sweep.user_measures import Function, Measured, functions_named, names_of, with_own
+from capray.sweep.results import LazyRows, Results, Row, new_manifest
+from capray.sweep.user_measures import (
+    Function,
+    RowBuilder,
+    add_user_measures,
+    load_user_measures,
+    register_user_measures,
+)
 
 TRACED_US = (300_000, 900_000)  # of a trial that is shown: before and after its first fault begins
 
 
-def measures_of(sweep: Sweep) -> Callable[[Scenario, Record], Row]:
-    """What makes a trial's row: a study's own function, else `measured`; and measures of the user's
+def make_row_builder(sweep: Sweep) -> Callable[[Scenario, Record], Row]:
+    """What makes a trial's row: a study's own function, else `build_default_row`; and measures of the user's
     own."""
     if not sweep.study:
-        return with_own(measured, sweep.measures)
-    return Measured(study_named(sweep.study).row_of, functions_named(sweep.measures))
+        return add_user_measures(build_default_row, sweep.measures)
+    return RowBuilder(study_named(sweep.study).row_of, load_user_measures(sweep.measures))
 
 
-def measured(scenario: Scenario, record: Record) -> Row:
+def build_default_row(scenario: Scenario, record: Record) -> Row:
     """The measures of a trial, and what ring and cut allow where the policy says how many replicas
     it needs."""
     needs = scenario.policy_class.needs(scenario.nodes, scenario.policy_settings)
@@ -74,7 +80,7 @@ def run_one(sweep: Sweep, point: Point, seed: int) -> tuple[Row, Record]:
     scenario = scenario_of(sweep, point, seed)
     record = simulate(msgspec.structs.replace(scenario, trace_us=traced_window(scenario)), seed)
     place = coordinates(sweep, point, scenario, seed)
-    return {**place, **measures_of(sweep)(scenario, record)}, record
+    return {**place, **make_row_builder(sweep)(scenario, record)}, record
 
 
 # (trials done, trials in all, messages so far, newest row, trials failed)
@@ -85,17 +91,17 @@ def manifest_of(sweep: Sweep, engine: str, command: str) -> dict[str, Any]:
     """What a results directory says about the sweep in it."""
     spec = {
         name: value
-        for name, value in as_plain(sweep).items()
+        for name, value in sweep_to_dict(sweep).items()
         if name not in ("until", "study", "measures") or value
     }
-    made = made_of((variant.policy for variant in sweep.variants), spec)
+    made = build_provenance((variant.policy for variant in sweep.variants), spec)
     return new_manifest("sweep", sweep.name, engine, command, spec, **made)
 
 
 def run_sweep(
     sweep: Sweep,
     directory: str | Path,
-    where: Where | str = Where(),
+    where: EngineConfig | str = EngineConfig(),
     address: str | None = None,
     in_flight: int | None = None,
     progress: Progress | None = None,
@@ -108,14 +114,14 @@ def run_sweep(
     measures: Iterable[Function | str] = (),
     *,
     engine: str | None = None,
-) -> tuple[str, Rows]:
+) -> tuple[str, LazyRows]:
     """Run what is not yet there, append each finished trial at once, and write the table.
 
     `engine`: "local", "tasks", "actors" or "mixed", with `address` and the others as options of
-    `capray sweep` have them; or all of it as a `Where`. `fresh`: run all anew.
+    `capray sweep` have them; or all of it as a `EngineConfig`. `fresh`: run all anew.
     `measures`: functions of a record that give named numbers, which become columns. `ended` is called
     when all trials are there, before the table is written.
-    Returns (digest, rows). Raises InputError, and Failed where trials failed by themselves.
+    Returns (digest, rows). Raises InputError, and TrialsFailed where trials failed by themselves.
 
     >>> variants = (Variant(label="register", policy="abd"),)
     >>> grids = (Grid(nodes=(3,), durations=("0s", "1s")),)
@@ -124,20 +130,22 @@ def run_sweep(
     >>> [(row["duration"], row["linearizable"]) for row in rows]
     [('0s', 'valid'), ('1s', 'valid')]
     """
-    sweep = msgspec.structs.replace(sweep, measures=(*sweep.measures, *names_of(measures)))
+    sweep = msgspec.structs.replace(
+        sweep, measures=(*sweep.measures, *register_user_measures(measures))
+    )
     sweep.validate()
-    sweep = with_files_read(sweep)
+    sweep = inline_sweep_sample_files(sweep)
     parts = {"address": address, "in_flight": in_flight, "nodes_per_actor": nodes_per_actor}
     parts |= {"fleets": fleets, "placement": placement, "engine": engine}
-    where = placed(where, **parts)
+    where = make_engine_config(where, **parts)
     where.validate()
     planned = points(sweep)
     stage = Stage(sweep, planned, sweep.first_seed, sweep.seeds)
     results = Results(directory)
     manifest = manifest_of(sweep, where.engine, command)
     with ExitStack() as until_ended:
-        opened = until_ended.enter_context(Engine(where, title_of(sweep)))
-        with results.opened(manifest, partial(once_more, sweep), fresh) as index:
+        opened = until_ended.enter_context(Engine(where, dashboard_title(sweep)))
+        with results.opened(manifest, partial(rerun_row, sweep), fresh) as index:
             run_ = _Run(results, manifest, sweep, index, progress)
             run_.stages(stage, opened)
             if run_.failed:
@@ -145,20 +153,20 @@ def run_sweep(
                     f"{run_.failed} of {run_.total} trials failed, the first with {run_.reason!r}"
                 )
                 listed = f"see {results.failures_path}, with a command for each"
-                raise Failed(f"{said} ({listed}); the other {len(index)} are kept")
+                raise TrialsFailed(f"{said} ({listed}); the other {len(index)} are kept")
             until_ended.close()
             ended()
             digest = "" if run_.added else results.digest_as_it_is(manifest, len(index))
-            return digest or results.finish(manifest), Rows(results.trials_path, index)
+            return digest or results.finish(manifest), LazyRows(results.trials_path, index)
 
 
-def once_more(sweep: Sweep, row: Row) -> Row:
+def rerun_row(sweep: Sweep, row: Row) -> Row:
     """What the trial of a row gives now."""
     point = next(one for one in points(sweep) if key_of(one, row["seed"]) == row["key"])
     scenario = scenario_of(sweep, point, row["seed"])
-    [(_, outcome, _)] = run_local([(0, scenario, row["seed"])], measures_of(sweep))
+    [(_, outcome, _)] = run_local([(0, scenario, row["seed"])], make_row_builder(sweep))
     place = coordinates(sweep, point, scenario, row["seed"])
-    if isinstance(outcome, Failure):
+    if isinstance(outcome, TrialFailure):
         return {**place, "record": f"a failure, {outcome.reason}"}
     return {**place, **outcome}
 
@@ -203,7 +211,7 @@ class _Run:
         self.added = False  # whether there was any trial to run
         self.reason = ""  # the last line of what the first failed trial ended with
         self.values: dict[str, Any] = {}  # key -> the measure that decides how many seeds there are
-        for row in Rows(results.trials_path, index) if sweep.until else ():
+        for row in LazyRows(results.trials_path, index) if sweep.until else ():
             self.note(row)
 
     def stages(self, stage: Stage, engine: Engine) -> None:
@@ -233,11 +241,11 @@ class _Run:
         if not self.failed:
             self.results.forget_failures()
             self.results.renew_manifest(self.manifest)
-        for number, outcome, rounds in engine.run(jobs, measures_of(self.sweep)):
+        for number, outcome, rounds in engine.run(jobs, make_row_builder(self.sweep)):
             began, (_, scenario, seed) = time.perf_counter(), stage.jobs[number]
             places = [coordinates(self.sweep, one, scenario, seed) for one in stage.places[number]]
             newest: Row = {}
-            if isinstance(outcome, Failure):
+            if isinstance(outcome, TrialFailure):
                 self.fail(places, outcome)
             else:
                 for place in places:
@@ -248,7 +256,7 @@ class _Run:
             self.messages += newest.get("messages", 0)
             self.progress(len(self.index), self.total, self.messages, newest, self.failed)
 
-    def fail(self, places: list[Row], failure: Failure) -> None:
+    def fail(self, places: list[Row], failure: TrialFailure) -> None:
         """Note a trial that failed by itself."""
         for place in places:
             replay = replay_command(self.manifest, place)

@@ -70,14 +70,14 @@ class Difference(NamedTuple):
     paired: bool
 
 
-def tidy(value: float) -> float:
+def round_significant(value: float) -> float:
     """Rounded to nine significant digits, so that the last bits of a machine's mathematics do not
     show."""
     return float(f"{value:.{DIGITS - 1}e}")
 
 
 @lru_cache(maxsize=1024)
-def t_point(freedom: float) -> float:
+def t_critical_value(freedom: float) -> float:
     """Student's t: the point that is exceeded with probability 2.5 %.
 
     The share outside of -t and t is I_x(f / 2, 1 / 2) with x = f / (f + t^2), the regularized
@@ -130,20 +130,22 @@ def mean_interval(values: Sequence[float]) -> Interval:
     none."""
     mean = mean_of(values)
     if len(values) < 2:
-        return Interval(tidy(mean), None, None)
+        return Interval(round_significant(mean), None, None)
     if min(values) == max(values):
-        return Interval(tidy(mean), tidy(mean), tidy(mean))
+        return Interval(round_significant(mean), round_significant(mean), round_significant(mean))
     low, high = (
         _bca(np.array(values, np.float64))
         if BOOTSTRAP_FROM <= len(values) <= BOOTSTRAP_TO
         else _t(values, mean)
     )
-    return Interval(tidy(mean), tidy(low), tidy(high))
+    return Interval(round_significant(mean), round_significant(low), round_significant(high))
 
 
 def _t(values: Sequence[float], mean: float) -> tuple[float, float]:
     n = len(values)
-    half = t_point(n - 1) * math.sqrt(math.fsum((x - mean) ** 2 for x in values) / (n - 1) / n)
+    half = t_critical_value(n - 1) * math.sqrt(
+        math.fsum((x - mean) ** 2 for x in values) / (n - 1) / n
+    )
     return mean - half, mean + half
 
 
@@ -187,7 +189,7 @@ def wilson_interval(good: int, trials: int, z: float = Z) -> tuple[float, float]
     share, square = good / trials, z * z / trials
     centre = (share + square / 2) / (1 + square)
     half = z / (1 + square) * math.sqrt(share * (1 - share) / trials + square / trials / 4)
-    return tidy(max(0.0, centre - half)) if good else 0.0, tidy(
+    return round_significant(max(0.0, centre - half)) if good else 0.0, round_significant(
         min(1.0, centre + half)
     ) if good < trials else 1.0
 
@@ -209,7 +211,7 @@ def summarize(values: Sequence[Any]) -> Summary:
     if all(isinstance(value, bool) for value in known):
         good = sum(known)
         low, high = wilson_interval(good, len(known)) if len(known) > 1 else (None, None)
-        return Summary(tidy(good / len(known)), low, high, len(known), nulls)
+        return Summary(round_significant(good / len(known)), low, high, len(known), nulls)
     return Summary(*mean_interval([float(value) for value in known]), len(known), nulls)
 
 
@@ -255,13 +257,15 @@ def independent_difference(a: Sequence[Any], b: Sequence[Any]) -> Difference:
         return _difference(None, 0, False)
     mean = mean_of(both[1]) - mean_of(both[0])
     if trials < 2:
-        return _difference(Interval(tidy(mean), None, None), trials, False)
+        return _difference(Interval(round_significant(mean), None, None), trials, False)
     parts = [math.fsum((x - mean_of(xs)) ** 2 for x in xs) / (len(xs) - 1) / len(xs) for xs in both]
     total, half = math.fsum(parts), 0.0
     if total:
         weights = (part**2 / (len(xs) - 1) for part, xs in zip(parts, both))
-        half = t_point(total**2 / math.fsum(weights)) * math.sqrt(total)
-    return _difference(Interval(*map(tidy, (mean, mean - half, mean + half))), trials, False)
+        half = t_critical_value(total**2 / math.fsum(weights)) * math.sqrt(total)
+    return _difference(
+        Interval(*map(round_significant, (mean, mean - half, mean + half))), trials, False
+    )
 
 
 def difference(a: Mapping[int, Any], b: Mapping[int, Any]) -> Difference:

@@ -16,11 +16,11 @@ from typing import Any
 
 import numpy as np
 
-from capray.engines.pickle_by_value import carried
-from capray.errors import InputError, wrong
+from capray.engines.pickle_by_value import make_portable
+from capray.errors import InputError, invalid_value
 from capray.measures.measure import definition_of
 from capray.record.record import Record
-from capray.replica.user_modules import import_own
+from capray.replica.user_modules import import_user_module
 from capray.scenario.scenario import Scenario
 
 Row = dict[str, Any]
@@ -39,7 +39,7 @@ class MeasureFailed(InputError):
     """What went wrong in a measure of the user's own, and where."""
 
 
-class Measured:
+class RowBuilder:
     """What makes a trial's row: the digest of its record, `row_of`, and the user's own measures, by
     name."""
 
@@ -53,14 +53,14 @@ class Measured:
         row = self.row_of(scenario, record)
         if "record" not in row:
             row = {"record": record.digest(), **row}
-        return {**row, **numbers_of(self.own, record, row)}
+        return {**row, **evaluate_user_measures(self.own, record, row)}
 
     def __reduce__(self) -> tuple[Any, ...]:
-        own = [(name, carried(function)) for name, function in self.own]
-        return Measured, (carried(self.row_of), own)
+        own = [(name, make_portable(function)) for name, function in self.own]
+        return RowBuilder, (make_portable(self.row_of), own)
 
 
-def numbers_of(own: Iterable[tuple[str, Function]], record: Record, row: Row) -> Row:
+def evaluate_user_measures(own: Iterable[tuple[str, Function]], record: Record, row: Row) -> Row:
     """What the user's own measures say of a record, beside what its row has."""
     found: Row = {}
     for name, function in own:
@@ -100,7 +100,7 @@ def _where(function: Function, error: Exception) -> str:
 
 
 @cache
-def is_own(column: str) -> bool:
+def is_user_measure(column: str) -> bool:
     """Whether a column of a sweep's table is a measure of the user's own: neither capray's, nor one
     that says where a trial stands."""
     return (
@@ -110,7 +110,7 @@ def is_own(column: str) -> bool:
     )
 
 
-def names_of(functions: Iterable[Function | str]) -> tuple[str, ...]:
+def register_user_measures(functions: Iterable[Function | str]) -> tuple[str, ...]:
     """What functions are called in a sweep; a text is such a name already."""
     names = []
     for one in functions:
@@ -122,28 +122,30 @@ def names_of(functions: Iterable[Function | str]) -> tuple[str, ...]:
     return tuple(names)
 
 
-def function_named(name: str) -> Function:
+def load_user_measure(name: str) -> Function:
     """A measure by its name.  Raises InputError where there is none."""
     if name in _given:
         return _given[name]
     module, colon, function = name.partition(":")
     if not colon or not module:
-        raise wrong("measure", name, FORM)
-    found: Any = import_own("measure", name, module)
+        raise invalid_value("measure", name, FORM)
+    found: Any = import_user_module("measure", name, module)
     for part in function.split("."):
         found = getattr(found, part, None)
     if not callable(found):
-        raise wrong("measure", name, f"{FORM} (there is no function {function!r} in {module})")
+        raise invalid_value(
+            "measure", name, f"{FORM} (there is no function {function!r} in {module})"
+        )
     return found  # type: ignore[no-any-return]
 
 
-def functions_named(names: Iterable[str]) -> list[tuple[str, Function]]:
+def load_user_measures(names: Iterable[str]) -> list[tuple[str, Function]]:
     """Measures with their names.  Raises InputError for one that there is not."""
-    return [(name, function_named(name)) for name in names]
+    return [(name, load_user_measure(name)) for name in names]
 
 
-def with_own(
+def add_user_measures(
     row_of: Callable[[Scenario, Record], Row], names: Sequence[str]
 ) -> Callable[[Scenario, Record], Row]:
     """What makes a trial's row with these measures; `row_of` itself where there are none."""
-    return Measured(row_of, functions_named(names)) if names else row_of
+    return RowBuilder(row_of, load_user_measures(names)) if names else row_of

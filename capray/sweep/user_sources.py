@@ -22,7 +22,7 @@ from symtable import symtable
 from types import ModuleType
 from typing import NamedTuple
 
-from capray.engines.pickle_by_value import is_own
+from capray.engines.pickle_by_value import is_user_module
 from capray.replica.user_modules import KEPT_MAIN, MAIN
 
 
@@ -113,7 +113,7 @@ def sources_of_main(names: Iterable[str]) -> dict[str, str]:
     text = "\n\n".join(statements[i].text for i in first)
     found = {MAIN_FILE: text + "\n"} if text else {}
     for name in set(_imported(text, "")) & sys.modules.keys():
-        if is_own(sys.modules[name]):
+        if is_user_module(sys.modules[name]):
             found.update(sources_from(sys.modules[name]))
     return dict(sorted(found.items()))
 

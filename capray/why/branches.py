@@ -5,7 +5,7 @@ that a policy may hold.
 May not know: which moments are of interest.
 
 Up to that moment all is as it was, to the byte. From then on every stream of random numbers is
-another one (simulation/luck.py), and no fault begins that had not begun: so the line also shows what
+another one (simulation/reseed.py), and no fault begins that had not begun: so the line also shows what
 each fault did. Runs of the whole schedule under other seeds keep theirs.
 """
 
@@ -19,10 +19,10 @@ from collections.abc import Callable, Iterable
 
 import msgspec
 
-from capray.errors import Failed, error_text
+from capray.errors import TrialsFailed, error_text
 from capray.record.record import Record
 from capray.scenario.scenario import Scenario
-from capray.simulation.reseed import go_on_with_luck
+from capray.simulation.reseed import reseed_trial
 from capray.simulation.trial import Trial
 
 START = -1  # the moment before everything
@@ -45,7 +45,7 @@ class Branches:
 
     def leave(self, moment: int, lucks: Iterable[int], scheduled: bool = False) -> list[int]:
         """What `count` gives for a run with each of these lucks that leaves at a moment. `scheduled`:
-        faults begin as they would. Raises Failed where the policy raised in one."""
+        faults begin as they would. Raises TrialsFailed where the policy raised in one."""
         if moment < self.trial.now:
             self.trial = Trial(self.scenario, self.seed)
         self.trial.advance(moment)
@@ -84,7 +84,7 @@ class Branches:
         """In the copy: the count, or the text of an error."""
         trial = self.trial
         try:
-            go_on_with_luck(trial, luck)
+            reseed_trial(trial, luck)
             if not scheduled:
                 trial.network.call_off()
             trial.advance(self.until)
@@ -102,5 +102,5 @@ class Branches:
         self.under_way.popleft()
         count = msgspec.msgpack.decode(said) if said else "it was killed"
         if isinstance(count, str):
-            raise Failed(f"a run that went on with other luck failed:\n{count}")
+            raise TrialsFailed(f"a run that went on with other luck failed:\n{count}")
         return int(count)

@@ -1,7 +1,7 @@
 """Where a trial's bad end was decided: by its schedule of faults, or by luck, and at which event.
 
 Decides: from which moments runs go on, how many, and what counts as a turn.
-May not know: how a run goes on (branches.py), the words of the answer (told.py).
+May not know: how a run goes on (branches.py), the words of the answer (explain.py).
 
 First the whole schedule is run under other seeds. Where most of these end so too, the schedule
 decides, and the question is which of its faults: runs leave just before and just after one, and meet
@@ -25,15 +25,21 @@ from typing import Any
 import msgspec
 from msgspec.structs import replace
 
-from capray.errors import wrong
+from capray.errors import invalid_value
 from capray.record.record import Record
 from capray.scenario.faults import Fault
 from capray.scenario.scenario import Scenario
-from capray.simulation.trial import Trial, ready
+from capray.simulation.trial import Trial, resolve_scenario
 from capray.sweep.stats import wilson_interval
-from capray.why.bad_outcomes import ENDS, ends_of
+from capray.why.bad_outcomes import ENDS, count_bad_outcomes
 from capray.why.branches import START, Branches
-from capray.why.narrate_events import FAULT, Happened, fault_in_words, happened, instants
+from capray.why.narrate_events import (
+    FAULT,
+    NarratedEvent,
+    collect_event_times,
+    describe_fault_at_index,
+    narrate_events_until,
+)
 
 S = 1_000_000
 WORK = 1_000_000  # messages of all runs: some 20 s of a slow processor
@@ -46,7 +52,7 @@ MOST_FAULTS = 12  # of more none is left out: it would take minutes
 SETTLED_S = (2, 5, 10)  # after the last fault: when the end may show already
 
 
-class Point(msgspec.Struct, frozen=True):
+class BranchPoint(msgspec.Struct, frozen=True):
     """Of `runs` runs that left the trial just after `at` (microseconds) so many ended as it did.
     0 runs: it has ended so."""
 
@@ -63,7 +69,7 @@ class Point(msgspec.Struct, frozen=True):
         """What the true share may be, at 95 %: Wilson's interval."""
         return wilson_interval(self.ended, self.runs) if self.runs else (1.0, 1.0)
 
-    def is_below(self, other: Point) -> bool:
+    def is_below(self, other: BranchPoint) -> bool:
         """Whether no chance explains that it is less."""
         return self.range[1] < other.range[0]
 
@@ -75,17 +81,19 @@ class Why(msgspec.Struct, frozen=True, kw_only=True):
     end: str  # one of ENDS
     count: int  # of the requests that fared so
     until: int  # the moment at which the runs are judged
-    seeds: Point  # trials of other seeds under the same faults
+    seeds: BranchPoint  # trials of other seeds under the same faults
     by_luck: bool  # else by the schedule
     # the line, by time: runs that leave then, and meet no later fault unless `by_luck`
-    points: list[Point]
-    turn: tuple[Point, Point] | None  # just before it was decided, and just after; None: it grew
-    events: list[Happened]  # what happened between these, what tells most first
-    needed: list[Happened] = []  # of several faults those without which it does not end so
+    points: list[BranchPoint]
+    turn: (
+        tuple[BranchPoint, BranchPoint] | None
+    )  # just before it was decided, and just after; None: it grew
+    events: list[NarratedEvent]  # what happened between these, what tells most first
+    needed: list[NarratedEvent] = []  # of several faults those without which it does not end so
     kinds: tuple[str, ...] = ()  # of all its faults
 
 
-class Line:
+class DecisiveMomentSearch:
     """How likely the end was at the moments that were looked at."""
 
     def __init__(
@@ -96,7 +104,7 @@ class Line:
         self.enough = enough
         self.tick = tick  # told of each moment looked at, and of the runs so far
         self.by_luck = True
-        self.points: dict[int, Point] = {}
+        self.points: dict[int, BranchPoint] = {}
         self.work = self.runs = 0
         self.most_work = max(WORK, AT_LEAST * self._cost(START))
         self.usual = min(MOST_RUNS, max(LEAST_RUNS, WORK // 6 // self._cost(START)))
@@ -106,21 +114,21 @@ class Line:
         messages = self.record.counters["messages"]
         return EACH + messages * (self.branches.until - at) // self.record.end
 
-    def look(self, at: int, runs: int = 0) -> Point:
+    def look(self, at: int, runs: int = 0) -> BranchPoint:
         """Have more runs leave at a moment, as many as usual unless it is said."""
         runs = runs or self.usual
-        there = self.points.get(at, Point(at, 0, 0))
+        there = self.points.get(at, BranchPoint(at, 0, 0))
         lucks = range(there.runs, there.runs + runs)
         counts = self.branches.leave(at, lucks, scheduled=self.by_luck)
         self.work += runs * self._cost(at)
         self.runs += runs
         self.tick(at, self.runs)
         ended = there.ended + sum(count >= self.enough for count in counts)
-        self.points[at] = Point(at, ended, there.runs + runs)
+        self.points[at] = BranchPoint(at, ended, there.runs + runs)
         return self.points[at]
 
     # ---- the schedule ----------------------------------------------------------------------------
-    def which_fault(self, begins: Sequence[int]) -> tuple[Point, Point] | None:
+    def which_fault(self, begins: Sequence[int]) -> tuple[BranchPoint, BranchPoint] | None:
         """Just before and just after the fault that decided; None where none did."""
         self.by_luck, self.points = False, {}
         low, high = 0, len(begins) - 1
@@ -140,7 +148,7 @@ class Line:
         return (before, after) if before.is_below(after) else None
 
     # ---- luck ------------------------------------------------------------------------------------
-    def which_event(self, instants: Sequence[int]) -> tuple[Point, Point] | None:
+    def which_event(self, instants: Sequence[int]) -> tuple[BranchPoint, BranchPoint] | None:
         """Just before and just after the event that decided, or a short time that did; None where it
         grew more likely bit by bit."""
         moments = [START, *instants]
@@ -160,18 +168,18 @@ class Line:
                 return before, after
         return None
 
-    def _sure(self, at: int) -> Point:
+    def _sure(self, at: int) -> BranchPoint:
         """What is known of a moment after twice as many runs as usual."""
         if at >= self.branches.until:
             return self.end
-        there = self.points.get(at, Point(at, 0, 0))
+        there = self.points.get(at, BranchPoint(at, 0, 0))
         more = 2 * self.usual - there.runs
         return self.look(at, more) if more > 0 else there
 
     @property
-    def end(self) -> Point:
+    def end(self) -> BranchPoint:
         """The end itself, where nothing is open any more."""
-        return Point(self.branches.until, 0, 0)
+        return BranchPoint(self.branches.until, 0, 0)
 
 
 def why(
@@ -191,22 +199,24 @@ def why(
     ('unanswered', False, '1 of 3 machines, the leader, was cut off for 1 s')
     """
     if end and end not in ENDS:
-        raise wrong("end", end, f"one of {', '.join(ENDS)}")
-    scenario = ready(scenario)
+        raise invalid_value("end", end, f"one of {', '.join(ENDS)}")
+    scenario = resolve_scenario(scenario)
     record, early = _records(scenario, seed)
-    there = ends_of(record)
+    there = count_bad_outcomes(record)
     end = end or next(iter(there), "")
     if end not in there:
         return None
     counts = [(one.end, ENDS[end].count(one)) for one in early]
     settled = [(at, count) for at, count in counts if count >= 0.9 * there[end]]
     until, count = settled[0] if settled else (record.end, there[end])
-    line = Line(Branches(scenario, seed, until, ENDS[end].count), record, -(-count // 2), tick)
+    line = DecisiveMomentSearch(
+        Branches(scenario, seed, until, ENDS[end].count), record, -(-count // 2), tick
+    )
     seeds = line.look(START)
     if seeds.share > LUCK:
         turn = line.which_fault(sorted({fault.at for fault in record.faults if fault.at < until}))
     else:
-        turn = line.which_event(instants(Trial(scenario, seed), until))
+        turn = line.which_event(collect_event_times(Trial(scenario, seed), until))
     return Why(
         record=record.digest(),
         end=end,
@@ -222,7 +232,9 @@ def why(
     )
 
 
-def _needed(line: Line, seeds: Point, names: Sequence[str]) -> Iterator[Happened]:
+def _needed(
+    line: DecisiveMomentSearch, seeds: BranchPoint, names: Sequence[str]
+) -> Iterator[NarratedEvent]:
     """The faults without which the trial ends otherwise, and so do its repetitions: surely more of
     them than with all faults, or all. `seeds`: how those with all faults ended."""
     whole, record = line.branches, line.record
@@ -236,9 +248,11 @@ def _needed(line: Line, seeds: Point, names: Sequence[str]) -> Iterator[Happened
         if counts[0] < line.enough:
             counts = branches.leave(START, range(LEAST_RUNS), scheduled=True)
             line.runs += len(counts)
-            without = Point(START, sum(count >= line.enough for count in counts), len(counts))
+            without = BranchPoint(START, sum(count >= line.enough for count in counts), len(counts))
             if not without.ended or without.is_below(seeds):
-                yield Happened(FAULT, record.faults[index].at, fault_in_words(record, index, names))
+                yield NarratedEvent(
+                    FAULT, record.faults[index].at, describe_fault_at_index(record, index, names)
+                )
 
 
 def _windows(faults: Sequence[Fault], record: Record) -> list[tuple[int, int]]:
@@ -268,7 +282,10 @@ def _records(scenario: Scenario, seed: int) -> tuple[Record, list[Record]]:
 
 
 def _events(
-    trial: Trial, turn: tuple[Point, Point], record: Record, names: Sequence[str]
-) -> list[Happened]:
+    trial: Trial, turn: tuple[BranchPoint, BranchPoint], record: Record, names: Sequence[str]
+) -> list[NarratedEvent]:
     trial.advance(turn[0].at)
-    return sorted(happened(trial, turn[1].at, record, names), key=lambda one: (-one.weight, one.at))
+    return sorted(
+        narrate_events_until(trial, turn[1].at, record, names),
+        key=lambda one: (-one.weight, one.at),
+    )

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from capray.theme import percent
 from capray.why.bad_outcomes import ENDS
-from capray.why.decisive_moment import Point, Why
+from capray.why.decisive_moment import BranchPoint, Why
 from capray.why.narrate_events import FAULT
 
 MOST = 2  # events of a longer time that are named
@@ -21,7 +21,7 @@ FAULTS = {
 }
 
 
-def in_sentences(why: Why) -> list[str]:
+def explain_bad_outcome(why: Why) -> list[str]:
     """What happened, when it was decided, which of several faults it took, and how sure that is."""
     return [_what(why), _when(why), *_needed(why), _how_sure(why)]
 
@@ -39,7 +39,7 @@ def _what(why: Why) -> str:
 
 def _needed(why: Why) -> list[str]:
     """Nothing where there was one fault, or the one that it took is named already."""
-    said = [f"at {show_at(fault.at)} {fault.said}" for fault in why.needed]
+    said = [f"at {format_moment(fault.at)} {fault.said}" for fault in why.needed]
     if len(said) > 1:
         return [f"It took {len(said)} faults, and none can be left out: {'; '.join(said)}."]
     if said and why.needed[0].said not in _when(why):
@@ -56,8 +56,8 @@ def _when(why: Why) -> str:
     sure = "certain" if after.share == 1 else "likely"
     events = _events(why)
     if after.at - before.at <= 1 or len({event.at for event in why.events}) == 1:
-        return f"It was {sure} from {show_at(after.at)} on: {events}."
-    span = f"between {show_at(before.at)} and {show_at(after.at)}"
+        return f"It was {sure} from {format_moment(after.at)} on: {events}."
+    span = f"between {format_moment(before.at)} and {format_moment(after.at)}"
     return f"It became {sure} {span}{', when ' + events if events else ''}."
 
 
@@ -78,12 +78,12 @@ def _how_sure(why: Why) -> str:
     did = f" runs {ENDS[why.end].did}"
     if why.turn is None:
         first = why.points[0]
-        return f"Repeated from {show_at(first.at)} on, {_share(first, did)}."
+        return f"Repeated from {format_moment(first.at)} on, {_share(first, did)}."
     before, after = why.turn
     return f"Repeated from just before that, {_share(before, did)}; from just after it, {_share(after)}."
 
 
-def _share(point: Point, did: str = "") -> str:
+def _share(point: BranchPoint, did: str = "") -> str:
     """`3 of 10 (11% to 60%)`: the range holds the true share at 95 %. `did`: what so many did."""
     if not point.runs:
         return "all"
@@ -94,6 +94,6 @@ def _share(point: Point, did: str = "") -> str:
     return f"{point.ended} of {point.runs}{did} ({sure})"
 
 
-def show_at(us: int) -> str:
+def format_moment(us: int) -> str:
     """A moment: `10 s`, `0.305111 s`."""
     return "the start" if us < 0 else f"{us / 1_000_000:g} s"

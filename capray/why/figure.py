@@ -9,13 +9,13 @@ from __future__ import annotations
 from collections.abc import Mapping
 from html import escape
 
-from capray.report.figures.static.canvas import PAGE, for_any_window
-from capray.report.figures.static.request_strips import Strips
-from capray.report.prose.trial import Trial
+from capray.report.figures.static.canvas import PAGE, render_responsive
+from capray.report.figures.static.request_strips import StripsDrawing
+from capray.report.prose.trial import TrialSummary
 from capray.theme import LIGHT, css
 from capray.why.bad_outcomes import ENDS
-from capray.why.decisive_moment import Point, Why
-from capray.why.explain import in_sentences, show_at
+from capray.why.decisive_moment import BranchPoint, Why
+from capray.why.explain import explain_bad_outcome, format_moment
 
 S = 1_000_000
 HIGH = {True: 110, False: 90}  # pixels of the line's part, wide and narrow
@@ -32,11 +32,11 @@ svg{{max-width:100%;height:auto}}.phone{{display:none}}
 
 
 def draw_why(
-    trial: Trial, why: Why, name: str, wide: bool = True, colours: Mapping[str, str] = LIGHT
+    trial: TrialSummary, why: Why, name: str, wide: bool = True, colours: Mapping[str, str] = LIGHT
 ) -> str:
     """The figure as SVG."""
-    figure = WithLine(trial, wide, colours)
-    said = in_sentences(why)
+    figure = ProbabilityDrawing(trial, wide, colours)
+    said = explain_bad_outcome(why)
     figure.heading(name, said[:-1])
     figure.y += 20
     figure.sides()
@@ -46,27 +46,27 @@ def draw_why(
     return figure.svg(f"{name}: {' '.join(said)}")
 
 
-def why_section(trial: Trial, why: Why) -> str:
+def why_section(trial: TrialSummary, why: Why) -> str:
     """The line as a part of a report's page, which has the trial's requests above it."""
-    drawn = for_any_window(lambda wide: _line_alone(trial, why, wide))
-    said = "<br>".join(escape(sentence) for sentence in in_sentences(why))
+    drawn = render_responsive(lambda wide: _line_alone(trial, why, wide))
+    said = "<br>".join(escape(sentence) for sentence in explain_bad_outcome(why))
     return SECTION.format(said=said, drawn=drawn)
 
 
-def _line_alone(trial: Trial, why: Why, wide: bool) -> str:
-    figure = WithLine(trial, wide, PAGE)
+def _line_alone(trial: TrialSummary, why: Why, wide: bool) -> str:
+    figure = ProbabilityDrawing(trial, wide, PAGE)
     figure.line(why)
     figure.seconds()
-    return figure.svg(in_sentences(why)[1])
+    return figure.svg(explain_bad_outcome(why)[1])
 
 
-def why_page(trial: Trial, why: Why, name: str) -> str:
+def why_page(trial: TrialSummary, why: Why, name: str) -> str:
     """The figure as a page of its own, which opens offline."""
-    drawn = for_any_window(lambda wide: draw_why(trial, why, name, wide, PAGE))
+    drawn = render_responsive(lambda wide: draw_why(trial, why, name, wide, PAGE))
     return ALONE.format(title=escape(name), css=css(), drawn=drawn)
 
 
-class WithLine(Strips):
+class ProbabilityDrawing(StripsDrawing):
     """The strips of a trial, and below them the line."""
 
     def line(self, why: Why) -> None:
@@ -98,12 +98,14 @@ class WithLine(Strips):
             self._turn(why, top, bottom)
         self.y = bottom + 4
 
-    def _x(self, point: Point) -> float:
+    def _x(self, point: BranchPoint) -> float:
         return min(self.width, self.at(max(0, point.at) / S))
 
-    def _clear(self, places: list[tuple[float, float, Point]]) -> list[tuple[float, float, Point]]:
+    def _clear(
+        self, places: list[tuple[float, float, BranchPoint]]
+    ) -> list[tuple[float, float, BranchPoint]]:
         """The points whose ranges stand clear of one another, those of most runs first."""
-        chosen: list[tuple[float, float, Point]] = []
+        chosen: list[tuple[float, float, BranchPoint]] = []
         for one in sorted(places, key=lambda place: -place[2].runs):
             if one[2].runs and all(abs(one[0] - other[0]) >= NEAR for other in chosen):
                 chosen.append(one)
@@ -114,7 +116,7 @@ class WithLine(Strips):
         assert why.turn is not None
         x = self._x(why.turn[1])
         self.path(f"M{x:.1f} {top - 4:.1f}V{bottom + 4:.1f}", "ink", 1.4)
-        said = f"decided at {show_at(round(why.turn[1].at, -3))}"
+        said = f"decided at {format_moment(round(why.turn[1].at, -3))}"
         right = x > self.width - 170
         self.text(
             x + (-7 if right else 7),

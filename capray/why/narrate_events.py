@@ -14,8 +14,8 @@ from typing import Any, NamedTuple
 import msgspec
 
 from capray.record.record import Record
-from capray.report.prose.story import cut_words
-from capray.report.prose.trial_faults import what_broke
+from capray.report.prose.story import format_partition
+from capray.report.prose.trial_faults import describe_trial_faults
 from capray.simulation.events import (
     CONNECTED,
     DELIVERY,
@@ -29,7 +29,7 @@ from capray.simulation.events import (
 from capray.simulation.trial import Trial
 
 
-class Happened(NamedTuple):
+class NarratedEvent(NamedTuple):
     """An event: what tells most is greatest."""
 
     weight: int
@@ -43,7 +43,7 @@ MESSAGES = dict(zip(range(4), ("a write", "an acknowledgement", "a question", "a
 Called = Callable[[int], str]  # what a machine is called
 
 
-def instants(trial: Trial, until: int) -> list[int]:
+def collect_event_times(trial: Trial, until: int) -> list[int]:
     """Every instant up to `until` at which something happens, as the trial runs through them."""
     found: list[int] = []
     while (soonest := trial.soonest()) is not None and soonest <= until:
@@ -53,10 +53,12 @@ def instants(trial: Trial, until: int) -> list[int]:
     return found
 
 
-def happened(trial: Trial, until: int, record: Record, names: Sequence[str] = ()) -> list[Happened]:
+def narrate_events_until(
+    trial: Trial, until: int, record: Record, names: Sequence[str] = ()
+) -> list[NarratedEvent]:
     """What happens up to `until` in a trial that stands at a moment; `record`: of the whole trial;
     `names`: of its machines, where a story gives them some."""
-    out: list[Happened] = []
+    out: list[NarratedEvent] = []
     called = partial(_called, names)
     network = trial.network
     while (soonest := trial.soonest()) is not None and soonest <= until:
@@ -66,13 +68,15 @@ def happened(trial: Trial, until: int, record: Record, names: Sequence[str] = ()
         if said and event[1] >= 0 and event[2] == TIMER and event[5] == REPLICA_TIMER:
             said += _doing(trial, event[1], called)
         for index in range(windows, len(network.windows)):
-            out.append(Happened(FAULT, event[0], fault_in_words(record, index, names)))
+            out.append(
+                NarratedEvent(FAULT, event[0], describe_fault_at_index(record, index, names))
+            )
         took = [(node, role) for _, node, role in network.role_changes[roles:]]
         if took:
             became = ", and ".join(f"{called(node)} became {role}" for node, role in took)
-            out.append(Happened(ROLE, event[0], f"{said}, and {became}" if said else became))
+            out.append(NarratedEvent(ROLE, event[0], f"{said}, and {became}" if said else became))
         elif said:
-            out.append(Happened(OTHER if event[1] >= 0 else LITTLE, event[0], said))
+            out.append(NarratedEvent(OTHER if event[1] >= 0 else LITTLE, event[0], said))
     return out
 
 
@@ -80,14 +84,14 @@ def _called(names: Sequence[str], node: int) -> str:
     return names[node] if node < len(names) else f"machine {node}"
 
 
-def fault_in_words(record: Record, index: int, names: Sequence[str] = ()) -> str:
+def describe_fault_at_index(record: Record, index: int, names: Sequence[str] = ()) -> str:
     """`2 of 5 machines, the leader among them, were cut off for 20 s`; with `names`, which they
     were."""
     fault = record.faults[index]
-    said = what_broke(msgspec.structs.replace(record, faults=[fault]))
+    said = describe_trial_faults(msgspec.structs.replace(record, faults=[fault]))
     who = ", ".join(names[node] for node in fault.nodes if node < len(names))
     if fault.groups and names and max(map(max, fault.groups)) < len(names):
-        who = cut_words(fault, names)
+        who = format_partition(fault, names)
         who = min(who.split(" | "), key=lambda side: side.count(","))  # of two sides the smaller
     return said[0].lower() + said[1:] + (f" ({who})" if who else "")
 

@@ -6,7 +6,7 @@ from __future__ import annotations
 from typing import Any
 
 from capray.policies.abd.messages import Newest, Store
-from capray.policies.abd.replica import Abd, Running
+from capray.policies.abd.replica import Abd, PendingOperation
 from capray.replica import Request
 
 
@@ -24,7 +24,7 @@ class ReadsWithoutWriteBack(Abd):
     read may return an older value, the new-old inversion that tells a regular register from an
     atomic one (Lamport 1986)."""
 
-    def on_newest(self, message: Newest, state: Running) -> None:
+    def on_newest(self, message: Newest, state: PendingOperation) -> None:
         super().on_newest(message, state)
         if message.operation in self.running and state.storing and state.f == "read":
             del self.running[message.operation]
@@ -41,7 +41,7 @@ class TagFromMemory(Abd):
             super().on_request(request)
             return
         tag = (self.data.get(request.key, ((0, 0), None))[0][0] + 1, self.node)
-        state = self.running[request.id] = Running(
+        state = self.running[request.id] = PendingOperation(
             request.f, request.key, request.value, (tag, request.value), self.node
         )
         state.answered, state.storing = 0, True

@@ -12,7 +12,7 @@ from capray.policies.cassandra.repair import Repair
 from capray.policies.cassandra.replica import Cassandra
 from capray.policies.cassandra.writes import PendingWrite, Writes
 from capray.policies.common import ring
-from capray.policies.common.lww_cells import ABSENT, Cell, order, same
+from capray.policies.common.lww_cells import ABSENT, Cell, cell_sort_key, is_same_write
 
 
 class QuorumOfHalf(Cassandra):
@@ -63,9 +63,9 @@ class LastArrivalWins(Cassandra):
 
     def apply(self, key: str, cell: Cell) -> None:
         old = self.cells.get(key, ABSENT)
-        if not same(cell, old):
+        if not is_same_write(cell, old):
             self.cells[key] = cell
-            self.applied(key, cell[1], order(cell), () if old[1] is None else (old[1],))
+            self.applied(key, cell[1], cell_sort_key(cell), () if old[1] is None else (old[1],))
 
 
 class ForgetsCommitLog(Cassandra):
@@ -105,7 +105,7 @@ class DeletesInPlace(Cassandra):
         super().apply(key, cell)
         if cell[1] is None and self.cells.get(key) == cell:
             del self.cells[key]
-            self.purged(key, order(cell))
+            self.purged(key, cell_sort_key(cell))
 
 
 class GraceForgotten(Cassandra):
@@ -121,7 +121,7 @@ class GraceForgotten(Cassandra):
         cell = self.cells.get(key, ABSENT)
         if cell[1] is None and cell != ABSENT:
             del self.cells[key]
-            self.purged(key, order(cell))
+            self.purged(key, cell_sort_key(cell))
 
 
 class RepairsLiveRows(Cassandra):

@@ -36,7 +36,10 @@ class LastArrivalWins(Dynamo):
         if version in held.get(key, ()):
             return False
         self.applied(
-            key, version[1], vector_clock.order(version), tuple(one[1] for one in held.get(key, ()))
+            key,
+            version[1],
+            vector_clock.version_sort_key(version),
+            tuple(one[1] for one in held.get(key, ())),
         )
         held[key] = (version,)
         return True
@@ -101,7 +104,9 @@ class SumsItsCounters(Dynamo):
         old = held.get(key, ())
         if old and sum(entry[1] for entry in old[0][0]) >= sum(entry[1] for entry in version[0]):
             return False
-        self.applied(key, version[1], vector_clock.order(version), tuple(one[1] for one in old))
+        self.applied(
+            key, version[1], vector_clock.version_sort_key(version), tuple(one[1] for one in old)
+        )
         held[key] = (version,)
         return True
 

@@ -19,7 +19,7 @@ from capray.policies.etcd.raft_messages import (
     Row,
 )
 from capray.policies.etcd.raft_progress import Progress
-from capray.policies.etcd.raft_quorum import committed
+from capray.policies.etcd.raft_quorum import committed_index
 from capray.policies.etcd.raft_reads import ReadLoop
 from capray.policies.etcd.ready import ReadyLoop
 from capray.policies.etcd.replica import Etcd
@@ -105,7 +105,7 @@ class CommitsOldTerms(Etcd):
 
     class RAFT(Raft):
         def maybe_commit(self, index: int) -> bool:
-            agreed = committed(self.matches.values())
+            agreed = committed_index(self.matches.values())
             if index <= self.commit or agreed <= self.commit:
                 return False
             first = self.log.term(self.commit) != self.term

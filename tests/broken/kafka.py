@@ -7,11 +7,11 @@ from typing import Any
 
 from capray.policies.kafka.elections import Rules
 from capray.policies.kafka.log import Batch, Log
-from capray.policies.kafka.partition import Replicated
+from capray.policies.kafka.partition import PartitionReplica
 from capray.policies.kafka.replica import Kafka
 
 
-class Hasty(Replicated):
+class Hasty(PartitionReplica):
     """Takes for committed what it has itself."""
 
     def raise_high_watermark(self) -> None:
@@ -43,7 +43,7 @@ class ForgetfulLog(Log):
         return "", -1
 
 
-class Forgetful(Replicated):
+class Forgetful(PartitionReplica):
     LOG = ForgetfulLog
 
 

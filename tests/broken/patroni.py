@@ -6,7 +6,7 @@ from __future__ import annotations
 from capray.policies.common.generator_threads import Thread
 from capray.policies.patroni.agent import Agent
 from capray.policies.patroni.replica import Patroni
-from capray.policies.patroni.synchronous import Synchronous
+from capray.policies.patroni.synchronous import SynchronousMode
 
 
 class AgentThatPutsAnyway(Agent):
@@ -22,7 +22,7 @@ class PutsWithoutComparing(Patroni):
     AGENT = AgentThatPutsAnyway
 
 
-class AnyStandby(Synchronous):
+class AnyStandby(SynchronousMode):
     """Lets every standby race."""
 
     def may_race(self, node: int) -> bool:
@@ -41,7 +41,7 @@ class PromotesAnyStandby(Patroni):
     AGENT = AgentOfAnyStandby
 
 
-class KeyBeforeName(Synchronous):
+class KeyBeforeName(SynchronousMode):
     """Says in the store who is synchronous, and not to PostgreSQL."""
 
     def process(self) -> Thread[None]:

@@ -18,7 +18,7 @@ from pathlib import Path
 from typing import Any, NamedTuple
 
 from capray.checkers import CHECKERS, DEFAULT_BUDGET, MODELS
-from capray.measures.consistency.inconsistency import verdict
+from capray.measures.consistency.inconsistency import linearizability_status
 from capray.measures.measure import measure
 from capray.record.record import Operation, Record
 from capray.scenario.toml_format import read_toml
@@ -263,7 +263,7 @@ def _set_wrong(history: Sequence[Operation]) -> int:
 
 
 FROM_HISTORY: dict[str, Callable[[Sequence[Operation]], Any]] = {
-    "linearizable": verdict,
+    "linearizable": linearizability_status,
     "final_reads_alike": _alike,
     "siblings_final": _siblings,
     "set_wrong_final": _set_wrong,

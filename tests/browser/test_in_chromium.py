@@ -19,11 +19,11 @@ from support import chromium
 from support.chromium import CHROMIUM, driven
 from test_worker import ASKED, MENDED, SAMPLE, line_of
 
-from capray.browser.course.exercise import OURS, filled
-from capray.browser.course.grading import handed_in
+from capray.browser.course.exercise import OURS, fill_in_answer
+from capray.browser.course.grading import read_submission
 from capray.browser.runtime.user_policy import LOOPS
 from capray.browser.runtime.worker import Worker
-from capray.commands.course import write_touchable
+from capray.commands.course import write_interactive_pages
 from capray.engines import watchdog
 from capray.play.site.incidents import file_of, incidents
 from capray.policies import POLICIES
@@ -49,7 +49,7 @@ class Host(SimpleHTTPRequestHandler):
 @pytest.fixture(scope="module")
 def site(tmp_path_factory):
     out = tmp_path_factory.mktemp("site")
-    assert write_touchable(out)
+    assert write_interactive_pages(out)
     return out
 
 
@@ -215,12 +215,12 @@ def test_mistakes_stand_at_their_lines_and_the_page_goes_on(visitor, site):
 def test_an_exercise_is_checked_and_handed_in(visitor, site):
     code = (OURS / "1-majority" / "policy.py").read_text(encoding="utf-8")
     visitor.open(f"{site.as_uri()}/own.html#do=majority")
-    visitor.press("check", filled(code, "return self.nodes"))
+    visitor.press("check", fill_in_answer(code, "return self.nodes"))
     assert "The answer to “write x = 1 at B” should be ok" in visitor.text("news")
-    right = filled(code, "return self.nodes // 2 + 1")
+    right = fill_in_answer(code, "return self.nodes // 2 + 1")
     visitor.press("check", right)
     assert visitor.text("news").startswith("It survives all")
-    assert handed_in(visitor.link("code")) == (right, "majority")
+    assert read_submission(visitor.link("code")) == (right, "majority")
 
 
 def test_a_worker_of_the_page_reaches_not_even_its_own_host(visitor, host):

@@ -11,14 +11,14 @@ from support.doc_pages import ROOT
 from support.docs_outputs import with_output
 from test_cli import call
 
-from capray.choose.constraints import parse_wish
+from capray.choose.constraints import parse_constraint
 from capray.choose.criteria import LOST, NO_WRITE
 from capray.choose.page import choice_page
-from capray.choose.question import parse_moves, settings_of
-from capray.choose.recommendation import Answer, Findings, answer_of
-from capray.choose.trials import Trials
+from capray.choose.question import enumerate_candidates, parse_settings_to_vary
+from capray.choose.recommendation import Findings, Recommendation, build_recommendation
+from capray.choose.trials import CandidateTrials
 from capray.commands.choose import print_answer, question_of
-from capray.engines.engine import Engine, Where
+from capray.engines.engine import Engine, EngineConfig
 
 PAGE = ROOT / "docs" / "choosing.md"
 CLUSTER = {"nodes": 3, "rate": 8.0}
@@ -29,14 +29,14 @@ OWN = {"fear": ["pause=3s"], "require": [], "move": ["down_after=500ms,2s,5s"]}
 def paused():
     """Sentinel's down-after, and a primary that stands still for 3 s."""
     question = question_of(["redis"], CLUSTER, [], OWN, seed=0)
-    trials = Trials(question, settings_of(question))
-    with Engine(Where(engine="local")) as engine:
+    trials = CandidateTrials(question, enumerate_candidates(question))
+    with Engine(EngineConfig(engine="local")) as engine:
         return trials, trials.race(engine, lambda *_: None, lambda _: None)
 
 
 @pytest.fixture(scope="module")
-def answer(paused) -> Answer:
-    return answer_of(*paused)
+def answer(paused) -> Recommendation:
+    return build_recommendation(*paused)
 
 
 def test_it_finds_what_nobody_guesses(answer):
@@ -64,16 +64,16 @@ def test_it_is_printed_with_what_each_gives_up(answer, paused, capsys):
     said = capsys.readouterr().out
     assert said.startswith("Redis with Sentinel, 3 machines, and the leader stands still for 3 s.")
     assert "\n  gives up writes for 3 s\n  capray run --nodes 3 --rate 8" in said
-    print_answer(answer_of(*paused, every=True))
+    print_answer(build_recommendation(*paused, every=True))
     assert "95% sure" in (said := capsys.readouterr().out) and "no better than 5" in said
 
 
 def test_wishes_that_exclude_each_other_are_named_and_what_comes_nearest(paused):
     trials, standing = paused
-    wishes = tuple(map(parse_wish, ("lost_writes=0", "gap_write<=2.7s", "availability>=0.5")))
-    trials = Trials(trials.asked._replace(wishes=wishes), trials.settings)
+    wishes = tuple(map(parse_constraint, ("lost_writes=0", "gap_write<=2.7s", "availability>=0.5")))
+    trials = CandidateTrials(trials.asked._replace(wishes=wishes), trials.settings)
     trials.rows = paused[0].rows
-    said = answer_of(trials, standing).said
+    said = build_recommendation(trials, standing).said
     assert said.startswith("lost_writes=0 and gap_write<=2.7s exclude each other")
     assert "wait 5 s for a silent leader: then you have lost_writes 0 and gap_write_us 3 s" in said
     trials.asked = trials.asked._replace(wishes=wishes[:1])
@@ -82,7 +82,7 @@ def test_wishes_that_exclude_each_other_are_named_and_what_comes_nearest(paused)
 
 
 def test_the_page_has_the_figure_every_setting_and_its_run(answer, paused):
-    page = choice_page(answer, answer_of(*paused, every=True), paused[0])
+    page = choice_page(answer, build_recommendation(*paused, every=True), paused[0])
     assert page.count("<svg") == 2 and page.count("<pre>capray run") == 3
     assert "down-after-milliseconds mymaster 5000</pre>" in page
     assert "writes lost" in page and "<script" not in page
@@ -96,7 +96,10 @@ def test_a_cluster_in_a_file_says_the_question_too(tmp_path, monkeypatch, capsys
     own = {"fear": [], "require": ["lost_writes=0"], "move": []}
     question = question_of([str(file)], {"nodes": 5}, ["down_after=2s"], own, 0)
     assert question.raw["nodes"] == 5 and question.stores == ("redis",)
-    assert question.moves == parse_moves(["quorum=1,2"]) and question.fears[0].name == "pause"
+    assert (
+        question.moves == parse_settings_to_vary(["quorum=1,2"])
+        and question.fears[0].name == "pause"
+    )
     assert question.typed == (str(file), "--nodes", "5", "--set", "down_after=2s")
     file.write_text('policy = "redis"\n[choose]\nfears = ["pause"]\n')
     status, _, err = call(monkeypatch, capsys, "choose", file)

@@ -5,7 +5,14 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any
 
-from capray.choose.criteria import ANSWERED, LOST, OLD, counts_of, right, wrong
+from capray.choose.criteria import (
+    ANSWERED,
+    LOST,
+    OLD,
+    correct_answer_share,
+    select_criteria,
+    wrong_answer_share,
+)
 from capray.choose.elimination_race import ROUNDS, Standing, beats, race, surely_beats
 
 COUNTS = (ANSWERED, OLD, LOST)
@@ -76,13 +83,15 @@ def test_an_uncertain_order_gets_all_runs_and_is_said_to_be_uncertain():
 
 
 def test_what_was_answered_wrongly_is_not_right():
-    assert right(row(0.9, old=0.2, lost=50)) == 0.9 - 0.1 - 0.05
+    assert correct_answer_share(row(0.9, old=0.2, lost=50)) == 0.9 - 0.1 - 0.05
     cut = {"availability_during_minority": 0.0, "availability_during": 0.6, "operations_during": 10}
-    assert right({**row(0.9), **cut, "stale_reads_ordered_during": 1}) == 0.5
-    assert wrong({**row(0.9, lost=50), **cut}) == 0  # before and after the cut is not counted
+    assert correct_answer_share({**row(0.9), **cut, "stale_reads_ordered_during": 1}) == 0.5
+    assert (
+        wrong_answer_share({**row(0.9, lost=50), **cut}) == 0
+    )  # before and after the cut is not counted
 
 
 def test_waits_for_a_leader_count_only_where_there_is_one():
     led, alone = ({"gap_write_us": 9, "leader_changes": changes} for changes in (1, None))
-    assert [count.column for count in counts_of([row(1) | led])][-2:] == [*led]
-    assert "gap_write_us" not in [count.column for count in counts_of([row(1) | alone])]
+    assert [count.column for count in select_criteria([row(1) | led])][-2:] == [*led]
+    assert "gap_write_us" not in [count.column for count in select_criteria([row(1) | alone])]

@@ -8,30 +8,37 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from capray.choose.constraints import excluded, is_dilemma, parse_wish
-from capray.choose.fault_profiles import KINDS, feared, parse_fear
-from capray.choose.question import (
-    Question,
-    command,
-    names_of,
-    parse_moves,
-    settings_of,
-    usual_of,
-    with_usual,
+from capray.choose.constraints import (
+    find_conflicting_constraints,
+    is_cap_tradeoff,
+    parse_constraint,
 )
-from capray.choose.yearly_cost import refuse_some, with_year
+from capray.choose.fault_profiles import KINDS, apply_fault_profiles, parse_fault_profile
+from capray.choose.question import (
+    TuningQuestion,
+    default_settings_to_vary,
+    enumerate_candidates,
+    fill_question_defaults,
+    format_run_command,
+    name_candidates,
+    parse_settings_to_vary,
+)
+from capray.choose.yearly_cost import add_yearly_cost, validate_frequencies
 from capray.errors import InputError
 from capray.policies import POLICIES
 from capray.scenario.scenario import from_dict
 
 
-def asked(store: str, fear: str = "crash", **raw: object) -> Question:
-    return Question((store,), {"nodes": 3, **raw}, fears=(parse_fear(fear),))
+def asked(store: str, fear: str = "crash", **raw: object) -> TuningQuestion:
+    return TuningQuestion((store,), {"nodes": 3, **raw}, fears=(parse_fault_profile(fear),))
 
 
 # ---- fears ---------------------------------------------------------------------------------------
 def test_fears_come_one_after_another_and_the_trial_outlasts_them():
-    raw = feared({"nodes": 3, "duration": "1s"}, [parse_fear("crash=4s"), parse_fear("pause")])
+    raw = apply_fault_profiles(
+        {"nodes": 3, "duration": "1s"},
+        [parse_fault_profile("crash=4s"), parse_fault_profile("pause")],
+    )
     first, second = from_dict({**raw, "policy": "etcd"}).faults
     assert (first.kind, first.at_us, first.for_us) == ("crash-host", 10_000_000, 4_000_000)
     assert (second.kind, second.at_us, second.for_us) == ("pause", 34_000_000, 3_000_000)
@@ -40,55 +47,74 @@ def test_fears_come_one_after_another_and_the_trial_outlasts_them():
 
 @pytest.mark.parametrize("name", KINDS)
 def test_every_fear_is_a_scenario(name):
-    fear = parse_fear(f"{name}=2s/month")
+    fear = parse_fault_profile(f"{name}=2s/month")
     assert fear.a_year == 12 and fear.typed == f"{name}=2s" and "2 s" in fear.said(True)
-    scenario = from_dict(feared({"policy": "zookeeper", "nodes": 3, "link": "wan-3dc"}, [fear]))
+    scenario = from_dict(
+        apply_fault_profiles({"policy": "zookeeper", "nodes": 3, "link": "wan-3dc"}, [fear])
+    )
     assert bool(scenario.faults) != (name == "slow-disk")
 
 
 def test_a_stalling_disk_keeps_the_clients_own_patience():
-    raw = feared({"workload": {"deadline": "9s", "rate": 2}}, [parse_fear("slow-disk=2s")])
+    raw = apply_fault_profiles(
+        {"workload": {"deadline": "9s", "rate": 2}}, [parse_fault_profile("slow-disk=2s")]
+    )
     scenario = from_dict({**raw, "policy": "etcd", "nodes": 3})
     assert scenario.workload.deadline_us == 9_000_000 and scenario.workload.rate == 2
-    patient = from_dict({"policy": "etcd", "nodes": 3, **feared({}, [parse_fear("slow-disk")])})
+    patient = from_dict(
+        {
+            "policy": "etcd",
+            "nodes": 3,
+            **apply_fault_profiles({}, [parse_fault_profile("slow-disk")]),
+        }
+    )
     assert patient.workload.deadline_us == 5_000_000
 
 
 def test_how_often_things_come_weighs_them():
-    fears = [parse_fear("region-cut=10min/year"), parse_fear("pause=10s/month")]
+    fears = [parse_fault_profile("region-cut=10min/year"), parse_fault_profile("pause=10s/month")]
     row = {"availability_during_1": 0.5, "availability_during_2": 1.0}
     row |= {f"availability_during_{i}_read": 1.0 for i in (1, 2)}
     row |= {f"operations_during_{i}": 10 for i in (1, 2)}
     row |= {f"operations_during_{i}_read": 5 for i in (1, 2)}
-    found = with_year(row | {"stale_share_ordered_during_2": 0.4}, fears)
+    found = add_yearly_cost(row | {"stale_share_ordered_during_2": 0.4}, fears)
     assert found["no_answer_a_year_us"] == 300e6  # half of ten minutes, once
     assert found["right_a_year"] == pytest.approx((600 * 0.5 + 120 * 0.8) / 720)
-    assert with_year(row, fears[:1] + [parse_fear("pause")]) is row
+    assert add_yearly_cost(row, fears[:1] + [parse_fault_profile("pause")]) is row
 
 
 # ---- settings ------------------------------------------------------------------------------------
-@pytest.mark.parametrize("store", [name for name in POLICIES if usual_of(name)])
+@pytest.mark.parametrize("store", [name for name in POLICIES if default_settings_to_vary(name)])
 def test_every_store_that_names_settings_has_some_to_choose_among(store):
-    found = settings_of(asked(store, nodes=5))
+    found = enumerate_candidates(asked(store, nodes=5))
     assert 3 < len(found) <= 18
     assert len({one.scenario.digest() for one in found}) == len(found)
 
 
 def test_what_a_cluster_cannot_have_is_left_out_and_what_is_set_stays():
-    names = {name for one in settings_of(asked("cassandra", link="wan-3dc")) for name in one.moved}
+    names = {
+        name
+        for one in enumerate_candidates(asked("cassandra", link="wan-3dc"))
+        for name in one.moved
+    }
     assert names == {"write_consistency", "read_consistency"}  # one machine a region: no factor
-    found = settings_of(asked("redis", settings={"min_replicas_to_write": "1"}))
+    found = enumerate_candidates(asked("redis", settings={"min_replicas_to_write": "1"}))
     assert {tuple(one.moved) for one in found} == {("down_after",)}
     assert all(one.scenario.policy_settings.min_replicas_to_write == 1 for one in found)
 
 
 def test_only_what_is_named_moves():
-    moves = parse_moves(["down-after=1s,3s", "quorum=1,2"])
-    found = settings_of(asked("redis")._replace(moves=moves))
-    assert names_of(found) == ("down_after / quorum", ["1s / 1", "1s / 2", "3s / 1", "3s / 2"])
-    assert names_of(found[::2]) == ("down_after", ["1s", "3s"])
-    usual = settings_of(asked("cassandra")._replace(moves=parse_moves(["read_consistency"])))
-    assert names_of(usual)[0] == "write / read"
+    moves = parse_settings_to_vary(["down-after=1s,3s", "quorum=1,2"])
+    found = enumerate_candidates(asked("redis")._replace(moves=moves))
+    assert name_candidates(found) == (
+        "down_after / quorum",
+        ["1s / 1", "1s / 2", "3s / 1", "3s / 2"],
+    )
+    assert name_candidates(found[::2]) == ("down_after", ["1s", "3s"])
+    usual = enumerate_candidates(
+        asked("cassandra")._replace(moves=parse_settings_to_vary(["read_consistency"]))
+    )
+    assert name_candidates(usual)[0] == "write / read"
 
 
 @pytest.mark.parametrize(
@@ -100,98 +126,138 @@ def test_only_what_is_named_moves():
     ],
 )
 def test_a_comma_in_brackets_or_quotes_belongs_to_its_value(text, values):
-    assert list(parse_moves([text]).values()) == [values]
+    assert list(parse_settings_to_vary([text]).values()) == [values]
 
 
 @settings(max_examples=60, derandomize=True, database=None)
 @given(st.text("ab=,() '\"\\", max_size=12))
 def test_any_move_is_read_or_refused(text):
     with suppress(InputError):
-        assert all(parse_moves([text]))
+        assert all(parse_settings_to_vary([text]))
 
 
 def test_a_value_with_blanks_reaches_the_store_and_the_command():
-    moves = parse_moves(["synchronous_standby_names=ANY 2 (1, 2),FIRST 1 (2, 1)"])
+    moves = parse_settings_to_vary(["synchronous_standby_names=ANY 2 (1, 2),FIRST 1 (2, 1)"])
     question = asked("postgres", settings={"standbys": "1,2"})._replace(moves=moves)
-    first, _ = settings_of(question)
+    first, _ = enumerate_candidates(question)
     assert first.scenario.policy_settings.synchronous_standby_names == "ANY 2 (1, 2)"
-    assert "--set 'synchronous_standby_names=ANY 2 (1, 2)'" in command(question, first, 0)
+    assert "--set 'synchronous_standby_names=ANY 2 (1, 2)'" in format_run_command(
+        question, first, 0
+    )
 
 
 def test_the_cluster_may_move_and_is_feared_for_what_its_size_is_good_for():
-    question = with_usual(Question(("zookeeper",), {}, moves=parse_moves(["nodes=3,7"])))
-    found = settings_of(question)
+    question = fill_question_defaults(
+        TuningQuestion(("zookeeper",), {}, moves=parse_settings_to_vary(["nodes=3,7"]))
+    )
+    found = enumerate_candidates(question)
     assert [(one.scenario.nodes, one.moved) for one in found] == [
         (count, {"nodes": str(count)}) for count in (3, 7)
     ]
-    assert "--nodes 7 --policy zookeeper --fear two-crashes" in command(question, found[1], 0)
-    both = question._replace(moves=parse_moves(["nodes=3,7", "tick_time=1s,2s"]))
-    assert names_of(settings_of(both))[1] == ["3 / 1s", "3 / 2s", "7 / 1s", "7 / 2s"]
+    assert "--nodes 7 --policy zookeeper --fear two-crashes" in format_run_command(
+        question, found[1], 0
+    )
+    both = question._replace(moves=parse_settings_to_vary(["nodes=3,7", "tick_time=1s,2s"]))
+    assert name_candidates(enumerate_candidates(both))[1] == [
+        "3 / 1s",
+        "3 / 2s",
+        "7 / 1s",
+        "7 / 2s",
+    ]
 
 
 def test_several_stores_are_told_apart_by_their_names():
     question = asked("etcd")._replace(stores=("etcd", "zookeeper"))
-    found = settings_of(question)
-    head, names = names_of(found)
+    found = enumerate_candidates(question)
+    head, names = name_candidates(found)
     assert head == "database" and names[0] == "etcd 100ms / 1s" and "ZooKeeper" in names[-1]
-    assert names_of(found[:1], found) == (head, names[:1])  # also where one store alone is left
+    assert name_candidates(found[:1], found) == (
+        head,
+        names[:1],
+    )  # also where one store alone is left
 
 
 def test_a_large_cluster_is_asked_less_and_the_command_says_so():
-    question = with_usual(asked("cassandra", "region-cut", nodes=9, link="wan-3dc"))
-    first, *_ = settings_of(question)
-    typed = command(question, first, 3)
+    question = fill_question_defaults(asked("cassandra", "region-cut", nodes=9, link="wan-3dc"))
+    first, *_ = enumerate_candidates(question)
+    typed = format_run_command(question, first, 3)
     assert "--rate 5 " in typed and typed.endswith("--fear region-cut --seed 3")
     assert "--set write_consistency=LOCAL_QUORUM" in typed
 
 
 def test_without_a_fear_a_cut_a_crash_and_a_pause_are_feared():
-    question = Question(("etcd",), {"nodes": 3})
-    assert [fear.name for fear in with_usual(question).fears] == ["leader-cut", "crash", "pause"]
+    question = TuningQuestion(("etcd",), {"nodes": 3})
+    assert [fear.name for fear in fill_question_defaults(question).fears] == [
+        "leader-cut",
+        "crash",
+        "pause",
+    ]
     own = question._replace(raw={"nodes": 3, "faults": [{"shape": "isolate", "at": "1s"}]})
-    assert not with_usual(own).fears
+    assert not fill_question_defaults(own).fears
 
 
 # ---- wishes --------------------------------------------------------------------------------------
 def test_a_wish_is_about_any_measure():
-    assert parse_wish("lost_writes=0").granted({"lost_writes": 0.0})
-    assert not parse_wish("availability>=99%").granted({"availability": 0.98})
-    gap = parse_wish("gap_write<=2s")
+    assert parse_constraint("lost_writes=0").granted({"lost_writes": 0.0})
+    assert not parse_constraint("availability>=99%").granted({"availability": 0.98})
+    gap = parse_constraint("gap_write<=2s")
     assert gap.granted({"gap_write_us": 2e6}) and not gap.granted({"gap_write_us": None})
-    assert parse_wish("linearizable=valid").granted({"linearizable": 1.0})
+    assert parse_constraint("linearizable=valid").granted({"linearizable": 1.0})
 
 
 def test_the_fewest_wishes_that_exclude_each_other_are_found():
-    wishes = [parse_wish(one) for one in ("messages<=9", "availability>=0.9", "lost_writes=0")]
+    wishes = [
+        parse_constraint(one) for one in ("messages<=9", "availability>=0.9", "lost_writes=0")
+    ]
     every = [
         {"messages": 1, "availability": 1.0, "lost_writes": 5},
         {"messages": 1, "availability": 0.5, "lost_writes": 0},
     ]
-    some = excluded(wishes, every)
-    assert some == tuple(wishes[1:]) and is_dilemma(some) and not is_dilemma(wishes[:2])
-    assert excluded(wishes[1:2], every) == ()
+    some = find_conflicting_constraints(wishes, every)
+    assert some == tuple(wishes[1:]) and is_cap_tradeoff(some) and not is_cap_tradeoff(wishes[:2])
+    assert find_conflicting_constraints(wishes[1:2], every) == ()
 
 
 # ---- what is refused -----------------------------------------------------------------------------
 @pytest.mark.parametrize(
     ("ask", "said"),
     [
-        (lambda: parse_fear("flood"), "fear: 'flood' is not accepted; it takes one of region-cut"),
-        (lambda: parse_fear("pause=0s"), "fear pause: '0s'"),
-        (lambda: parse_fear("pause=3s/fortnight"), "how often after the /: hour, day"),
-        (lambda: refuse_some([parse_fear("crash/day"), parse_fear("pause")]), "pause/month"),
-        (lambda: refuse_some([parse_fear("slow-disk/day")]), "no frequency"),
-        (lambda: parse_wish("lost_writes"), "MEASURE=VALUE"),
-        (lambda: parse_wish("lost_writs=0"), "such as lost_writes"),
-        (lambda: parse_wish("availability>=much"), "a number of 0 or more"),
-        (lambda: parse_moves(["r w=1 1,2"]), "'r w=1 1,2' is not accepted"),
-        (lambda: parse_moves(["names=ANY 1 (1, 2"]), "a value with a comma in quotes"),
-        (lambda: settings_of(asked("etcd")._replace(moves={"nodes": ()})), "nodes=VALUE,VALUE"),
-        (lambda: settings_of(asked("etcd")._replace(moves={"nodes": ("3", "x")})), "nodes"),
-        (lambda: settings_of(asked("abd")), "there is nothing to choose among"),
-        (lambda: settings_of(asked("redis")._replace(moves={"quorum": ()})), "names no usual ones"),
-        (lambda: settings_of(asked("redis")._replace(moves={"quorum": ("9", "2")})), "quorum: 9"),
-        (lambda: settings_of(asked("etcd", "region-cut")), "regions"),
+        (
+            lambda: parse_fault_profile("flood"),
+            "fear: 'flood' is not accepted; it takes one of region-cut",
+        ),
+        (lambda: parse_fault_profile("pause=0s"), "fear pause: '0s'"),
+        (lambda: parse_fault_profile("pause=3s/fortnight"), "how often after the /: hour, day"),
+        (
+            lambda: validate_frequencies(
+                [parse_fault_profile("crash/day"), parse_fault_profile("pause")]
+            ),
+            "pause/month",
+        ),
+        (lambda: validate_frequencies([parse_fault_profile("slow-disk/day")]), "no frequency"),
+        (lambda: parse_constraint("lost_writes"), "MEASURE=VALUE"),
+        (lambda: parse_constraint("lost_writs=0"), "such as lost_writes"),
+        (lambda: parse_constraint("availability>=much"), "a number of 0 or more"),
+        (lambda: parse_settings_to_vary(["r w=1 1,2"]), "'r w=1 1,2' is not accepted"),
+        (lambda: parse_settings_to_vary(["names=ANY 1 (1, 2"]), "a value with a comma in quotes"),
+        (
+            lambda: enumerate_candidates(asked("etcd")._replace(moves={"nodes": ()})),
+            "nodes=VALUE,VALUE",
+        ),
+        (
+            lambda: enumerate_candidates(asked("etcd")._replace(moves={"nodes": ("3", "x")})),
+            "nodes",
+        ),
+        (lambda: enumerate_candidates(asked("abd")), "there is nothing to choose among"),
+        (
+            lambda: enumerate_candidates(asked("redis")._replace(moves={"quorum": ()})),
+            "names no usual ones",
+        ),
+        (
+            lambda: enumerate_candidates(asked("redis")._replace(moves={"quorum": ("9", "2")})),
+            "quorum: 9",
+        ),
+        (lambda: enumerate_candidates(asked("etcd", "region-cut")), "regions"),
     ],
 )
 def test_what_makes_no_sense_is_refused_in_one_line(ask, said):

@@ -8,23 +8,23 @@ from typing import Any
 from test_elimination_race import row
 
 from capray.choose.elimination_race import Standing, race
-from capray.choose.jitter import jitter_us, what_changes, with_jitter
-from capray.choose.question import Question, settings_of, with_usual
+from capray.choose.jitter import describe_jitter_effect, jitter_us, with_jitter
+from capray.choose.question import TuningQuestion, enumerate_candidates, fill_question_defaults
 from capray.choose.ranking import Findings
-from capray.choose.recommendation import Answer, answer_of
-from capray.choose.trials import Trials
+from capray.choose.recommendation import Recommendation, build_recommendation
+from capray.choose.trials import CandidateTrials
 from capray.commands.choose import question_of
 
 Runs = Callable[[Mapping[str, str]], dict[str, Any]]  # a setting's values -> each of its rows
 
 
-def ask(*what: str, move: tuple[str, ...] = (), require: tuple[str, ...] = ()) -> Question:
+def ask(*what: str, move: tuple[str, ...] = (), require: tuple[str, ...] = ()) -> TuningQuestion:
     own = {"fear": [], "require": list(require), "move": list(move)}
-    return with_usual(question_of(what, {"nodes": 3}, [], own, 0))
+    return fill_question_defaults(question_of(what, {"nodes": 3}, [], own, 0))
 
 
-def raced(question: Question, runs: Runs) -> tuple[Trials, Standing]:
-    trials = Trials(question, settings_of(question))
+def raced(question: TuningQuestion, runs: Runs) -> tuple[CandidateTrials, Standing]:
+    trials = CandidateTrials(question, enumerate_candidates(question))
 
     def run(wanted: Any) -> None:
         for setting, seed in wanted:
@@ -34,8 +34,8 @@ def raced(question: Question, runs: Runs) -> tuple[Trials, Standing]:
     return trials, last
 
 
-def answered(question: Question, runs: Runs) -> Answer:
-    return answer_of(*raced(question, runs))
+def answered(question: TuningQuestion, runs: Runs) -> Recommendation:
+    return build_recommendation(*raced(question, runs))
 
 
 def test_the_value_that_grants_a_wish_is_named_and_what_all_lines_share():
@@ -77,13 +77,15 @@ def test_files_stand_beside_each_other_and_distances_alone_are_tried_with_jitter
     question = ask(str(tmp_path / "near.toml"), str(tmp_path / "far.toml"))
     assert [fear.name for fear in question.fears] == ["region-crash"]
     calm = raced(question, lambda own: row(0.9 if own["cluster"] == "near" else 0.5))
-    answer = answer_of(*calm)
+    answer = build_recommendation(*calm)
     assert answer.said.startswith("Take near. ") and "far.toml" in answer.lines[1].command
     assert jitter_us(calm[0].settings) == 7_000
     rough = with_jitter(question, 7_000)
-    assert jitter_us(settings_of(rough)) == 0
+    assert jitter_us(enumerate_candidates(rough)) == 0
     same = raced(rough, lambda own: row(0.8 if own["cluster"] == "near" else 0.5))
-    said = what_changes(Findings(*calm), Findings(*same), 7_000)
+    said = describe_jitter_effect(Findings(*calm), Findings(*same), 7_000)
     assert said.endswith('mean = "7ms" }) the advice is the same: answered 80% in place of 90%.')
     other = raced(rough, lambda own: row(0.4 if own["cluster"] == "near" else 0.5))
-    assert "is another: Take far. " in what_changes(Findings(*calm), Findings(*other), 7_000)
+    assert "is another: Take far. " in describe_jitter_effect(
+        Findings(*calm), Findings(*other), 7_000
+    )

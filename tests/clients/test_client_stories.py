@@ -2,11 +2,11 @@
 
 import pytest
 
-from capray.commands.support.narrate_story import tell
+from capray.commands.support.narrate_story import narrate_story
 from capray.errors import InputError
 from capray.measures.measure import measure
 from capray.scenario.scenario import from_dict
-from capray.scenario.stories.steps import read_step, read_steps, step_line
+from capray.scenario.stories.steps import format_step_line, read_step, read_steps
 from capray.scenario.stories.story import story_from_dict
 from capray.simulation.trial import simulate
 
@@ -17,7 +17,7 @@ def told(steps, **setup):
     """Each request of a story with its answer, and its sentences."""
     story = story_from_dict({"steps": steps, **setup})
     record = simulate(story.scenario(), story.seed)
-    found = tell(story, record, measure(record))
+    found = narrate_story(story, record, measure(record))
     answers = {line.said: line.answer for line in found.lines if line.kind == "request"}
     return answers, [one.holds for one in found.expect]
 
@@ -42,7 +42,7 @@ def told(steps, **setup):
     ],
 )
 def test_a_step_is_read_as_it_is_written(line):
-    assert step_line(read_step(line)) == line
+    assert format_step_line(read_step(line)) == line
 
 
 def test_a_lock_without_a_name_is_refused():
@@ -238,7 +238,7 @@ def test_who_polls_without_naming_a_log_reads_the_one_that_was_sent_to():
     people = [{"name": "ann", "beside": 0, "settings": {"acks": 1}}, {"name": "bob"}]
     story = story_from_dict({"policy": "kafka", "nodes": 3, "clients": people, "steps": ORDERS})
     record = simulate(story.scenario(), 0)
-    assert not tell(story, record, measure(record)).failed()
+    assert not narrate_story(story, record, measure(record)).failed()
     assert [(op.f, op.result) for op in record.history] == [
         ("append", 0),
         ("poll", [[0, 6]]),

@@ -6,7 +6,7 @@ from __future__ import annotations
 from typing import Any
 
 from capray.policies.kafka.connections import CLOSED, DIALLED, OPEN
-from capray.policies.kafka.producer import Line, Pending
+from capray.policies.kafka.producer import PartitionQueue, ProducerBatch
 from capray.policies.kafka.replica import Kafka
 from capray.policies.kafka.settings import KafkaSettings
 from capray.replica.testing import FakeLink
@@ -70,8 +70,8 @@ def test_after_delivery_timeout_nobody_knows() -> None:
 
 def test_numbers_begin_anew_in_a_new_epoch() -> None:
     """TransactionManager.startSequencesAtBeginning"""
-    line = Line()
-    line.batches = [Pending(0), Pending(0)]
+    line = PartitionQueue()
+    line.batches = [ProducerBatch(0), ProducerBatch(0)]
     for batch in line.batches:
         batch.records = [(1, "a"), (2, "b")]
     assert [line.number(batch) for batch in line.batches] == [0, 2]

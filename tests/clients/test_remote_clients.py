@@ -4,7 +4,7 @@ import pytest
 
 from capray.errors import InputError
 from capray.scenario.partition_shapes import resolve
-from capray.scenario.remote_clients import OUTSIDE, SIDES, with_visitors
+from capray.scenario.remote_clients import OUTSIDE, SIDES, blocked_links_with_clients
 from capray.scenario.scenario import from_dict
 from capray.simulation.trial import simulate
 from capray.simulation.windowed import simulate_in_windows
@@ -26,7 +26,7 @@ def trial(policy="etcd", clients=TWO_GROUPS, **more):
 
 def links(cut, beside, nodes=2):
     """Whom each client does not reach."""
-    blocked = with_visitors(cut, beside, nodes)
+    blocked = blocked_links_with_clients(cut, beside, nodes)
     assert {(b, a) for a, b in blocked} == set(blocked)
     return [{b for a, b in blocked if a == nodes + client} for client in range(len(beside))]
 

@@ -16,8 +16,8 @@ from test_check_linearizable import cas, hostile, op, read, write
 from capray.benchmarks.checkers import bench
 from capray.benchmarks.history_generators import KINDS, random_history
 from capray.checkers.check import infer_initial, infer_model
-from capray.checkers.linearizability.check import linearizable
-from capray.checkers.linearizability.evidence import explain, text
+from capray.checkers.linearizability.check import check_linearizable
+from capray.checkers.linearizability.evidence import explain, format_evidence
 from capray.checkers.linearizability.wing_gong import Search
 from capray.checkers.specs.builtin import MODELS, Call, Model
 from capray.commands.check import check, check_file
@@ -235,11 +235,11 @@ def test_the_window_is_where_it_went_wrong_and_not_before() -> None:
         read(70, 1040, 1050),
         write(72, 2000, 2001),
     ]
-    verdict = linearizable(ops, MODELS["register"])
+    verdict = check_linearizable(ops, MODELS["register"])
     evidence = explain(ops, MODELS["register"], None, verdict)
     assert evidence is not None and (evidence.start_us, evidence.end_us) == (1000, 1050)
     assert set(evidence.offending) == {100, 101, 102} and len(evidence.prefix) == 102
-    shown = text(ops, evidence)
+    shown = format_evidence(ops, evidence)
     assert (
         "write 71" in shown
         and "longest linearizable prefix: the 102 operations completed before 1050" in shown
@@ -254,7 +254,7 @@ def test_a_window_proves_itself(model: str) -> None:
     m, seen = MODELS[model], 0
     for seed in range(SEEDS):
         ops = random_history(m, seed, most_ops=9, keys=1)
-        verdict = linearizable(ops, m, m.initial)
+        verdict = check_linearizable(ops, m, m.initial)
         if verdict.status != "invalid":
             continue
         evidence = explain(ops, m, m.initial, verdict)
@@ -263,7 +263,7 @@ def test_a_window_proves_itself(model: str) -> None:
             and evidence.end_us is not None
             and evidence.offending
             and evidence.problem
-            and text(ops, evidence)
+            and format_evidence(ops, evidence)
         )
         known = [o for o in ops if o.type != "fail" and o.invoke < evidence.end_us]
         before = [
@@ -286,7 +286,7 @@ def test_the_timeline_shows_the_window() -> None:
         write(3, 4, 5, process=0),
         read(1, 6, 7, process=2),
     ]
-    evidence = explain(ops, MODELS["register"], None, linearizable(ops, MODELS["register"]))
+    evidence = explain(ops, MODELS["register"], None, check_linearizable(ops, MODELS["register"]))
     assert evidence is not None
     figure = timeline(ops, evidence)
     names = {trace.name for trace in figure.data}

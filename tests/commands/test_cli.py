@@ -13,8 +13,8 @@ import pytest
 import capray
 from capray.commands import cli
 from capray.commands.support import script_runner as experiment
-from capray.commands.terminal.stdout import Answers
-from capray.errors import Failure
+from capray.commands.terminal.stdout import MainThreadStdout
+from capray.errors import TrialFailure
 from capray.theme import percent
 
 
@@ -72,18 +72,18 @@ def test_run_answers_a_person_in_twelve_lines_and_all_of_it_with_all(monkeypatch
 
 
 def test_what_had_not_come_when_the_trial_ended_is_said_and_not_left_out():
-    from capray.commands.terminal.trial_summary import censored, shown
+    from capray.commands.terminal.trial_summary import censored, format_measure_value
 
     assert censored({"convergence_us": None, "convergence_censored": True}, "convergence_us")
     assert not censored(
         {"convergence_us": 5, "convergence_censored": False}, "convergence_us"
     ) and not censored({}, "linearizable")
     assert [
-        shown("a_us", 1500),
-        shown("a", None),
-        shown("a", True),
-        shown("a", 0.25),
-        shown("a", "valid"),
+        format_measure_value("a_us", 1500),
+        format_measure_value("a", None),
+        format_measure_value("a", True),
+        format_measure_value("a", 0.25),
+        format_measure_value("a", "valid"),
     ] == ["1.5ms", "-", "yes", "0.25", "valid"]
 
 
@@ -365,7 +365,7 @@ def test_a_wrong_request_is_one_line_and_status_2(monkeypatch, capsys, tmp_path,
     ],
 )
 def test_a_trial_that_failed_by_itself_is_status_1(monkeypatch, capsys, failure, expected):
-    monkeypatch.setattr("capray.commands.run.run", lambda *_: [(0, Failure(failure), 0)])
+    monkeypatch.setattr("capray.commands.run.run", lambda *_: [(0, TrialFailure(failure), 0)])
     status, out, err = call(monkeypatch, capsys, "run", "--policy", "abd")
     assert (status, out) == (expected, "") and failure.splitlines()[-1] in err
 
@@ -525,7 +525,7 @@ def test_what_ray_prints_from_its_threads_is_no_answer_and_its_idle_warnings_are
 
     from capray.engines.engine import NOISE
 
-    with contextlib.redirect_stdout(Answers()):
+    with contextlib.redirect_stdout(MainThreadStdout()):
         print("an answer")
         thread = threading.Thread(target=print, args=("(raylet) a machine died",))
         thread.start()

@@ -11,12 +11,12 @@ import msgspec
 import pytest
 
 from capray.commands.export import export_trial, trace_window
-from capray.commands.sweep import run_shown
-from capray.engines.engine import Where
+from capray.commands.sweep import run_sweep_with_progress
+from capray.engines.engine import EngineConfig
 from capray.errors import InputError
 from capray.record.history import read_history
 from capray.record.record import Record
-from capray.record.shiviz import REGEX, shiviz
+from capray.record.shiviz import REGEX, format_shiviz_log
 from capray.scenario.scenario import Scenario, from_dict
 from capray.simulation.trial import simulate
 from capray.sweep.grid import sweep_from_dict
@@ -71,7 +71,7 @@ def record(request: pytest.FixtureRequest) -> Record:
 
 def test_a_hosts_events_are_counted_one_by_one(record: Record) -> None:
     seen: Clock = {}
-    for _, host, clock in parsed(shiviz(record)):
+    for _, host, clock in parsed(format_shiviz_log(record)):
         seen[host] = seen.get(host, 0) + 1
         assert clock[host] == seen[host]
         # nothing is known before it was told
@@ -84,7 +84,7 @@ def test_every_message_is_sent_before_it_is_received_and_a_dropped_one_is_receiv
 ) -> None:
     sends: dict[str, list[Clock]] = {}
     receives: dict[str, list[Clock]] = {}
-    for text, host, clock in parsed(shiviz(record)):
+    for text, host, clock in parsed(format_shiviz_log(record)):
         _, _, said = text.partition(": ")
         if said.startswith("send") and "dropped" not in said:
             sends.setdefault(f"{host}>{said.rpartition(' ')[2]} {said.split()[1]}", []).append(
@@ -104,17 +104,17 @@ def test_every_message_is_sent_before_it_is_received_and_a_dropped_one_is_receiv
             sum(before(sent, got) for sent in sends[lane]) >= n for n, got in enumerate(clocks, 1)
         )
     dropped = sum(event.dropped is not None and event.arrived is None for event in record.trace)
-    assert sum(", dropped: " in text for text, _, _ in parsed(shiviz(record))) == dropped
+    assert sum(", dropped: " in text for text, _, _ in parsed(format_shiviz_log(record))) == dropped
 
 
 def test_what_was_sent_after_an_event_is_not_before_it(record: Record) -> None:
-    events = parsed(shiviz(record))
+    events = parsed(format_shiviz_log(record))
     for i, (_, _, clock) in enumerate(events[:120]):
         assert not any(before(later, clock) for _, _, later in events[i + 1 : 120])
 
 
 def test_clients_and_faults_stand_in_it(record: Record) -> None:
-    texts = [text for text, _, _ in parsed(shiviz(record))]
+    texts = [text for text, _, _ in parsed(format_shiviz_log(record))]
     assert any("2s: partition " in text and text.endswith("begins") for text in texts) and any(
         " asks write k" in text for text in texts
     )
@@ -124,7 +124,7 @@ def test_a_trace_changes_no_digest_and_needs_a_window(record: Record) -> None:
     plain = scenario("abd")
     assert simulate(plain, 3).digest() == traced(plain, None).digest()
     with pytest.raises(InputError, match="trace"):
-        shiviz(simulate(plain, 3))
+        format_shiviz_log(simulate(plain, 3))
     assert trace_window("1s,2s", plain) == (1_000_000, 2_000_000)
     for text in ("1s", "2s,1s", "a,b", "1s,1s", "1s,2s,3s"):
         with pytest.raises(InputError, match="trace"):
@@ -139,7 +139,9 @@ def test_a_trial_of_a_sweep_comes_out_as_its_row_was_measured(tmp_path: Path) ->
         "variants": [{"label": "x", "policy": "abd"}],
         "grids": [{"nodes": [3], "durations": ["1s"]}],
     }
-    _, rows = run_shown(sweep_from_dict(spec, "tiny"), tmp_path / "out", Where(engine="local"), "")
+    _, rows = run_sweep_with_progress(
+        sweep_from_dict(spec, "tiny"), tmp_path / "out", EngineConfig(engine="local"), ""
+    )
     key = "x|3|1s|000001"
     assert (
         export_trial(tmp_path / "out", key, tmp_path / "h.edn", tmp_path / "t.log", "900ms,1100ms")

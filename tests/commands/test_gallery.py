@@ -10,12 +10,12 @@ from support.chromium import CHROMIUM, driven
 from test_cli import call
 
 from capray.commands import gallery as module
-from capray.commands.support.narrate_story import tell
+from capray.commands.support.narrate_story import narrate_story
 from capray.measures.measure import measure
-from capray.play.site import front_demo as clicks
+from capray.play.site import front_demo
 from capray.play.site import incidents as table
 from capray.play.site.incident_page import incident_page
-from capray.play.site.story_presentation import telling_of
+from capray.play.site.story_presentation import load_presentation
 from capray.scenario.stories.story import read_story
 from capray.simulation.trial import simulate
 
@@ -53,15 +53,15 @@ def test_every_page_is_there_and_asks_nobody(site: Path) -> None:
 
 
 def test_where_the_site_can_be_touched_links_lead_there() -> None:
-    told = telling_of(table.file_of(FEW[0]))
+    told = load_presentation(table.file_of(FEW[0]))
     assert f'href="play.html#story={FEW[0]}"' in incident_page(told, touch=True)
 
 
 @pytest.mark.parametrize("variant", ["", "etcd"])
 def test_the_three_clicks_end_as_the_page_says(variant: str) -> None:
-    story = read_story(clicks.FILE, variant)
+    story = read_story(front_demo.FILE, variant)
     record = simulate(story.scenario(), story.seed)
-    told = tell(story, record, measure(record))
+    told = narrate_story(story, record, measure(record))
     assert not told.failed() and told.lines[0].said == "A leads"
 
 

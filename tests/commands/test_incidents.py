@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from capray.commands.support.narrate_story import tell
+from capray.commands.support.narrate_story import narrate_story
 from capray.measures.measure import measure
 from capray.scenario.stories.story import read_story
 from capray.simulation.trial import simulate
@@ -29,7 +29,7 @@ def test_it_comes_as_expected(file: Path, variant: str) -> None:
     story = read_story(file, variant)
     assert story.expect or any(step.expect for step in story.steps)
     record = simulate(story.scenario(), story.seed)
-    told = tell(story, record, measure(record))
+    told = narrate_story(story, record, measure(record))
     assert told.lines or told.expect
     assert not told.failed(), told.complaint()
 

@@ -6,7 +6,7 @@ import pty
 import subprocess
 import sys
 
-from capray.commands.sweep import Progress, point_table, spanned
+from capray.commands.sweep import Progress, format_time_left, point_table
 from capray.commands.terminal.wrap_and_progress import WIPE
 
 ROWS = [
@@ -79,7 +79,7 @@ def test_in_a_terminal_it_is_a_bar_that_is_gone_when_it_is_closed():
 
 
 def test_times_are_said_as_a_person_does():
-    assert [spanned(s) for s in (0.4, 59, 61, 3600, 7_500)] == [
+    assert [format_time_left(s) for s in (0.4, 59, 61, 3600, 7_500)] == [
         "0 s",
         "59 s",
         "1 min 1 s",

@@ -1,16 +1,17 @@
 """Functions of released versions that today's code only stands in for answer as they did."""
 
-from capray.checkers.weak.sets import removed_levels
-from capray.measures.consistency.stale_by_version import ordered_staleness
-from capray.measures.inputs.phases import Calendar
-from capray.measures.inputs.version_intervals import holdings
+from capray.checkers.sets import removed_levels
+from capray.measures.holdings import holdings
+from capray.measures.ordered import ordered_staleness
+from capray.measures.phases import Calendar
+from capray.play.card import three
+from capray.play.film import operation_shown
+from capray.play.gallery import Measured, incident_card, index_page
+from capray.play.incidents import file_of
+from capray.play.moments import films_of, is_lost, moments_of
+from capray.play.told import telling_of
+
 from capray.measures.measure import measure
-from capray.play.films.film import operation_shown
-from capray.play.site.gallery import Measured, incident_card, index_page
-from capray.play.site.incidents import file_of
-from capray.play.site.key_moments import films_of, is_lost, moments_of
-from capray.play.site.share_card import three
-from capray.play.site.story_presentation import telling_of
 from capray.record.record import Operation
 from capray.scenario.scenario import from_dict
 from capray.simulation.trial import simulate

@@ -4,12 +4,12 @@ import shutil
 from pathlib import Path
 
 import pytest
+from capray.commands.story import tell
+from capray.report.earlier import narrow_story, story_figure
+from capray.scenario.story import story_from_dict
 
 from capray import Results
-from capray._compat.figures import narrow_story, story_figure
-from capray.commands.support.narrate_story import tell
 from capray.measures.measure import measure
-from capray.scenario.stories.story import story_from_dict
 from capray.simulation.trial import simulate
 
 RESULTS = Path(__file__).parents[2] / "results" / "ci-partition-sweep"
@@ -54,8 +54,7 @@ def test_a_menu_chooses_the_side_whose_clients_are_looked_at():
 def test_the_old_paths_lead_there():
     import plotly.graph_objects as go
     from capray.report.figures.png import write_pngs
-
-    from capray.report.figures.interactive.style import chooser, duration_ticks
+    from capray.report.figures.style import chooser, duration_ticks
 
     assert all(callable(one) for one in (write_pngs, duration_ticks))
     figure = chooser(go.Figure([{}, {}]), [("a", [True, False], "A"), ("b", [True, True], "B")], 0)

@@ -11,9 +11,9 @@ from pathlib import Path
 import pytest
 from support.doc_pages import ROOT, blocks
 
-from capray.commands.support.narrate_story import tell
+from capray.commands.support.narrate_story import narrate_story
 from capray.measures.measure import measure
-from capray.scenario.stories.story import story_from_dict, varied
+from capray.scenario.stories.story import apply_variant, story_from_dict
 from capray.simulation.trial import simulate
 
 RELEASED = {one.file: one.text for one in blocks(Path(__file__).with_name("released_stories.md"))}
@@ -24,7 +24,7 @@ WORDS = ("story", "source", "helps")
 def tellings(text: str) -> dict[str, dict]:
     """A story and its variants, by name, without the words that decide nothing."""
     raw = {k: v for k, v in tomllib.loads(text).items() if k not in WORDS}
-    variants = {name: varied(raw, name) for name in raw.get("variants", {})}
+    variants = {name: apply_variant(raw, name) for name in raw.get("variants", {})}
     return {"": {k: v for k, v in raw.items() if k != "variants"}, **variants}
 
 
@@ -45,7 +45,7 @@ CHANGED_SINCE = {
 def test_it_ends_as_it_did(name):
     story = story_from_dict(CHANGED_SINCE[name])
     record = simulate(story.scenario(), story.seed)
-    told = tell(story, record, measure(record))
+    told = narrate_story(story, record, measure(record))
     assert not told.failed(), told.complaint()
 
 

@@ -10,7 +10,7 @@ from typing import Any
 
 import pytest
 
-from capray.engines.early_trials import run_ahead
+from capray.engines.early_trials import run_while_ray_starts
 from capray.engines.trial_jobs import Job, run_local
 from capray.record.record import Record
 from capray.scenario.scenario import Scenario, from_dict
@@ -35,13 +35,13 @@ def dies_at_four(scenario: Scenario, record: Record) -> str:
 
 def test_what_ends_in_time_is_what_it_is_here() -> None:
     expected = {key: outcome for key, outcome, _ in run_local(jobs(), digest)}
-    ended = list(run_ahead(jobs(), digest, lambda: time.sleep(1)))
+    ended = list(run_while_ray_starts(jobs(), digest, lambda: time.sleep(1)))
     assert ended and all(outcome == expected[key] for key, outcome, _ in ended)
     assert len({key for key, *_ in ended}) == len(ended)
 
 
 def test_a_child_that_dies_takes_none_but_its_own_later_trials_with_it() -> None:
-    ended = {key for key, *_ in run_ahead(jobs(), dies_at_four, lambda: time.sleep(1))}
+    ended = {key for key, *_ in run_while_ray_starts(jobs(), dies_at_four, lambda: time.sleep(1))}
     assert 4 not in ended and 0 in ended
 
 
@@ -50,14 +50,14 @@ def test_nothing_runs_on_when_the_start_has_failed() -> None:
         raise KeyError
 
     with pytest.raises(KeyError):
-        list(run_ahead(jobs(1000), digest, fails))
+        list(run_while_ray_starts(jobs(1000), digest, fails))
     assert not multiprocessing.active_children()
 
 
 def test_records_are_not_handed_over_so() -> None:
     """They are large; a sweep wants rows."""
     done: list[Any] = []
-    assert list(run_ahead(jobs(), None, lambda: done.append(1))) == [] and done
+    assert list(run_while_ray_starts(jobs(), None, lambda: done.append(1))) == [] and done
 
 
 def test_the_first_answers_come_before_the_start() -> None:
@@ -70,6 +70,6 @@ def test_the_first_answers_come_before_the_start() -> None:
     def start() -> None:
         assert there >= set(range(70, 76))
 
-    for key, *_ in run_ahead(asked, digest, start):
+    for key, *_ in run_while_ray_starts(asked, digest, start):
         there.add(key)
     assert there >= set(range(70, 76))

@@ -7,9 +7,9 @@ from pathlib import Path
 import pytest
 
 from capray.engines import watchdog
-from capray.engines.trial_jobs import attempt, run_local
-from capray.engines.watchdog import NeverEnds, Watchdog, watched
-from capray.errors import Failure
+from capray.engines.trial_jobs import attempt_trial, run_local
+from capray.engines.watchdog import NeverEnds, Watchdog, watch_for_stall
+from capray.errors import TrialFailure
 from capray.record.record import Record
 from capray.scenario.scenario import from_dict
 
@@ -38,20 +38,20 @@ def impatient(monkeypatch):
     "policy", ["support.failing_policy:Endless", "support.failing_policy:Storm"]
 )
 def test_a_handler_that_loops_and_timers_that_are_due_at_once_end_their_trial_with_a_reason(policy):
-    outcome = attempt(scenario(policy), 0)
-    assert isinstance(outcome, Failure) and outcome.reason.startswith(ENDED)
+    outcome = attempt_trial(scenario(policy), 0)
+    assert isinstance(outcome, TrialFailure) and outcome.reason.startswith(ENDED)
 
 
 def test_so_it_is_where_the_system_does_not_tell_a_threads_time(monkeypatch):
     monkeypatch.delattr(time, "pthread_getcpuclockid")  # as on macOS
-    outcome = attempt(scenario("support.failing_policy:Endless"), 0)
-    assert isinstance(outcome, Failure) and outcome.reason.startswith(ENDED)
+    outcome = attempt_trial(scenario("support.failing_policy:Endless"), 0)
+    assert isinstance(outcome, TrialFailure) and outcome.reason.startswith(ENDED)
 
 
 def test_the_trials_after_it_go_on():
     jobs = [(0, scenario("support.failing_policy:Endless"), 0), (1, scenario("abd"), 0)]
     outcomes = {key: outcome for key, outcome, _ in run_local(jobs)}
-    assert isinstance(outcomes[0], Failure) and isinstance(outcomes[1], Record)
+    assert isinstance(outcomes[0], TrialFailure) and isinstance(outcomes[1], Record)
 
 
 def test_a_long_trial_whose_time_passes_is_left_alone(monkeypatch):
@@ -59,7 +59,7 @@ def test_a_long_trial_whose_time_passes_is_left_alone(monkeypatch):
     matter of the watchdog's."""
     monkeypatch.setattr(watchdog, "LIMIT_S", 0.05)
     started = time.thread_time()
-    outcome = attempt(
+    outcome = attempt_trial(
         from_dict(
             {
                 "policy": "abd",
@@ -90,13 +90,13 @@ def test_what_has_ended_is_not_interrupted_afterwards():
 
 def test_the_next_trial_of_a_process_is_watched_by_its_own_progress_and_limit(monkeypatch):
     monkeypatch.setattr(watchdog, "_idle", [])
-    with watched(lambda: None):
+    with watch_for_stall(lambda: None):
         pass
     [dog] = watchdog._idle
     monkeypatch.setattr(watchdog, "LIMIT_S", 0.05)
-    with watched(time.thread_time):  # what it looks at goes on all the time
+    with watch_for_stall(time.thread_time):  # what it looks at goes on all the time
         assert not watchdog._idle and (dog.limit_s, dog.progress) == (0.05, time.thread_time)
-    with watched(lambda: 0), pytest.raises(NeverEnds):
+    with watch_for_stall(lambda: 0), pytest.raises(NeverEnds):
         while True:
             pass
 

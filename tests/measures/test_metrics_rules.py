@@ -9,10 +9,10 @@ from test_metrics_versions import applied, crash, cut, record, write
 
 from capray.measures.consistency.divergence import GRACE_US
 from capray.measures.consistency.staleness import lost_writes_provable
-from capray.measures.inputs.phases import Calendar
+from capray.measures.inputs.phases import FaultTimeline
 from capray.measures.inputs.version_intervals import restarts_of
 from capray.measures.measure import count_nodes, divergence_curve
-from capray.measures.service.availability_bound import allowed_columns, needed_replicas
+from capray.measures.service.availability_bound import availability_bound_columns, needed_replicas
 from capray.record.record import FaultWindow, Operation
 
 
@@ -29,9 +29,9 @@ def test_each_level_needs_as_many_replicas_as_the_manual_says(
 def test_a_recorded_cut_that_names_its_sides_blocks_what_is_between_them() -> None:
     """A foreign record has groups, and no list of links."""
     named = FaultWindow(kind="partition", at=SPLIT.at, until=SPLIT.until, groups=CUT)
-    found = allowed_columns(EACH, RING, 5, [named], "QUORUM", "QUORUM")
+    found = availability_bound_columns(EACH, RING, 5, [named], "QUORUM", "QUORUM")
     assert (
-        found == allowed_columns(EACH, RING, 5, [SPLIT], "QUORUM", "QUORUM")
+        found == availability_bound_columns(EACH, RING, 5, [SPLIT], "QUORUM", "QUORUM")
         and found["allowed_worst_node_read"] == 2 / 5
     )
 
@@ -42,8 +42,8 @@ def test_the_serving_side_is_that_of_the_fault_that_came_first() -> None:
         cut(2 * S, 4 * S, (0, 1), (2, 3, 4)),
         crash(6 * S, 7 * S, 4),
     ]
-    assert Calendar(faults, 5).serving_side() == {2, 3, 4}
-    assert Calendar(faults[2:], 5).serving_side() == {0, 1, 2, 3}
+    assert FaultTimeline(faults, 5).serving_side() == {2, 3, 4}
+    assert FaultTimeline(faults[2:], 5).serving_side() == {0, 1, 2, 3}
 
 
 def test_a_cluster_is_as_large_as_history_and_faults_together_say() -> None:

@@ -10,11 +10,10 @@ from test_metrics_versions import record
 
 from capray.checkers.linearizability.check import linearizable_register
 from capray.checkers.weak.sessions import session_violations
-from capray.measures.consistency import inconsistency
-from capray.measures.consistency import lost_writes as acknowledged
+from capray.measures.consistency import inconsistency, lost_writes
 from capray.measures.consistency.staleness import gamma_us, lost_writes_provable, stale_reads
-from capray.measures.inputs.phases import Calendar
-from capray.measures.inputs.version_intervals import KeyHoldings, holdings
+from capray.measures.inputs.phases import FaultTimeline
+from capray.measures.inputs.version_intervals import KeyVersions, build_key_versions
 from capray.measures.measure import measure
 from capray.record.record import FaultWindow, Operation, Version
 from capray.replica.random_streams import Stream
@@ -61,7 +60,7 @@ def test_a_linearizable_history_has_nothing_stale_or_lost_and_its_sessions_are_i
         valid += 1
         assert stale_reads(ops) == [] and gamma_us(ops) == 0, seed
         assert lost_writes_provable(ops) in (0, None), seed
-        if inconsistency.one_by_one(ops):
+        if inconsistency.processes_are_sequential(ops):
             sound += 1
             assert not any((session_violations(ops) or {"": 1}).values()), seed
     assert valid > 250 and sound > 125
@@ -77,12 +76,12 @@ def test_ties_can_break_a_sessions_order_in_a_linearizable_history() -> None:
 
 
 def test_the_row_is_that_of_the_long_way() -> None:
-    calendar = Calendar((), 3)
+    calendar = FaultTimeline((), 3)
     for seed in range(500 * TIMES):
         ops = history(seed)
         row = inconsistency.measure_inconsistency(ops, calendar)
         long = {
-            **inconsistency.staleness(ops, calendar),
+            **inconsistency.measure_staleness(ops, calendar),
             "gamma_us": gamma_us(ops),
             **(session_violations(ops) or {}),
             "lost_writes_provable": lost_writes_provable(ops),
@@ -95,19 +94,19 @@ def test_where_each_write_is_first_applied_in_sight_of_all_earlier_ones_none_con
 ) -> None:
     short = conflicts = 0
     for seed in range(400 * TIMES):
-        hat, found, at = Stream(seed, "applied"), KeyHoldings((0, 1, 2)), []
+        hat, found, at = Stream(seed, "applied"), KeyVersions((0, 1, 2)), []
         writes = [found.write(value, 0, hat.below(14)) for value in range(4)]
         for turn in range(10):
             write, at = writes[min(3, turn * (1 + hat.below(2)) // 3)], [*at, turn]
             found.hold(hat.below(3), turn, turn, write, (write,), [])
         found.siblings.clear()
         found.close()
-        kept, times = set(writes), acknowledged.np.array(at)
-        short += acknowledged.one_after_another(found)
-        counted = acknowledged.count_conflicts(found, kept, times)
+        kept, times = set(writes), lost_writes.np.array(at)
+        short += lost_writes.writes_are_serial(found)
+        counted = lost_writes.count_conflicts(found, kept, times)
         with monkeypatch.context() as patch:
-            patch.setattr(acknowledged, "one_after_another", lambda _: False)
-            assert acknowledged.count_conflicts(found, kept, times) == counted, seed
+            patch.setattr(lost_writes, "writes_are_serial", lambda _: False)
+            assert lost_writes.count_conflicts(found, kept, times) == counted, seed
         conflicts += counted > 0
     assert short > 25 and conflicts > 25
 
@@ -135,9 +134,9 @@ def test_the_common_version_is_taken_in_as_any_other(monkeypatch: pytest.MonkeyP
         crash = FaultWindow(kind="crash-process", at=3, until=5, nodes=(0,))
         story = record(asked, versions, [crash] if hat.below(3) == 0 else [], nodes=2, end=20)
         with monkeypatch.context() as patch:
-            patch.setattr(KeyHoldings, "follow", lambda *_: False)
-            long = measure(story), state(holdings(story))
-        assert (measure(story), state(holdings(story))) == long, seed
+            patch.setattr(KeyVersions, "follow", lambda *_: False)
+            long = measure(story), state(build_key_versions(story))
+        assert (measure(story), state(build_key_versions(story))) == long, seed
         short += "discard" not in {version.kind for version in versions}
     assert short > 35
 
@@ -148,7 +147,7 @@ def operation(f: str, value: int, at: int) -> Operation:
     )
 
 
-def state(keys: dict[str, KeyHoldings] | None) -> list[object]:
+def state(keys: dict[str, KeyVersions] | None) -> list[object]:
     """All that is known of every key."""
     assert keys is not None
     return [

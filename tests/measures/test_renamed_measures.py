@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from capray.measures import measure as table
-from capray.measures.story_expectations import Seen, judge
+from capray.measures.story_expectations import MeasuredRecord, judge
 from capray.record.record import Record
 from capray.scenario.scenario import from_dict
 from capray.simulation.trial import simulate
@@ -28,7 +28,7 @@ def test_a_script_and_a_story_find_a_column_by_any_of_its_names(renamed: Record)
     assert gap > 0 and gap == row["silence_write_us"] == row.get("pause_write_us")
     assert "pause_write_us" in row and "pauses" not in row and row.get("pauses") is None
     assert "silence_write_us" not in list(row)  # it is written once
-    assert judge("silence_write > 1us", Seen(renamed, row, ("a", "b", "c"))).holds
+    assert judge("silence_write > 1us", MeasuredRecord(renamed, row, ("a", "b", "c"))).holds
 
 
 def test_results_are_read_by_todays_names_and_compared_by_those_that_they_have(
@@ -36,7 +36,7 @@ def test_results_are_read_by_todays_names_and_compared_by_those_that_they_have(
 ) -> None:
     now = table.measure(renamed)
     old = {name.replace("gap_", "pause_"): value for name, value in now.items()}
-    assert table.as_named_today(old) == now
-    assert table.as_known_to(old, now) == old
+    assert table.upgrade_column_names(old) == now
+    assert table.downgrade_row(old, now) == old
     # a digest has the first name
-    assert table.as_known_to((), now)["silence_write_us"] == now["gap_write_us"]
+    assert table.downgrade_row((), now)["silence_write_us"] == now["gap_write_us"]

@@ -17,12 +17,17 @@ from support.operations import operation
 
 from capray.errors import InputError
 from capray.play import player_page as page_module
-from capray.play.films.anomalies import one_copy
-from capray.play.films.build_stage import stage_of
-from capray.play.films.film import CUTTING, Camera
+from capray.play.films.anomalies import linearizable_read_values
+from capray.play.films.build_stage import build_stage_from_file
+from capray.play.films.film import CUTTING, FilmRecorder
 from capray.play.films.side_by_side_stage import Stage
-from capray.play.player_page import page
-from capray.play.prose.node_status import past, refusal, shortage, success
+from capray.play.player_page import render_player_page
+from capray.play.prose.node_status import (
+    explain_failure,
+    explain_missing_quorum,
+    explain_success,
+    to_past_tense,
+)
 from capray.play.server import Server
 from capray.policies import POLICIES, load
 from capray.replica import Doing
@@ -37,7 +42,7 @@ STEPS = ["1s write x = 1 at A", "2s cut A|B,C", "3s write x = 2 at A", "4s write
 
 
 def test_what_was_done_by_hand_runs_again_from_its_file(tmp_path: Path) -> None:
-    stage = stage_of(None, [], [], {})
+    stage = build_stage_from_file(None, [], [], {})
     steps = [*STEPS, "15.5s heal", "16s read x at A"]
     saved, shown = stage.save(steps, 40 * S), stage.show(steps, 40 * S)
     (tmp_path / "by-hand.toml").write_text(saved.toml)
@@ -55,7 +60,7 @@ def test_what_was_done_by_hand_runs_again_from_its_file(tmp_path: Path) -> None:
 
 def test_time_goes_back_and_on_to_the_same_films() -> None:
     """What a camera takes over from the one before is what it would have seen itself."""
-    stage = stage_of(None, ["etcd"], [], {})
+    stage = build_stage_from_file(None, ["etcd"], [], {})
     for steps, until in (
         (STEPS, 0),
         (STEPS, 30 * S),
@@ -64,19 +69,19 @@ def test_time_goes_back_and_on_to_the_same_films() -> None:
         ([*STEPS[:3], "3.5s heal", "5s crash B", "6s read y at B"], 0),
         (STEPS[:1], 60 * S),
     ):
-        fresh = stage_of(None, ["etcd"], [], {}).show(steps, until)
+        fresh = build_stage_from_file(None, ["etcd"], [], {}).show(steps, until)
         assert msgspec.json.encode(stage.show(steps, until)) == msgspec.json.encode(fresh)
 
 
 def test_nobody_asks_unseen() -> None:
     """Nor does the past change when somebody does ask."""
-    stage = stage_of(None, ["etcd"], [], {})
+    stage = build_stage_from_file(None, ["etcd"], [], {})
     for steps, asked in (["1s cut A|B,C"], 0), (["1s cut A|B,C", "2s read x at A"], 1):
         assert len(stage.show(steps).stores[0]["film"].asked) == asked
 
 
 def test_a_log_gets_an_empty_cluster_in_place_of_the_lesson() -> None:
-    stage = stage_of(None, ["kafka"], [], {})
+    stage = build_stage_from_file(None, ["kafka"], [], {})
     assert not stage.show().scenes
     [sent] = stage.show(["9s write x = ann at A"]).stores[0]["film"].asked
     assert (sent.f, sent.type) == ("append", "ok")
@@ -84,7 +89,7 @@ def test_a_log_gets_an_empty_cluster_in_place_of_the_lesson() -> None:
 
 @pytest.mark.parametrize("policy", [one for one in POLICIES if not load(one).keeps_logs(None)])
 def test_every_policy_can_be_shown(policy: str) -> None:
-    shown = stage_of(None, [policy], [], {}).show()
+    shown = build_stage_from_file(None, [policy], [], {}).show()
     film = shown.stores[0]["film"]
     assert len(film.asked) == 5 and all(op.ended is not None for op in film.asked)
     assert all(look.doing for looks in film.looks for look in looks if look.up)
@@ -92,7 +97,7 @@ def test_every_policy_can_be_shown(policy: str) -> None:
 
 
 def test_a_film_says_why_a_client_was_refused_and_who_cannot_be_reached() -> None:
-    film = stage_of(None, ["zookeeper"], [], {}).show().stores[0]["film"]
+    film = build_stage_from_file(None, ["zookeeper"], [], {}).show().stores[0]["film"]
     refused = next(op for op in film.asked if op.value == "ann")
     assert (refused.type, refused.side) == ("fail", "0")
     assert refused.why == LEADERLESS.format(", so it refuses writes and reads")
@@ -116,7 +121,7 @@ def test_each_policy_says_in_plain_words_why_the_cut_off_client_is_refused() -> 
         ),
     }
     for policy, reasons in told.items():
-        film = stage_of(None, [policy], [], {}).show().stores[0]["film"]
+        film = build_stage_from_file(None, [policy], [], {}).show().stores[0]["film"]
         assert tuple(op.why for op in film.asked if op.value in ("ann", "bob")) == reasons
 
 
@@ -132,7 +137,7 @@ def test_each_policy_says_in_plain_words_why_the_cut_off_client_is_refused() -> 
     ],
 )  # fmt: skip
 def test_who_cannot_get_enough_to_agree_says_so(doing: Doing, reached: str, told: str) -> None:
-    assert shortage(doing, list(reached)) == told
+    assert explain_missing_quorum(doing, list(reached)) == told
 
 
 @pytest.mark.parametrize(
@@ -149,7 +154,7 @@ def test_who_cannot_get_enough_to_agree_says_so(doing: Doing, reached: str, told
     ],
 )  # fmt: skip
 def test_who_answered_says_whom_it_needed(doing: Doing, f: str, reached: str, told: str) -> None:
-    assert success(doing.says, doing, f, list(reached)) == told
+    assert explain_success(doing.says, doing, f, list(reached)) == told
 
 
 @pytest.mark.parametrize(
@@ -162,12 +167,14 @@ def test_who_answered_says_whom_it_needed(doing: Doing, f: str, reached: str, to
     ],
 )  # fmt: skip
 def test_who_did_not_answer_says_why(doing: Doing, reached: str, told: str) -> None:
-    assert refusal(doing.says, doing, "write", "ABCD", list(reached)) == told
+    assert explain_failure(doing.says, doing, "write", "ABCD", list(reached)) == told
 
 
 def test_the_lesson_shows_the_theorem() -> None:
     """The minority's write is refused by one store, and overwritten in the other."""
-    zookeeper, cassandra = (store["film"] for store in stage_of(None, [], [], {}).show().stores)
+    zookeeper, cassandra = (
+        store["film"] for store in build_stage_from_file(None, [], [], {}).show().stores
+    )
     told = [
         [(op.value, op.type) for op in film.asked if op.side] for film in (zookeeper, cassandra)
     ]
@@ -196,11 +203,11 @@ def test_one_copy_may_answer_a_read_in_more_than_one_way() -> None:
         for i, (value, at, end) in enumerate([("ann", 1, 2), ("bob", 3, 4), ("cleo", 5, 9)])
     ]  # fmt: skip
     read = operation(9, "read", 6, 7, result="ann")
-    assert one_copy([*writes, read], read) == ["bob", "cleo"]
+    assert linearizable_read_values([*writes, read], read) == ["bob", "cleo"]
 
 
 def test_stores_side_by_side_are_what_the_command_line_named() -> None:
-    stage = stage_of(
+    stage = build_stage_from_file(
         None,
         ["cassandra", "cassandra", "zookeeper"],
         ["read_consistency=ONE", "2.read_consistency=QUORUM"],
@@ -219,7 +226,7 @@ def test_a_story_with_variants_is_shown_with_them(tmp_path: Path) -> None:
         '1s write x = 1 at Oslo  # Oslo writes "1 # 2".\n# It takes long.\n2s read x at Lima\n"""\n'
         '[variants.alone]\npolicy = "rdbms"\n'
     )
-    shown = stage_of(file, [], [], {}).show()
+    shown = build_stage_from_file(file, [], [], {}).show()
     assert shown.opening == "They are far apart."
     assert shown.stores[1]["film"].names == ("Oslo", "Lima")
     assert [scene.remark for scene in shown.scenes] == ['Oslo writes "1 # 2". It takes long.', ""]
@@ -242,7 +249,7 @@ def test_a_story_with_variants_is_shown_with_them(tmp_path: Path) -> None:
 )
 def test_what_cannot_be_shown_is_one_line(given: Any, says: str) -> None:
     with pytest.raises(InputError) as error:
-        stage_of(*given)
+        build_stage_from_file(*given)
     assert str(error.value).startswith(says) and "\n" not in str(error.value)
 
 
@@ -260,12 +267,12 @@ def test_a_file_that_is_no_story_is_refused_in_one_line(
 ) -> None:
     (tmp_path / "other.toml").write_text(text)
     with pytest.raises(InputError) as error:
-        stage_of(tmp_path / "other.toml", [], [], {})
+        build_stage_from_file(tmp_path / "other.toml", [], [], {})
     assert str(error.value).startswith(says) and "\n" not in str(error.value)
 
 
 def test_a_page_is_one_file_that_asks_nobody() -> None:
-    text = page(stage_of(None, [], [], {}).show())
+    text = render_player_page(build_stage_from_file(None, [], [], {}).show())
     assert "$" not in re.sub(r"\$[({\"]|\$\{", "", text.split("<script")[0])
     addresses = set(re.findall(r"https?://[^\s\"'`]+", text))
     assert addresses == {"http://www.w3.org/2000/svg"}  # a name, not a place
@@ -274,8 +281,10 @@ def test_a_page_is_one_file_that_asks_nobody() -> None:
 
 
 def test_what_a_story_says_cannot_end_the_script() -> None:
-    stage = stage_of(None, ["abd"], [], {})
-    text = page(stage.show(['1s write x = "</script><script>alert(1)</script>" at A']))
+    stage = build_stage_from_file(None, ["abd"], [], {})
+    text = render_player_page(
+        stage.show(['1s write x = "</script><script>alert(1)</script>" at A'])
+    )
     data = text.split('id="shown">')[1].split("</script>")[0]
     assert "alert(1)" in data and json.loads(data)["scenes"][0]["do"] == "write"
 
@@ -310,7 +319,7 @@ def ask(
 
 
 def test_the_server_answers_its_own_page_alone() -> None:
-    with served(stage_of(None, ["abd"], [], {})) as server:
+    with served(build_stage_from_file(None, ["abd"], [], {})) as server:
         assert server.server_address[0] == "127.0.0.1"
         here, steps = f"127.0.0.1:{server.server_port}", {"steps": STEPS}
         assert ask(server, "GET", "/")[0] == 200
@@ -325,7 +334,7 @@ def test_the_server_answers_its_own_page_alone() -> None:
 
 
 def test_a_page_may_say_steps_and_nothing_else() -> None:
-    with served(stage_of(None, ["abd"], [], {})) as server:
+    with served(build_stage_from_file(None, ["abd"], [], {})) as server:
         status, text = ask(server, "POST", "/films", {"steps": STEPS, "policy": "etcd"})
         assert status == 400 and "policy" in text
         for steps, says in (
@@ -346,8 +355,8 @@ def test_a_page_may_say_steps_and_nothing_else() -> None:
 
 def test_a_camera_sees_what_happens_without_the_nodes() -> None:
     """A cut changes what a node can hope for, though the node does not know."""
-    story = stage_of(None, ["zookeeper"], [], {}).stores[0].story
-    camera = Camera(story)
+    story = build_stage_from_file(None, ["zookeeper"], [], {}).stores[0].story
+    camera = FilmRecorder(story)
     camera.advance(4 * S)
     before, after = (
         next(look for look in reversed(camera.looks[0]) if look.at <= at)
@@ -359,7 +368,7 @@ def test_a_camera_sees_what_happens_without_the_nodes() -> None:
 def test_who_has_lost_its_leader_stops_serving_once_it_notices() -> None:
     """Reads too: so no request's need to agree is the reason."""
     steps = ["1s write x = 1 at A", "3s cut A|B,C", "4s read x at A", "16s read x at A"]
-    film = stage_of(None, ["zookeeper"], [], {}).show(steps).stores[0]["film"]
+    film = build_stage_from_file(None, ["zookeeper"], [], {}).show(steps).stores[0]["film"]
     assert [(op.type, op.result) for op in film.asked[1:]] == [("ok", 1), ("fail", None)]
     said = [
         next(look.doing for look in reversed(film.looks[0]) if look.at <= at)
@@ -383,13 +392,13 @@ def test_who_has_lost_its_leader_stops_serving_once_it_notices() -> None:
     ],
 )  # fmt: skip
 def test_what_is_over_is_told_as_past(says: str, told: str) -> None:
-    assert past(says) == told
+    assert to_past_tense(says) == told
 
 
 def test_what_is_told_beside_the_steps_is_saved_with_them(tmp_path: Path) -> None:
-    stage = stage_of(None, [], [], {})
+    stage = build_stage_from_file(None, [], [], {})
     (tmp_path / "lesson.toml").write_text(stage.save(stage.lines).toml)
-    again, first = stage_of(tmp_path / "lesson.toml", [], [], {}).show(), stage.show()
+    again, first = build_stage_from_file(tmp_path / "lesson.toml", [], [], {}).show(), stage.show()
     assert again.opening == first.opening and again.scenes == first.scenes
     assert first.scenes[-1].remark.endswith("that is the CAP theorem.")
     assert stage.save(stage.lines).toml == lesson_again(stage, tmp_path / "lesson.toml")
@@ -397,7 +406,7 @@ def test_what_is_told_beside_the_steps_is_saved_with_them(tmp_path: Path) -> Non
 
 def lesson_again(stage: Stage, file: Path) -> str:
     """The file that a saved story's own stage saves."""
-    return stage_of(file, [], [], {}).save(stage.lines).toml
+    return build_stage_from_file(file, [], [], {}).save(stage.lines).toml
 
 
 def test_a_variant_with_steps_of_its_own_stands_alone(tmp_path: Path) -> None:
@@ -406,7 +415,10 @@ def test_a_variant_with_steps_of_its_own_stands_alone(tmp_path: Path) -> None:
         'policy = "abd"\nnodes = 3\nsteps = "1s read x at A"\n'
         '[variants.late]\nsteps = "9s read x at B"\n[variants.more]\nnodes = 5\n'
     )
-    beside, alone = stage_of(file, [], [], {}), stage_of(file, [], [], {}, "late")
+    beside, alone = (
+        build_stage_from_file(file, [], [], {}),
+        build_stage_from_file(file, [], [], {}, "late"),
+    )
     assert [store.title for store in beside.stores] == ["A majority register", "more"]
     assert [len(store["film"].names) for store in beside.show().stores] == [3, 5]
     assert [scene.at for scene in alone.show().scenes] == [9 * S]
@@ -418,7 +430,7 @@ def test_who_does_something_else_expects_nothing(tmp_path: Path) -> None:
         'policy = "abd"\nnodes = 3\nsteps = "1s write x = 1 at A, expect ok"\nexpect = "linearizable"\n'
         '[variants.cassandra]\npolicy = "cassandra"\nexpect = "sequential"\n'
     )
-    stage = stage_of(file, [], [], {})
+    stage = build_stage_from_file(file, [], [], {})
     as_a_page_writes = [scene.line for scene in stage.show().scenes]
     assert stage.save(as_a_page_writes).toml.count("expect") == 3
     saved = stage.save([*stage.lines, "2s read x at B"]).toml
@@ -437,7 +449,7 @@ def test_every_part_of_the_page_is_in_it() -> None:
 
 def test_a_policy_of_ones_own_that_raises_is_told_of_in_a_line(capsys: Any) -> None:
     steps = [f"{second}s read x at A" for second in (1, 2, 3)]
-    stage = stage_of(None, ["support.failing_policy:Failing"], [], {"nodes": 4})
+    stage = build_stage_from_file(None, ["support.failing_policy:Failing"], [], {"nodes": 4})
     with served(stage) as server:
         assert ask(server, "POST", "/films", {"steps": steps[:2]})[0] == 200
         status, text = ask(server, "POST", "/films", {"steps": steps})
@@ -447,7 +459,7 @@ def test_a_policy_of_ones_own_that_raises_is_told_of_in_a_line(capsys: Any) -> N
 
 
 def test_a_port_that_is_taken_is_one_line() -> None:
-    stage = stage_of(None, ["abd"], [], {})
+    stage = build_stage_from_file(None, ["abd"], [], {})
     with Server(stage) as server, pytest.raises(InputError, match=f"port: {server.server_port}"):
         Server(stage, server.server_port)
     with pytest.raises(InputError, match="port: 99999 is not accepted"):
@@ -458,6 +470,6 @@ def test_a_film_looks_again_whenever_the_network_changes_who_reaches_whom() -> N
     """By the names that the network's agenda has for it."""
     assert set(CUTTING) <= AGENDA.keys()
     raw = {"policy": "abd", "nodes": 3, "steps": "1s cut flapping for 6s"}
-    camera = Camera(story_from_dict(raw))
+    camera = FilmRecorder(story_from_dict(raw))
     camera.advance(8 * S)
     assert camera.turns > 4  # it comes and goes

@@ -10,8 +10,8 @@ from threading import Thread
 import pytest
 from support.chromium import CHROMIUM, Browser, driven
 
-from capray.play.films.build_stage import stage_of
-from capray.play.player_page import page
+from capray.play.films.build_stage import build_stage_from_file
+from capray.play.player_page import render_player_page
 from capray.play.server import Server
 
 pytestmark = pytest.mark.skipif(CHROMIUM is None, reason="no Chromium on this machine")
@@ -29,7 +29,7 @@ def browser() -> Iterator[Browser]:
 
 @pytest.fixture(scope="module")
 def server() -> Iterator[Server]:
-    with Server(stage_of(None, [], [], {})) as one:
+    with Server(build_stage_from_file(None, [], [], {})) as one:
         thread = Thread(target=one.serve_forever, kwargs={"poll_interval": 0.02})
         thread.start()
         yield one
@@ -171,7 +171,7 @@ def test_the_figures_are_true_of_the_picture_at_every_moment(
 ) -> None:
     """Who was answered, and whether the copies are alike, counted from what is drawn."""
     file = tmp_path / "story.html"
-    file.write_text(page(stage_of(None, policies, [], {}).show()))
+    file.write_text(render_player_page(build_stage_from_file(None, policies, [], {}).show()))
     browser.open(file.as_uri())
     wrong = browser.js(
         """
@@ -205,8 +205,8 @@ def test_large_films_stand_packed_in_their_page(
     browser: Browser, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("capray.play.player_page.LARGEST_PLAIN", 0)
-    shown, file = stage_of(None, [], [], {}).show(), tmp_path / "lesson.html"
-    file.write_text(page(shown))
+    shown, file = build_stage_from_file(None, [], [], {}).show(), tmp_path / "lesson.html"
+    file.write_text(render_player_page(shown))
     browser.open(file.as_uri())
     browser.until("return globalThis.page")
     assert browser.js(LINES) == [scene.words for scene in shown.scenes]
@@ -244,7 +244,7 @@ def test_what_a_machine_is_called_is_explained_and_the_leader_has_a_star(
     browser: Browser, tmp_path: Path
 ) -> None:
     file = tmp_path / "zookeeper.html"
-    file.write_text(page(stage_of(None, ["zookeeper"], [], {}).show()))
+    file.write_text(render_player_page(build_stage_from_file(None, ["zookeeper"], [], {}).show()))
     browser.open(file.as_uri())
     stars = "return [...document.querySelectorAll('.star')].map((one) => one.getAttribute('visibility'))"
     assert browser.js(stars) == ["hidden", "hidden", "visible"]
@@ -365,7 +365,7 @@ def test_on_a_phone_nothing_is_wider_than_the_screen(browser: Browser, server: S
 
 def test_a_saved_page_plays_without_a_server(browser: Browser, tmp_path: Path) -> None:
     file = tmp_path / "lesson.html"
-    file.write_text(page(stage_of(None, [], [], {}).show()))
+    file.write_text(render_player_page(build_stage_from_file(None, [], [], {}).show()))
     browser.open(file.as_uri())
     button(browser, "Begin")
     browser.until("return page.running && page.at > 1000000")
@@ -381,7 +381,11 @@ def test_a_saved_page_plays_without_a_server(browser: Browser, tmp_path: Path) -
 def test_who_took_two_values_kept_no_one_truth(browser: Browser, tmp_path: Path) -> None:
     """Even where no client's answer proves it: here A's reader is refused."""
     file = tmp_path / "cassandra.html"
-    file.write_text(page(stage_of(None, ["cassandra"], ["read_consistency=QUORUM"], {}).show()))
+    file.write_text(
+        render_player_page(
+            build_stage_from_file(None, ["cassandra"], ["read_consistency=QUORUM"], {}).show()
+        )
+    )
     browser.open(file.as_uri())
     browser.js("page.go(64000000)")
     moral = browser.js("return document.querySelector('.moral').textContent")
@@ -392,7 +396,7 @@ def test_who_took_two_values_kept_no_one_truth(browser: Browser, tmp_path: Path)
 def test_a_write_without_an_answer_may_have_happened(browser: Browser, tmp_path: Path) -> None:
     """The page says so where it did, and what it replaced."""
     file = tmp_path / "rdbms.html"
-    file.write_text(page(stage_of(None, ["rdbms"], [], {}).show()))
+    file.write_text(render_player_page(build_stage_from_file(None, ["rdbms"], [], {}).show()))
     browser.open(file.as_uri())
     browser.js("page.go(64000000)")
     assert browser.js(
@@ -404,7 +408,7 @@ def test_a_write_without_an_answer_may_have_happened(browser: Browser, tmp_path:
 
 
 def test_the_banner_of_a_free_cluster_leads_to_a_lost_write(browser: Browser) -> None:
-    stage = stage_of(None, ["redis"], ["down_after=2s"], {"nodes": 4})
+    stage = build_stage_from_file(None, ["redis"], ["down_after=2s"], {"nodes": 4})
     with Server(stage) as server:
         thread = Thread(target=server.serve_forever, kwargs={"poll_interval": 0.02})
         thread.start()

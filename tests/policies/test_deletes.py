@@ -14,11 +14,11 @@ from test_metrics_versions import write as told
 
 from capray.benchmarks.history_generators import random_history
 from capray.checkers import MODELS
-from capray.checkers.linearizability.check import linearizable
+from capray.checkers.linearizability.check import check_linearizable
 from capray.engines.interactive_cluster import Cluster
 from capray.errors import InputError
 from capray.measures.consistency.staleness import lost_writes_provable, stale_reads
-from capray.measures.inputs.version_intervals import holdings
+from capray.measures.inputs.version_intervals import build_key_versions
 from capray.measures.measure import measure
 from capray.policies import POLICIES
 from capray.record.history import read_history, write_history
@@ -180,8 +180,8 @@ def test_a_delete_is_a_write_of_null() -> None:
             msgspec.structs.replace(op, f="delete") if op.f == "write" and op.value is None else op
             for op in nulls
         ]
-        verdict = linearizable(deletes, MODELS["register"]).status
-        assert verdict == linearizable(nulls, MODELS["register"]).status
+        verdict = check_linearizable(deletes, MODELS["register"]).status
+        assert verdict == check_linearizable(nulls, MODELS["register"]).status
         verdicts.append(verdict)
     assert {"valid", "invalid"} == set(verdicts)
 
@@ -335,7 +335,7 @@ def test_a_purged_tombstone_leaves_nothing_and_what_comes_back_differs_again() -
     assert measure(record(story, everywhere(5, 1, 1) + deleted + purged + back, faults))[
         "divergence_final"
     ] == pytest.approx(2 / 3)
-    found = holdings(record(story, everywhere(5, 1, 1) + deleted + purged + back, faults))
+    found = build_key_versions(record(story, everywhere(5, 1, 1) + deleted + purged + back, faults))
     assert found is not None and not found["x"].siblings  # it does not stand beside the tombstone
     everyone = [applied(9 * S, node, 1, 1) for node in range(3)]
     assert (

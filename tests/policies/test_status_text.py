@@ -6,7 +6,7 @@ import re
 
 import pytest
 
-from capray.engines.interactive_cluster import Cluster, InProcess
+from capray.engines.interactive_cluster import Cluster, LocalInteractiveTrial
 from capray.policies import POLICIES
 from capray.replica import Doing, Replica, Stream
 
@@ -64,7 +64,7 @@ SAID = {
 
 def doing(cluster: Cluster, node: int) -> Doing:
     """What a node says now."""
-    assert isinstance(cluster.engine, InProcess)
+    assert isinstance(cluster.engine, LocalInteractiveTrial)
     said = cluster.engine.trial.nodes[node].replica.doing()
     assert said is not None
     return said

@@ -9,7 +9,7 @@ import msgspec
 import pytest
 from msgspec import Meta
 
-from capray.engines.trial_jobs import attempt
+from capray.engines.trial_jobs import attempt_trial
 from capray.errors import InputError
 from capray.policies import POLICIES, load
 from capray.replica import Message, Replica, Request, Settings
@@ -52,7 +52,7 @@ UNNAMED = "policy: Talks sends Forgotten, which is not accepted; its MESSAGES na
 def test_a_message_that_is_not_named_is_told_in_the_same_line_on_every_engine(
     scenario: Any,
 ) -> None:
-    assert attempt(scenario, 1) == UNNAMED
+    assert attempt_trial(scenario, 1) == UNNAMED
     host, trial = NodeHost(), WindowedTrial(scenario, 1, 0)
     host.open([(0, node, scenario, 1) for node in range(3)])
     while orders := trial.plan():
@@ -193,7 +193,7 @@ class Inner(Message, frozen=True):
 )
 def test_a_field_that_can_be_changed_after_sending_is_named(kind, what, monkeypatch):
     notes = []
-    monkeypatch.setattr("capray.replica.validation.note", notes.append)
+    monkeypatch.setattr("capray.replica.validation.warn_input", notes.append)
     fields = [("id", int), ("items", kind)]
     news = msgspec.defstruct("News", fields, bases=(Message,), module=__name__)
     check("mine:Tells", type("Tells", (Replica,), {"MESSAGES": (Said, news)}))

@@ -7,12 +7,12 @@ from pathlib import Path
 
 import pytest
 
-from capray.errors import InputError, Note
+from capray.errors import InputError, InputWarning
 from capray.scenario.latency.distributions import Samples, read_samples
 from capray.scenario.latency.regions import read_regions
 from capray.scenario.scenario import from_dict
-from capray.scenario.stories.steps import read_step, step_words
-from capray.scenario.toml_format import bytes_a_second, read_toml
+from capray.scenario.stories.steps import format_step_action, read_step
+from capray.scenario.toml_format import parse_bandwidth, read_toml
 
 COLUMNS = "source_region,target region,rtt_ms\noslo,lima,190\noslo,cairo,80\nlima,cairo,240\n"
 UNITS = "from,to,rtt\noslo,lima,190 ms\noslo,cairo,80 ms\nlima,cairo,240 ms\n"
@@ -39,10 +39,10 @@ def test_an_empty_table_is_no_distance(tmp_path: Path, text: str) -> None:
 @pytest.mark.parametrize("clock", ["elapsed_s", "time", "Uptime (s)", "timestamp"])
 def test_a_clock_is_no_latency(tmp_path: Path, clock: str) -> None:
     (tmp_path / "rtt.csv").write_text(f"{clock},trip_ms\n1,0.4\n2,2\n3,0.4\n")
-    with pytest.warns(Note, match="is a clock, and trip_ms is what was measured"):
+    with pytest.warns(InputWarning, match="is a clock, and trip_ms is what was measured"):
         assert read_samples(Samples(file=str(tmp_path / "rtt.csv")), "x").times_us == (400, 2000)
     (tmp_path / "rtt.csv").write_text(f"{clock},trip\n1,0.4\n2,2\n3,0.4\n")
-    with pytest.warns(Note), pytest.raises(InputError, match=r"unit: '' is not accepted"):
+    with pytest.warns(InputWarning), pytest.raises(InputError, match=r"unit: '' is not accepted"):
         read_samples(Samples(file=str(tmp_path / "rtt.csv")), "x")
 
 
@@ -109,7 +109,7 @@ def test_one_fault_has_two_brackets_too() -> None:
 
 def test_a_rate_in_bits_is_an_eighth_of_one_in_bytes() -> None:
     rates = {"10Mbit": 1_250_000, "1MB/s": 1_000_000, "500 kbit/s": 62_500, "8bit": 1}
-    assert {rate: bytes_a_second(rate, "x") for rate in rates} == rates
+    assert {rate: parse_bandwidth(rate, "x") for rate in rates} == rates
 
 
 def test_deletes_and_updates_may_have_any_shares() -> None:
@@ -131,7 +131,7 @@ def test_deletes_and_updates_may_have_any_shares() -> None:
     ],
 )
 def test_a_condition_may_stand_behind_the_place(line: str, words: str) -> None:
-    assert step_words(read_step(line)) == words
+    assert format_step_action(read_step(line)) == words
 
 
 def test_a_condition_without_a_name_asks_for_one() -> None:

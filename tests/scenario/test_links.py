@@ -16,15 +16,15 @@ from capray.scenario.latency.distributions import (
     Empirical,
     Exponential,
     Mixture,
-    Part,
+    MixtureComponent,
     Uniform,
-    table,
+    inverse_cdf_table,
 )
 from capray.scenario.links import DISKS, LINKS, Link, disk_preset, link_preset, load_files
 
 
 def sample(link: Link, kind: int, src: int = 0, dst: int = 1, count: int = 20_000) -> list[int]:
-    stream, times = Stream(1, "sample"), table(link.of_kind(kind))
+    stream, times = Stream(1, "sample"), inverse_cdf_table(link.of_kind(kind))
     return sorted(link.distance_us(src, dst) + times.draw(stream.bits()) for _ in range(count))
 
 
@@ -101,7 +101,7 @@ def test_no_message_is_faster_than_the_lookahead(name: str) -> None:
     for nodes in (2, 3, 5, 7):
         pairs = [(a, b) for a in range(nodes) for b in range(nodes) if a != b]
         for kind in range(len(KINDS)):
-            fastest = min(link.distance_us(a, b) for a, b in pairs) + table(
+            fastest = min(link.distance_us(a, b) for a, b in pairs) + inverse_cdf_table(
                 link.of_kind(kind)
             ).draw(0)
             assert max(1, fastest) >= link.lookahead_us(nodes)
@@ -134,7 +134,10 @@ def test_presets_have_no_problems(name: str) -> None:
     "name, median", [("memory", 0), ("ssd", 800), ("disk", 10_000), ("fsync-2ms", 2_000)]
 )
 def test_disks(name: str, median: int) -> None:
-    assert table(disk_preset(name)).draw(1 << 63) == median and DISKS[name].problems() == []
+    assert (
+        inverse_cdf_table(disk_preset(name)).draw(1 << 63) == median
+        and DISKS[name].problems() == []
+    )
 
 
 def test_unknown_presets_name_the_known_ones() -> None:
@@ -152,6 +155,6 @@ def test_files_of_quantiles_are_read_wherever_they_stand(tmp_path: Path) -> None
     (tmp_path / "q.csv").write_text("0,1\n1,3\n")
     file, read = Empirical(file=str(tmp_path / "q.csv")), Empirical(points=((0, 1), (1, 3)))
     assert load_files(file, "disk") == read
-    assert load_files(Mixture((Part(1, file), Part(2, Constant(1)))), "disk") == Mixture(
-        (Part(1, read), Part(2, Constant(1)))
-    )
+    assert load_files(
+        Mixture((MixtureComponent(1, file), MixtureComponent(2, Constant(1)))), "disk"
+    ) == Mixture((MixtureComponent(1, read), MixtureComponent(2, Constant(1))))

@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from capray import errors
-from capray.errors import InputError, Note
+from capray.errors import InputError, InputWarning
 from capray.scenario.scenario import from_dict
 from capray.scenario.toml_format import read_toml
 from capray.sweep.grid import sweep_from_dict
@@ -21,12 +21,12 @@ def notes(raw: dict[str, Any]) -> list[str]:
     with warnings.catch_warnings(record=True) as said:
         warnings.simplefilter("always")
         from_dict(raw)
-    return [str(one.message) for one in said if issubclass(one.category, Note)]
+    return [str(one.message) for one in said if issubclass(one.category, InputWarning)]
 
 
 def test_a_setting_without_a_unit_is_read_as_ever_and_said() -> None:
     settings = {"election_timeout": "1000", "heartbeat_interval": 100}
-    with pytest.warns(Note):
+    with pytest.warns(InputWarning):
         scenario = from_dict({"policy": "etcd", "settings": settings})
     assert scenario.settings == {"election_timeout_us": 1000, "heartbeat_interval_us": 100}
     first, second = notes({"policy": "etcd", "settings": settings})
@@ -53,7 +53,7 @@ def test_a_sweeps_own_durations_are_said_too() -> None:
         "variants": [{"label": "a", "policy": "abd"}],
         "grids": [{"nodes": [3], "durations": ["1s"]}],
     }
-    with pytest.warns(Note, match="^at 2000 is read as 2ms"):
+    with pytest.warns(InputWarning, match="^at 2000 is read as 2ms"):
         assert sweep_from_dict({**sweep, "at": 2000, "after": "3s"}, "x").at_us == 2000
     with warnings.catch_warnings():
         warnings.simplefilter("error")
@@ -68,7 +68,7 @@ def test_so_are_those_of_recorded_runs(tmp_path: Path) -> None:
     (tmp_path / "h.jsonl").write_text(json.dumps({"process": 0, "key": "x", **op}) + "\n")
     run = '[[runs]]\nhistory = "h.jsonl"\nlabel = "a"\nduration = 5000000\n'
     (tmp_path / "RUNS.TOML").write_text(run)
-    with pytest.warns(Note, match="duration 5000000 is read as 5s"):
+    with pytest.warns(InputWarning, match="duration 5000000 is read as 5s"):
         import_runs([tmp_path / "RUNS.TOML"], tmp_path / "out", "")
     assert Results(tmp_path / "out").rows()[0]["duration"] == "5s"
 
@@ -172,7 +172,7 @@ def test_a_command_says_each_note_once_and_its_results_say_it_again(
 ) -> None:
     monkeypatch.setattr(errors, "NOTED", [])
     with warnings.catch_warnings():
-        errors.say_notes()
+        errors.install_warning_printer()
         for _ in range(3):
             from_dict({"policy": "etcd", "settings": {"heartbeat_interval": 100}})
     out, err = capsys.readouterr()

@@ -8,15 +8,21 @@ import pytest
 
 from capray.engines.interactive_cluster import Cluster
 from capray.errors import InputError
-from capray.scenario.partition_shapes import LAG_US, NAMED, Cut, resolve, shape_problems
+from capray.scenario.partition_shapes import (
+    LAG_US,
+    NAMED,
+    ResolvedPartition,
+    resolve,
+    shape_problems,
+)
 from capray.scenario.scenario import Scenario, from_dict
 from capray.simulation.trial import simulate
-from capray.sweep.run import measured
+from capray.sweep.run import build_default_row
 
 S = 1_000_000
 
 
-def reach(cut: Cut, nodes: int) -> list[str]:
+def reach(cut: ResolvedPartition, nodes: int) -> list[str]:
     """Whom each node speaks with both ways, itself left out."""
     gone = cut.blocked
     return [
@@ -167,5 +173,5 @@ def test_what_a_cut_allows_is_not_told_of_one_that_comes_in_parts() -> None:
     raw = {"policy": "abd", "duration": "4s", "workload": {"rate": 2}}
     for shape, known in (("constrained-election", False), ("quorum-loss", True)):
         scenario = from_dict({**raw, "faults": [{"shape": shape, "at": "1s", "for": "2s"}]})
-        row = measured(scenario, simulate(scenario, 0))
+        row = build_default_row(scenario, simulate(scenario, 0))
         assert (row["allowed_availability_write"] is not None) == known

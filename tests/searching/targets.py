@@ -31,20 +31,20 @@ from support.search_targets import Other, chain, released
 from capray.policies import load
 from capray.replica.random_streams import Stream
 from capray.searching.claims import CLAIMS
-from capray.searching.counterexample import read
+from capray.searching.counterexample import parse_scenario_quietly
 from capray.searching.default_claims import Promises
-from capray.searching.evaluate import Judge
-from capray.searching.finished_trial import Ended
+from capray.searching.evaluate import ClaimChecker
+from capray.searching.finished_trial import FinishedTrial
 from capray.searching.generate import (
     FAULTS,
     MS,
     SECOND,
-    Plan,
     Raw,
     Schedule,
-    draw,
-    one_of,
-    plan_for,
+    SearchSpace,
+    build_search_space,
+    generate_schedule,
+    pick_random,
 )
 from capray.searching.guided_search import Search
 
@@ -71,7 +71,7 @@ def of_row(bug: Bug) -> Other:
     return Other(bug.mutant, raw["policy"], raw.get("settings", {}), bug.policy, (claim,))
 
 
-def _complaint(keeps: str, ended: Ended) -> str:
+def _complaint(keeps: str, ended: FinishedTrial) -> str:
     """Whether a sentence of the table holds; it does where its measure has no meaning."""
     try:
         return ", ".join(broken_claims(ended.record, [keeps]))
@@ -84,7 +84,7 @@ class Blind(Search):
 
     def _next(self, number: int) -> Schedule:
         dice = Stream(self.seed, "blind", number)
-        drawn = draw(dice, self.plan, BLIND_S)
+        drawn = generate_schedule(dice, self.plan, BLIND_S)
         faults = [_anywhere(dice, self.plan, drawn.raw["nodes"]) for _ in drawn.raw["faults"]]
         return drawn._replace(raw={**drawn.raw, "faults": faults})
 
@@ -97,14 +97,14 @@ class Plain(Blind):
 
     def _next(self, number: int) -> Schedule:
         dice = Stream(self.seed, "plain", number)
-        nodes = one_of(dice, self.plan.nodes)
+        nodes = pick_random(dice, self.plan.nodes)
         faults = []
         for _ in range(dice.between(1, 3)):
             one, side = dice.below(nodes), dice.between(1, max(1, nodes // 2))
             group = sorted((one + more) % nodes for more in range(side))
             others = [node for node in range(nodes) if node not in group]
             cut = {"shape": "|".join(",".join(map(str, part)) for part in (group, others))}
-            what = one_of(dice, (cut, {"kind": "crash-process", "nodes": [one]}))
+            what = pick_random(dice, (cut, {"kind": "crash-process", "nodes": [one]}))
             at = {"at_us": dice.between(2, 18) * SECOND, "for_us": dice.between(1, 10) * SECOND}
             faults.append({**what, **at})
         raw = {"duration_us": 30 * SECOND, **self.plan.base, "nodes": nodes, "faults": faults}
@@ -114,8 +114,8 @@ class Plain(Blind):
 WAYS = {"": Search, "blind": Blind, "plain": Plain}
 
 
-def _anywhere(dice: Stream, plan: Plan, nodes: int) -> Raw:
-    fault = FAULTS[one_of(dice, plan.kinds)](dice, plan, nodes)
+def _anywhere(dice: Stream, plan: SearchSpace, nodes: int) -> Raw:
+    fault = FAULTS[pick_random(dice, plan.kinds)](dice, plan, nodes)
     at = {"at_us": dice.between(1_500, 11_000) * MS, "for_us": dice.between(100, 4_000) * MS}
     return {**fault, **at}
 
@@ -123,15 +123,15 @@ def _anywhere(dice: Stream, plan: Plan, nodes: int) -> Raw:
 def look_for(target: Other, seconds: float, way: str, seed: int = 0) -> Raw:
     """Search for one target, up to its first find."""
     policy, promises = load(target.policy), Promises(load(target.policy), target.settings)
-    judge = Judge(promises, (), target.sound, target.keeps)
+    judge = ClaimChecker(promises, (), target.sound, target.keeps)
     base = {"policy": target.policy, "settings": target.settings}
     for_good = promises.for_good or "answers-with-a-majority" in target.keeps
-    plan = plan_for(policy, base, target.kinds or promises.kinds, for_good)
+    plan = build_search_space(policy, base, target.kinds or promises.kinds, for_good)
     state, began, tried = WAYS[way](plan, seed), time.process_time(), 0
     while True:
         batch, outcomes = state.batch(), []
         for schedule in batch:
-            outcomes.append(judge.whole(read(schedule.raw), schedule.seed))
+            outcomes.append(judge.whole(parse_scenario_quietly(schedule.raw), schedule.seed))
             tried, used = tried + 1, time.process_time() - began
             row = {"target": target.name, "seconds": round(used, 2), "schedules": tried}
             if outcomes[-1].broken or used > seconds:

@@ -8,9 +8,9 @@ import pytest
 
 from capray.play.site.incidents import file_of
 from capray.policies.abd.replica import Abd
-from capray.replica.testing import Broken, withstands
+from capray.replica.testing import ClaimViolation, withstands
 from capray.scenario.stories.story import read_story
-from capray.searching.evaluate import complaint_of
+from capray.searching.evaluate import run_and_check_claim
 
 
 class NeverSyncs(Abd):
@@ -67,7 +67,7 @@ class NeverComesBack(Abd):
     ],
 )
 def test_a_mistake_is_noticed(policy: Any, faults: str, claim: str, complaint: str) -> None:
-    with pytest.raises(Broken, match=complaint) as broken:
+    with pytest.raises(ClaimViolation, match=complaint) as broken:
         withstands(policy, [claim], faults=[faults], schedules=60, disk="disk")
     assert len(broken.value.find.scenario["faults"]) <= 2
 
@@ -87,6 +87,6 @@ def test_an_incident_breaks_its_claim_and_what_mends_it_keeps_it(
 ) -> None:
     def said(variant: str) -> str:
         story = read_story(file_of(incident), variant)
-        return complaint_of(story.scenario(), story.seed or 0, claim)
+        return run_and_check_claim(story.scenario(), story.seed or 0, claim)
 
     assert complaint in said("") and not said(mended)

@@ -7,8 +7,8 @@ import pytest
 from capray.policies import load
 from capray.scenario.stories.story import story_from_dict
 from capray.searching.default_claims import Promises
-from capray.searching.evaluate import complaint_of
-from capray.searching.generate import read
+from capray.searching.evaluate import run_and_check_claim
+from capray.searching.generate import parse_scenario_quietly
 
 FAULTS = {
     "cut": {"shape": "isolate", "at": "1s", "for": "1s"},
@@ -47,7 +47,9 @@ mongodb read_concern=linearizable | cut | linearizable
 def test_claims_go_by_the_settings(case: str) -> None:
     (policy, *pairs), (fault,), claims = map(str.split, case.split("|"))
     settings = dict(pair.split("=") for pair in pairs)
-    scenario = read({"policy": policy, "settings": settings, "faults": [FAULTS[fault]]})
+    scenario = parse_scenario_quietly(
+        {"policy": policy, "settings": settings, "faults": [FAULTS[fault]]}
+    )
     made = Promises(load(policy), settings).of(scenario)
     assert [
         one if one in made else f"!{one}" for one in (it.lstrip("!") for it in claims)
@@ -66,7 +68,9 @@ def patroni_says(steps: str, rewinds: bool) -> tuple[str, str]:
         100s  read x at A"""
     story = story_from_dict({"policy": "patroni", "nodes": 5, "settings": settings, "steps": steps})
     asked = story.scenario(), 0, "converges"
-    return complaint_of(*asked), complaint_of(*asked, Promises(load("patroni"), settings))
+    return run_and_check_claim(*asked), run_and_check_claim(
+        *asked, Promises(load("patroni"), settings)
+    )
 
 
 def test_patroni_is_excused_where_two_promotions_get_one_timelines_number() -> None:

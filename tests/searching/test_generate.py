@@ -8,8 +8,15 @@ from capray.policies import load
 from capray.replica.random_streams import Stream
 from capray.scenario.scenario import Scenario
 from capray.scenario.workload import LEADER
-from capray.searching.counterexample import read
-from capray.searching.generate import FAULTS, LENGTHS_S, Moment, draw, plan_for, vary
+from capray.searching.counterexample import parse_scenario_quietly
+from capray.searching.generate import (
+    FAULTS,
+    LENGTHS_S,
+    FaultOpportunity,
+    build_search_space,
+    generate_schedule,
+    mutate_schedule,
+)
 from capray.searching.shrink import shrink
 from capray.searching.story_conversion import story_of
 
@@ -17,14 +24,19 @@ from capray.searching.story_conversion import story_of
 @pytest.mark.parametrize("policy", ["etcd", "crdt", "rdbms"])
 def test_what_is_drawn_or_varied_is_a_scenario_and_a_story(policy: str) -> None:
     kinds = [kind for kind in FAULTS if policy == "etcd" or kind != "members"]
-    plan = plan_for(load(policy), {"policy": policy, "settings": {}}, kinds)
+    plan = build_search_space(load(policy), {"policy": policy, "settings": {}}, kinds)
     for number in range(60):
         dice = Stream(number, "test")
-        drawn = draw(dice, plan, LENGTHS_S[number % len(LENGTHS_S)])
-        assert drawn == draw(Stream(number, "test"), plan, LENGTHS_S[number % len(LENGTHS_S)])
-        other = vary(dice, plan, drawn, [Moment(3_000_123, 1)])
+        drawn = generate_schedule(dice, plan, LENGTHS_S[number % len(LENGTHS_S)])
+        assert drawn == generate_schedule(
+            Stream(number, "test"), plan, LENGTHS_S[number % len(LENGTHS_S)]
+        )
+        other = mutate_schedule(dice, plan, drawn, [FaultOpportunity(3_000_123, 1)])
         for one in (drawn, other):
-            scenario, story = read(one.raw), story_of(one, "something is wrong", ()).scenario()
+            scenario, story = (
+                parse_scenario_quietly(one.raw),
+                story_of(one, "something is wrong", ()).scenario(),
+            )
             assert (story.load_us, story.nodes) == (scenario.load_us, scenario.nodes)
             assert _strikes(story) == _strikes(scenario)
 
@@ -40,9 +52,9 @@ def _strikes(scenario: Scenario) -> list[tuple[object, ...]]:
 
 def test_schedules_reach_what_a_usual_load_and_long_time_outs_hide() -> None:
     base = {"policy": "redis", "settings": {"failover_timeout": "7s"}}
-    plan = plan_for(load("redis"), base, ("cut", "crash"), locks=4)
+    plan = build_search_space(load("redis"), base, ("cut", "crash"), locks=4)
     assert plan.short is not None and plan.short.takeover_ms < 5_000 and plan.takeover_ms > 30_000
-    drawn = [draw(Stream(number, "test"), plan, 6).raw for number in range(80)]
+    drawn = [generate_schedule(Stream(number, "test"), plan, 6).raw for number in range(80)]
     assert {raw["nodes"] for raw in drawn} == {1, 2, 3, 4, 5}
     settings = {
         (it["settings"].get("down_after"), it["settings"]["failover_timeout"]) for it in drawn
@@ -58,18 +70,18 @@ def test_schedules_reach_what_a_usual_load_and_long_time_outs_hide() -> None:
 
 
 def test_only_the_faults_that_were_asked_for_are_drawn() -> None:
-    plan = plan_for(load("abd"), {"policy": "abd", "nodes": 4}, ("pause",))
-    drawn = [draw(Stream(number, "test"), plan, 6).raw for number in range(20)]
+    plan = build_search_space(load("abd"), {"policy": "abd", "nodes": 4}, ("pause",))
+    drawn = [generate_schedule(Stream(number, "test"), plan, 6).raw for number in range(20)]
     assert {fault["kind"] for raw in drawn for fault in raw["faults"]} == {"pause"}
     assert {raw["nodes"] for raw in drawn} == {4}
 
 
 def test_over_slow_links_a_policys_own_driver_waits_as_long_as_clients_do() -> None:
     """But for what the user has set; and a find that needs no slow link is told without."""
-    plan = plan_for(
+    plan = build_search_space(
         load("rdbms"), {"policy": "rdbms", "settings": {"query_timeout_us": 5}}, ("cut",)
     )
-    drawn = [draw(Stream(number, "test"), plan, 6) for number in range(40)]
+    drawn = [generate_schedule(Stream(number, "test"), plan, 6) for number in range(40)]
     slow = [one for one in drawn if "link" in one.raw or "disk" in one.raw]
     assert 0 < len(slow) < len(drawn)
     for one in drawn:

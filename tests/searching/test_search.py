@@ -18,9 +18,9 @@ from capray.record.record import Record
 from capray.replica.random_streams import Stream
 from capray.replica.testing import withstands
 from capray.scenario.stories.story import read_story, story_from_dict
-from capray.searching.counterexample import earlier
-from capray.searching.generate import draw, plan_for, read
-from capray.searching.story_conversion import given_by, story_of
+from capray.searching.counterexample import recheck_counterexamples
+from capray.searching.generate import build_search_space, generate_schedule, parse_scenario_quietly
+from capray.searching.story_conversion import search_base_from_story, story_of
 from capray.simulation.trial import simulate
 
 Typed = Callable[..., tuple[int, str]]
@@ -79,15 +79,18 @@ def test_a_find_is_written_first_and_made_small_while_there_is_time(
     monkeypatch.setattr("capray.searching.api.time", clock)
     [find] = capray.search(AnswersAlone, ["linearizable"], "60s", out=tmp_path)
     assert not find.small and "requests" not in find.scenario
-    assert list(earlier(tmp_path)) == [(Path(find.story), "still breaks")]
+    assert list(recheck_counterexamples(tmp_path)) == [(Path(find.story), "still breaks")]
 
 
 def test_a_given_story_keeps_its_requests() -> None:
     steps = ["1s ann locks door at B", "2s write y = 7 at leader", "3s ann writes y = 8 if 7"]
     story = story_from_dict({"policy": "etcd", "nodes": 3, "steps": steps})
-    plan = plan_for(load("etcd"), given_by(story), ["cut"])
-    drawn = draw(Stream(1, "test"), plan, 48)
-    assert drawn.raw["faults"] and read(drawn.raw).requests == story.scenario().requests
+    plan = build_search_space(load("etcd"), search_base_from_story(story), ["cut"])
+    drawn = generate_schedule(Stream(1, "test"), plan, 48)
+    assert (
+        drawn.raw["faults"]
+        and parse_scenario_quietly(drawn.raw).requests == story.scenario().requests
+    )
     again = story_of(drawn, "", ()).scenario()
     assert (again.requests, again.load_us) == (story.scenario().requests, 4_000_000)
 
@@ -102,9 +105,9 @@ def test_a_claim_whose_measure_no_trial_has_is_refused() -> None:
 def test_earlier_finds_still_break_or_are_mended(tmp_path: Path) -> None:
     [find] = capray.search(AnswersAlone, ["linearizable"], schedules=40, out=tmp_path)
     file = Path(find.story)
-    assert list(earlier(tmp_path)) == [(file, "still breaks")]
+    assert list(recheck_counterexamples(tmp_path)) == [(file, "still breaks")]
     file.write_text(file.read_text().replace(find.policy, "abd"))
-    assert list(earlier(tmp_path)) == [(file, "is mended")]
+    assert list(recheck_counterexamples(tmp_path)) == [(file, "is mended")]
 
 
 def test_the_same_seed_makes_the_same_finds() -> None:

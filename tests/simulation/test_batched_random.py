@@ -8,14 +8,14 @@ from random import Random
 import pytest
 
 from capray.replica.random_streams import COMPILED, Stream
-from capray.scenario.latency.distributions import Constant, Exponential, Pareto, table
+from capray.scenario.latency.distributions import Constant, Exponential, Pareto, inverse_cdf_table
 from capray.scenario.links import Link
 from capray.scenario.scenario import Scenario
 from capray.scenario.workload import Workload
-from capray.simulation import batched_random as draws
-from capray.simulation.batched_random import drawer_of
+from capray.simulation import batched_random
+from capray.simulation.batched_random import sampler_for
 from capray.simulation.net.network import Network
-from capray.simulation.nodes.client import Client, script_of
+from capray.simulation.nodes.client import Client, request_schedule
 from capray.simulation.nodes.machine import sync_times
 
 
@@ -25,7 +25,7 @@ def drawn(
     """So many latencies of three lanes that leave one node, one of them seldom used; now and then
     something else (a dial, a reset) draws from a lane's stream in between."""
     network = Network(Scenario(policy="abd", nodes=40, link=link).resolved(), seed, [])
-    network.drawn_ahead.drawer = drawer_of(network.tables[0]) if ahead else None
+    network.drawn_ahead.drawer = sampler_for(network.tables[0]) if ahead else None
     lanes, chance, out, blocks = (
         [network._lane(0, peer) for peer in (1, 2, 3)],
         Random(seed),
@@ -75,14 +75,14 @@ def test_drawn_ahead_or_one_by_one_a_lane_has_the_same_latencies(link: Link) -> 
     ],
 )
 def test_drawn_ahead_or_one_by_one_a_client_asks_the_same(workload: Workload) -> None:
-    first, requests = script_of(Client(workload, 2, 5, 7), 7)
+    first, requests = request_schedule(Client(workload, 2, 5, 7), 7)
     singly = Client(workload, 2, 5, 7)
     assert first == singly.first()
     assert list(islice(requests, 20_000)) == list(islice(singly.requests(), 20_000))
 
 
 def test_drawn_ahead_or_one_by_one_a_disk_takes_the_same_times() -> None:
-    times, stream = table(Pareto(300, 1.1)), Stream(7, "disk", 2)
+    times, stream = inverse_cdf_table(Pareto(300, 1.1)), Stream(7, "disk", 2)
     singly = [times.draw(stream.bits()) for _ in range(3000)]
     assert list(islice(sync_times(times, 7, 2), 3000)) == singly
 
@@ -100,10 +100,10 @@ def test_what_is_kept_for_other_trials_is_bounded_and_can_be_forgotten(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     link = Link(floor_us=200, latency=Exponential(75))
-    drawer = drawer_of(
+    drawer = sampler_for(
         Network(Scenario(policy="abd", nodes=3, link=link).resolved(), 1, []).tables[0]
     )
     honest = drawn(link, 1, True, 0.0)
-    monkeypatch.setattr(draws, "KEPT", 2)
+    monkeypatch.setattr(batched_random, "KEPT", 2)
     drawer.drawn.clear()
     assert drawn(link, 1, True, 0.0) == honest and len(drawer.drawn) <= 2 + 3

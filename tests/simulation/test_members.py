@@ -11,7 +11,7 @@ from capray.errors import InputError
 from capray.record.record import Record
 from capray.replica import Change, Message, Replica, Request
 from capray.scenario.scenario import from_dict
-from capray.scenario.stories.steps import read_step, step_line
+from capray.scenario.stories.steps import format_step_line, read_step
 from capray.scenario.stories.story import story_from_dict
 from capray.simulation.trial import simulate
 from capray.simulation.windowed import simulate_in_windows
@@ -162,7 +162,7 @@ def test_a_replacement_and_a_cluster_of_one() -> None:
     "line", ["add D", "remove B", "replace B by D", "wipe B for 5s", "force-new-cluster at A"]
 )
 def test_a_step_is_written_as_it_is_read(line: str) -> None:
-    assert step_line(read_step(f"3s {line}")) == f"3s      {line}"
+    assert format_step_line(read_step(f"3s {line}")) == f"3s      {line}"
 
 
 @pytest.mark.parametrize(

@@ -28,11 +28,11 @@ from capray.studies.partial_partitions import (
     SPLITS,
     STALLS,
     ZAB,
-    Cell,
-    cells,
+    OutcomeCell,
+    build_outcome_cells,
+    format_outcome_cell,
     outcome_of,
     row_of,
-    said,
 )
 from capray.sweep.results import Results
 
@@ -40,8 +40,8 @@ ROOT = Path(__file__).parents[2]
 STORED = ROOT / "results" / "ci-partial-partitions"
 
 
-def stored() -> list[Cell]:
-    return cells(Results(STORED).rows())
+def stored() -> list[OutcomeCell]:
+    return build_outcome_cells(Results(STORED).rows())
 
 
 def test_every_cell_has_a_rule_and_is_as_published_but_for_one_that_the_page_explains() -> None:
@@ -95,7 +95,9 @@ def test_the_page_is_drawn_from_the_stored_rows(tmp_path: Path) -> None:
     text = draw(tmp_path).read_text()
     assert text.count("the rule that decides") == 1 and "pre-vote takes that away" in text
     assert "<b>Raft</b> changes leaders until heal under hanging followers: 11 times" in text
-    assert "5 of 5 nodes" in said(next(cell for cell in stored() if cell.policy == OMNI))
+    assert "5 of 5 nodes" in format_outcome_cell(
+        next(cell for cell in stored() if cell.policy == OMNI)
+    )
 
 
 def test_an_unknown_policy_or_shape_is_refused_in_one_line() -> None:

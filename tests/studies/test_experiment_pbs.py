@@ -23,26 +23,35 @@ from capray.studies.pbs.batch import (
     Batch,
     Setup,
     batch_row,
-    beyond,
-    bounds,
-    bucket,
+    bucket_bounds_us,
+    latency_bucket,
+    miss_probability,
     quantile,
     readers,
     scenario_of,
     writers,
 )
 from capray.studies.pbs.page import draw
-from capray.studies.pbs.study import Anchor, Job, Pool, Study, _sure, measures, pools, run_study
+from capray.studies.pbs.study import (
+    Job,
+    PooledBatches,
+    PublishedValue,
+    Study,
+    _sure,
+    pool_answers_as_json,
+    pool_batches,
+    run_study,
+)
 from capray.sweep.compare import compare_rows
 
 
 def measured(fit: str, n: int, r: int, w: int, samples: int, asked=(), seed: int = 0) -> dict:
-    anchors = script.published()
-    setup = script.setup_of(Setup(fit=fit, n=n, r=r, w=w), anchors, asked)
-    pool = Pool([batch_row(setup, samples, seed)])
+    anchors = script.published_values()
+    setup = script.add_read_times(Setup(fit=fit, n=n, r=r, w=w), anchors, asked)
+    pool = PooledBatches([batch_row(setup, samples, seed)])
     return {
         line["measure"] + (f"@{line['t_ms']:g}" if line.get("t_ms") else ""): line
-        for line in measures(pool, anchors)
+        for line in pool_answers_as_json(pool, anchors)
     }
 
 
@@ -97,7 +106,7 @@ def test_a_wrong_store_is_found_out():
     """Reads sent to one replica only (Cassandra's own way) are no Dynamo: their latency is not the
     fastest of three's."""
     setup = Setup(fit="lnkd-disk", t_us=(45_500,))
-    anchors = script.published()
+    anchors = script.published_values()
     batch = Batch(setup, 1_500, 0)
     scenario = batch.trial.scenario
     wrong = msgspec.structs.replace(
@@ -105,7 +114,10 @@ def test_a_wrong_store_is_found_out():
     ).resolved()
     batch.trial = Trial(wrong, 0)
     batch.run()
-    lines = {line["measure"]: line for line in measures(Pool([batch.row(0)]), anchors)}
+    lines = {
+        line["measure"]: line
+        for line in pool_answers_as_json(PooledBatches([batch.row(0)]), anchors)
+    }
     assert lines["read_p999_ms"]["within"] is False
 
 
@@ -166,17 +178,19 @@ def test_the_closed_form_is_what_counting_gives():
     for n in range(1, 6):
         for r in range(1, n + 1):
             for w in range(1, n + 1):
-                assert beyond(2, n, r, w) == pytest.approx(by_counting(2, n, r, w))
+                assert miss_probability(2, n, r, w) == pytest.approx(by_counting(2, n, r, w))
 
 
 @pytest.mark.parametrize("k, published", [(2, 0.556), (3, 0.704), (5, 0.868), (10, 0.983)])
 def test_the_closed_form_gives_the_published_shares(k, published):
-    assert 1 - beyond(k, 3, 1, 1) == pytest.approx(published, abs=0.0005)
+    assert 1 - miss_probability(k, 3, 1, 1) == pytest.approx(published, abs=0.0005)
 
 
 @pytest.mark.parametrize("n, r, w", [(3, 1, 1), (5, 2, 2), (3, 2, 1)][: 3 if FULL else 2])
 def test_a_simulated_run_is_as_many_versions_behind_as_the_closed_form_says(n, r, w):
-    lines = measures(Pool([batch_row(Setup(fit="k-staleness", n=n, r=r, w=w), 600, 0)]), [])
+    lines = pool_answers_as_json(
+        PooledBatches([batch_row(Setup(fit="k-staleness", n=n, r=r, w=w), 600, 0)]), []
+    )
     assert [line["k"] for line in lines] == [1, 2, 3, 5, 10]
     assert all(line["within"] for line in lines)
 
@@ -186,16 +200,16 @@ def test_a_simulated_run_is_as_many_versions_behind_as_the_closed_form_says(n, r
 
 def test_buckets_follow_each_other_without_gap_and_hold_their_latencies():
     for latency in [*range(3_000), 10**6, 10**9 + 7]:
-        low, high = bounds(bucket(latency))
+        low, high = bucket_bounds_us(latency_bucket(latency))
         assert low <= latency < high and (high - low) <= max(1, latency / 128)
-        assert bucket(high) == bucket(latency) + 1
+        assert latency_bucket(high) == latency_bucket(latency) + 1
 
 
 def test_a_quantile_of_buckets_is_that_of_the_values():
     values = [int(300 * math.exp(i / 500)) for i in range(2_000)]
     counts: dict[int, int] = {}
     for value in values:
-        counts[bucket(value)] = counts.get(bucket(value), 0) + 1
+        counts[latency_bucket(value)] = counts.get(latency_bucket(value), 0) + 1
     for share in (0.01, 0.5, 0.99, 0.999):
         assert quantile(sorted(counts.items()), share) == pytest.approx(
             values[int(share * 2_000)], rel=0.005
@@ -209,15 +223,18 @@ def test_batches_are_the_same_bytes_again_and_share_the_samples():
         name="x", setups=(setup,), samples=101, version_samples=10, batches=4, first_seed=3
     )
     assert [(job.samples, job.seed) for job in study.jobs()] == [(26, 3), (25, 4), (25, 5), (25, 6)]
-    assert Pool([batch_row(*Job(setup, 20, seed)) for seed in (0, 1)]).fresh_at(0).samples == 40
+    assert (
+        PooledBatches([batch_row(*Job(setup, 20, seed)) for seed in (0, 1)]).fresh_at(0).samples
+        == 40
+    )
 
 
 # ---- the results directory -----------------------------------------------------------------------
 
 
-def small(samples: int = 40) -> tuple[Study, list[Anchor]]:
-    anchors = script.published()
-    setups = (script.setup_of(Setup(fit="lnkd-ssd"), anchors), Setup(fit="k-staleness"))
+def small(samples: int = 40) -> tuple[Study, list[PublishedValue]]:
+    anchors = script.published_values()
+    setups = (script.add_read_times(Setup(fit="lnkd-ssd"), anchors), Setup(fit="k-staleness"))
     return Study(
         name="small", setups=setups, samples=samples, version_samples=10, batches=2
     ), anchors
@@ -257,14 +274,14 @@ def test_a_study_goes_on_where_it_was_killed_and_can_be_reproduced_compared_and_
 
 def test_pools_keep_the_setups_apart():
     study, _ = small(20)
-    found = pools([batch_row(*job) for job in study.jobs()])
+    found = pool_batches([batch_row(*job) for job in study.jobs()])
     assert [pool.label for pool in found] == ["lnkd-ssd N=3 R=1 W=1", "k-staleness N=3 R=1 W=1"]
     assert [pool.samples for pool in found] == [20, 10]
 
 
 def test_a_study_leaves_out_the_versions_where_they_would_take_too_many_coordinators(capsys):
     alone = Setup(fit="lnkd-ssd", n=10, r=3, w=3)
-    fits = [setup.fit for setup in script.setups(alone, script.published())]
+    fits = [setup.fit for setup in script.setups(alone, script.published_values())]
     assert fits == ["lnkd-ssd"] and "k-staleness" in capsys.readouterr().err
 
 
@@ -295,7 +312,7 @@ def test_a_quantiles_sure_interval_goes_by_exact_ranks_and_is_open_where_no_samp
     more (6,000 times 3,000 exponential latencies: 99.98 %); with normal ranks, which end at the
     largest of 3,000 samples, it would do so at most 95 % of the time, since once in twenty times
     none lies above the true value."""
-    counts = [(bucket(1), n - 40), *((bucket(1000 * 2**i), 1) for i in range(40))]
+    counts = [(latency_bucket(1), n - 40), *((latency_bucket(1000 * 2**i), 1) for i in range(40))]
     least, most = _sure(counts, n, 0.999)
     rank = 40 - round(math.log2(least))  # 1: the largest
     binom = scipy.stats.binom
@@ -312,6 +329,8 @@ def test_one_setup_has_a_name_in_any_case_and_more_samples():
     for words in ("", "--fit LNKD-SSD", "--fit lnkd-ssd", "--fit lnkd-ssd --samples 500"):
         asked = parser("")
         script.options(asked)
-        studies.append(script.study_of(asked.parse_args(words.split()), script.published())[0])
+        studies.append(
+            script.study_of(asked.parse_args(words.split()), script.published_values())[0]
+        )
     assert [study.samples for study in studies] == [60_000, 400_000, 400_000, 500]
     assert studies[1] == studies[2] and studies[1].setups[0].fit == "lnkd-ssd"

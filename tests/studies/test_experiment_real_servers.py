@@ -55,8 +55,8 @@ def published(*arguments: str) -> dict[Any, Any]:
     """What was measured of the systems that these arguments ask for. What an earlier cut left is
     simulated for the trials alone."""
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(script, "left_by_earlier_cut", lambda *_: {})
-        return script.as_published(parse_request("real_servers", list(arguments))[1])
+        patch.setattr(script, "warm_up_read_timeouts", lambda *_: {})
+        return script.comparable_measurements(parse_request("real_servers", list(arguments))[1])
 
 
 # ---- what was measured ---------------------------------------------------------------------------
@@ -198,7 +198,7 @@ def test_asked_what_the_measured_clients_asked_stale_reads_and_their_ages_are_th
     by_node = {node: [op for op in asked if op.node == node] for node in range(5)}
     monkeypatch.setattr(Again, "asked_then", by_node)
     monkeypatch.setattr("capray.simulation.nodes.node.Client", Again)
-    policy, settings = script.system("cassandra_rf3_wany_rone")
+    policy, settings = script.resolve_system("cassandra_rf3_wany_rone")
     fault = {"shape": "0,1|2,3,4", "at_us": cut.at, "for_us": cut.until - cut.at}
     raw = {"policy": policy, "nodes": 5, "settings": settings, "faults": [fault]}
     scenario = from_dict({**script.BASE, **raw, "duration_us": measured.end})
@@ -243,12 +243,12 @@ def test_tolerances(
     case: tuple[str, float | None, tuple[float, float, float], bool | None],
 ) -> None:
     """3 points; 20 % or 0.5 s; the same verdicts; or inside the spread of the real runs."""
-    assert script.within(*case[:3]) is case[3]
+    assert script.is_within_tolerance(*case[:3]) is case[3]
 
 
 def test_further_runs_are_told_beside_the_published_ones_and_judged_by_their_median_alone() -> None:
     def verdict(simulated: float, *asked_for: Any) -> Any:
-        return script.further_runs(*asked_for, simulated, True)["again_within"]
+        return script.repeat_run_columns(*asked_for, simulated, True)["again_within"]
 
     assert verdict(3.2, "etcd", "follower_cut", "rec_first_ok_w") is True  # 20 runs, median 3.15
     # inside their spread, 1.2 to 7.7, and yet not like them
@@ -257,7 +257,8 @@ def test_further_runs_are_told_beside_the_published_ones_and_judged_by_their_med
     assert verdict(1.0, "etcd", "leader_cut", "failover_w") is None  # not measured again
     # another length of the cut
     assert (
-        script.further_runs("etcd", "follower_cut", "rec_first_ok_w", 3.2, False)["again"] is None
+        script.repeat_run_columns("etcd", "follower_cut", "rec_first_ok_w", 3.2, False)["again"]
+        is None
     )
 
 
@@ -271,7 +272,7 @@ def test_the_reads_at_one_told_together_are_those_of_the_recorded_runs_of_three_
         middle, least, most = known[f"cassandra_rf3_{level} minority2", "10s"][measure]
         values += {3: [least, middle, most], 2: [least, most], 1: [middle]}[runs]
     for level in ("one", "wany_rone", "wall_rone"):
-        told = script.further_runs(f"cassandra_rf3_{level}", "minority2", measure, 0.84, True)
+        told = script.repeat_run_columns(f"cassandra_rf3_{level}", "minority2", measure, 0.84, True)
         spread = [told[name] for name in ("again_runs", "again_low", "again_high")]
         assert spread == [len(values), min(values), max(values)]
         assert told["again"] == pytest.approx(median(values), abs=6e-5)
@@ -281,7 +282,7 @@ def test_the_reads_at_one_told_together_are_those_of_the_recorded_runs_of_three_
 def test_the_interval_of_a_median_covers_95_in_100(count: int) -> None:
     """Of n values the median lies below the rank-th with probability sum C(n, i) / 2^n; the next
     narrower pair of ranks covers less than 95 %."""
-    low, high = script.interval([float(i) for i in range(count)])
+    low, high = script.median_interval([float(i) for i in range(count)])
     if count < 6:
         assert (low, high) == ((0.0, count - 1.0) if count > 1 else (None, None))
         return
@@ -298,7 +299,7 @@ def test_nothing_is_published_of_servers_whose_processors_are_simulated(
     words = ["--system", "postgres", "--variant", "leader_cut", *more]
     _, sweep, _ = parse_request("real_servers", words)
     assert scenario_of(sweep, points(sweep)[0], 0).service_us == service_us
-    assert bool(script.as_published(sweep)) == (not service_us)
+    assert bool(script.comparable_measurements(sweep)) == (not service_us)
 
 
 # ---- the first retransmission --------------------------------------------------------------------
@@ -327,7 +328,7 @@ def test_rows_as_json_and_a_directory_with_a_figure(
     options = "--system postgres --variant leader_cut --for 2s --seeds 1 --engine local --json"
     options = [*options.split(), "--out", str(tmp_path / "out")]
     # simulated again, to be drawn: tests of the page have that
-    monkeypatch.setattr("capray.commands.report.chosen_trials", lambda *_: [])
+    monkeypatch.setattr("capray.commands.report.replay_featured_trials", lambda *_: [])
     monkeypatch.setattr(sys, "argv", [str(ROOT / "experiments" / "real_servers.py"), *options])
     run_study("real_servers")
     rows = [json.loads(line) for line in capsys.readouterr().out.splitlines()]

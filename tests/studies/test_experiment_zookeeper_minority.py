@@ -101,7 +101,7 @@ def test_the_published_values_are_those_of_the_index() -> None:
         )
         for name, value in script.PUBLISHED[variant, True].items():
             assert value == run["median"][names[name]]
-        assert script.serves(
+        assert script.minority_serving_time_s(
             real_server_record(f"zookeeper_{variant}_D10", FOLDER)
         ) == pytest.approx(run["measured"]["min_last_ok_r"], abs=0.0006)
 

@@ -11,7 +11,7 @@ import pytest
 
 from capray.commands.experiment import parse_request
 from capray.simulation.trial import simulate
-from capray.studies.kafka_cuts.real_data import EVENTS, REAL, SETTINGS, WHY, Real
+from capray.studies.kafka_cuts.real_data import EVENTS, REAL, SETTINGS, WHY, RealMeasurement
 from capray.studies.kafka_cuts.study import answers, row_of
 from capray.sweep.grid import points, scenario_of
 
@@ -49,7 +49,9 @@ def test_a_cut_off_leader_loses_with_acks_1_what_it_loses_in_the_real_runs() -> 
 
 
 def test_a_median_is_met_where_it_lies_among_the_trials() -> None:
-    real: Real = next(one for one in REAL if (one.event, one.setting) == ("leader_10", "acks1"))
+    real: RealMeasurement = next(
+        one for one in REAL if (one.event, one.setting) == ("leader_10", "acks1")
+    )
     typical = real.ranges["new_leader"][0]
     for trials, within in (((-1, 1), True), ((0.05, 1), True), ((0.5, 1), False), ((), False)):
         rows = [{"label": real.name, "new_leader": typical + more} for more in trials]

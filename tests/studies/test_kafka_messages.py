@@ -8,9 +8,9 @@ from typing import Any
 import pytest
 
 from capray.commands.experiment import parse_request
-from capray.report.figures.static.message_outcomes import COUNT, Fate, draw_messages
+from capray.report.figures.static.message_outcomes import COUNT, MessageOutcomes, draw_messages
 from capray.simulation.trial import simulate
-from capray.studies.kafka_unclean_election import FATES, drawn
+from capray.studies.kafka_unclean_election import FATES, draw_outcomes_svg
 from capray.sweep.grid import points, scenario_of
 
 
@@ -38,7 +38,7 @@ def test_who_waits_loses_nothing_and_who_goes_on_answers_more(rows: dict[str, An
 
 def test_each_setting_has_a_hundred_dots(rows: dict[str, Any]) -> None:
     for wide in (True, False):
-        svg = drawn(list(rows.values()), wide)
+        svg = draw_outcomes_svg(list(rows.values()), wide)
         legend = 3
         assert len(re.findall(r"M[\d.]+ [\d.]+(?:h0|a)", svg)) == COUNT * len(rows) + legend
-    assert "30% lost" in draw_messages("t", {"h": [Fate("n", "x", 0.2, 0.3)]})
+    assert "30% lost" in draw_messages("t", {"h": [MessageOutcomes("n", "x", 0.2, 0.3)]})

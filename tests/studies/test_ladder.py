@@ -7,7 +7,7 @@ import msgspec
 import pytest
 from support.operations import operation
 
-from capray.checkers.weak.causal import pram
+from capray.checkers.weak.causal import check_pram
 from capray.commands.experiment import parse_request
 from capray.errors import InputError
 from capray.record.record import Record, Version
@@ -15,8 +15,8 @@ from capray.studies.framework.study import draw
 from capray.studies.ladder import study as ladder_study
 from capray.studies.ladder import trial as ladder
 from capray.studies.ladder.claims import FAULTS, RUNGS, WHY
-from capray.studies.ladder.study import code
-from capray.studies.ladder.trial import cells
+from capray.studies.ladder.study import cell_label
+from capray.studies.ladder.trial import build_ladder_cells
 from capray.sweep.run import run_sweep
 
 
@@ -66,7 +66,7 @@ def table(tmp_path_factory):
             ),
         )
         draw(directory)
-    return {(cell.rung.name, cell.fault.name): cell for cell in cells(rows)}, (
+    return {(cell.rung.name, cell.fault.name): cell for cell in build_ladder_cells(rows)}, (
         directory / "report.html"
     ).read_text()
 
@@ -119,32 +119,32 @@ def test_every_line_says_why_it_looks_as_it_does():
 def row(seed=0, lost=0, label="etcd | none", **broken):
     held = {f"holds_{name}": broken.get(name.replace("-", "_"), "valid") for name in ladder.LEVELS}
     why = {name.replace("holds", "why"): "because" for name in held}
-    level = ladder.strongest({name.removeprefix("holds_"): held[name] for name in held})
+    level = ladder.strongest_level({name.removeprefix("holds_"): held[name] for name in held})
     writes = {"lost_writes": lost, "lost_writes_provable": 0, "reordered_writes": 0}
     place = {"label": label, "seed": seed, "level": level, "rank": ladder.rank(level)}
     return {**place, **writes, **held, **why}
 
 
 def test_one_trial_that_breaks_a_level_breaks_it_for_the_cell():
-    [cell] = cells([row(0), row(1, linearizable="invalid", regular="invalid"), row(2)])
+    [cell] = build_ladder_cells([row(0), row(1, linearizable="invalid", regular="invalid"), row(2)])
     assert (cell.level, cell.within, cell.verdict) == ("sequential", False, "BROKEN")
     assert cell.as_json()["low"] == "sequential" and cell.as_json()["high"] == "linearizable"
     told = cell.as_json()["broken"]["linearizable"]
     # Wilson, 1 of 3
     assert told["trials"] == 1 and 0.05 < told["share"][0] < 1 / 3 < told["share"][1] < 0.8
     assert cell.as_json()["unbroken_below"] == pytest.approx(0.632, abs=1e-3)
-    assert "1 of 3" in code(cell)
+    assert "1 of 3" in cell_label(cell)
 
 
 def test_what_one_trial_left_open_is_never_called_valid():
-    [cell] = cells([row(0), row(1, linearizable="unknown")])
-    assert (cell.level, code(cell)) == ("at least sequential, regular", "≥SEQ<br>REG")
+    [cell] = build_ladder_cells([row(0), row(1, linearizable="unknown")])
+    assert (cell.level, cell_label(cell)) == ("at least sequential, regular", "≥SEQ<br>REG")
     assert cell.within is None
     assert "budget" in cell.verdict
 
 
 def test_a_lost_write_breaks_the_promise_though_every_level_holds():
-    [cell] = cells([row(0, lost=2)])
+    [cell] = build_ladder_cells([row(0, lost=2)])
     assert (cell.level, cell.within) == ("linearizable", False)
     assert cell.verdict.startswith("acknowledged writes LOST")
 
@@ -172,7 +172,7 @@ def record_of(history, versions=()):
 
 def judged(history, versions=()):
     record = record_of(history, versions)
-    return {name: verdict.status for name, verdict in ladder.levels(record).items()}
+    return {name: verdict.status for name, verdict in ladder.check_trial_levels(record).items()}
 
 
 def test_siblings_are_no_register_but_may_be_causal():
@@ -188,7 +188,7 @@ def test_siblings_are_no_register_but_may_be_causal():
 def test_acknowledged_and_overwritten_by_the_past():
     def count(*versions):
         history = [op(0, "write", 1, 0, 1), op(1, "write", 2, 2, 3)]
-        return ladder.reordered(record_of(history, versions))
+        return ladder.count_reordered_writes(record_of(history, versions))
 
     assert count(Version(1, 0, "x", 1, (70,)), Version(3, 0, "x", 2, (50,), "late")) == 1
     assert count(Version(1, 0, "x", 1, (40,)), Version(3, 0, "x", 2, (50,), "apply", (1,))) == 0
@@ -288,7 +288,7 @@ def test_pram_agrees_with_its_definition_on_every_small_history():
     for n, history in enumerate(small_histories()):
         if n % 3 and len(history) > 5:
             continue
-        status = pram(history).status
+        status = check_pram(history).status
         counts[status] += 1
         assert (status == "valid") == pram_by_force(history), history
     assert min(counts.values()) > 30

@@ -1,14 +1,14 @@
 """Who holds the lock: what the study says, from a trial of each store and event."""
 
 from capray.commands.experiment import parse_request
-from capray.studies.framework.study import read
+from capray.studies.framework.study import read_study_results
 from capray.sweep.run import run_sweep
 
 
 def test_two_work_at_once_where_the_holder_stands_still(tmp_path):
     _, sweep, _ = parse_request("locks", ["--scale", "ci", "--seeds", "1"])
     run_sweep(sweep, tmp_path, "local")
-    found = read(tmp_path)
+    found = read_study_results(tmp_path)
     still = {
         one["store"].partition(";")[0]: one.simulated
         for one in found.answers

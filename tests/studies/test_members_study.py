@@ -11,7 +11,15 @@ import pytest
 from capray.commands.experiment import parse_request
 from capray.simulation.trial import simulate
 from capray.studies.framework.answers import Answer
-from capray.studies.replace_member import ADD, CASES, REMOVE, answers, cell, page, row_of
+from capray.studies.replace_member import (
+    ADD,
+    CASES,
+    REMOVE,
+    answers,
+    format_case_cell,
+    page,
+    row_of,
+)
 from capray.sweep.grid import points, scenario_of
 
 DOCS = Path(__file__).parents[2] / "docs" / "faults.md"
@@ -47,7 +55,7 @@ def test_the_order_decides(store: str, added_first: str) -> None:
     first, no gap."""
     found = table(store)
     assert (found[ADD].simulated, found[REMOVE].simulated) == (added_first, "goes on")
-    line = f"| {store} | {cell(found[ADD])} | {cell(found[REMOVE])} | {found[ADD]['rule']} |"
+    line = f"| {store} | {format_case_cell(found[ADD])} | {format_case_cell(found[REMOVE])} | {found[ADD]['rule']} |"
     assert line in DOCS.read_text(encoding="utf-8")
 
 

@@ -45,7 +45,7 @@ def test_every_slope_is_the_number_of_messages_in_a_row(done):
 
 
 def test_who_is_below_the_bound_of_lipton_and_sandberg_is_not_linearizable(done):
-    places = {place.pattern.name: place for place in pacelc.places(done[0])}
+    places = {place.pattern.name: place for place in pacelc.build_pacelc_points(done[0])}
     below = {name for name, place in places.items() if place.below_bound}
     assert below == {"cassandra ONE", "crdt"} and all(places[name].broken for name in below)
     classes = {name: place.measured for name, place in places.items()}
@@ -58,7 +58,11 @@ def test_the_page_opens_with_what_waiting_costs_and_who_does_not_wait(done):
 
 
 def test_that_no_healthy_trial_broke_a_promise_does_not_contradict_a_published_l(done):
-    place = next(place for place in pacelc.places(done[0]) if place.pattern.name == "cassandra ONE")
+    place = next(
+        place
+        for place in pacelc.build_pacelc_points(done[0])
+        if place.pattern.name == "cassandra ONE"
+    )
     assert place.within is True and place._replace(broken=0).within is None
     assert place._replace(worst=place.worst._replace(mean=0.5)).within is False
 
@@ -66,7 +70,7 @@ def test_that_no_healthy_trial_broke_a_promise_does_not_contradict_a_published_l
 def test_bounds_stay_where_the_measure_can_be(done):
     bad = {"stale_share_during": 0.9, "lost_writes": 4, "availability_worst_node_during": 0.5}
     rows = [*done[0], *({**row, **bad, "seed": 9} for row in done[0])]
-    for place in pacelc.places(rows):
+    for place in pacelc.build_pacelc_points(rows):
         for found in (place.stale, place.worst):
             assert found.low is None or 0 <= found.low <= found.high <= 1
         assert place.lost.low == 0 and place.lost.high > 4
@@ -76,17 +80,17 @@ def test_the_page_and_its_figures(done):
     rows, page = done
     assert all(f"data-{name}" in page for name in ("slopes", "delay", "plane"))
     assert "Lipton and Sandberg" in page and "data-plane" in page
-    told = {(line["label"], line["measure"]): line for line in pacelc.told(rows)}
+    told = {(line["label"], line["measure"]): line for line in pacelc.answers_as_json(rows)}
     assert told["cassandra ONE", "class"]["within"] is True
     assert told["etcd", "class"]["published"] is None
     assert told["cassandra SERIAL", "slope_write_other"]["published"] == 6
 
 
 def test_a_fit_is_least_squares():
-    assert pacelc.fit([(1, 3), (2, 5), (4, 9)]) == (2.0, 1.0)
-    slope, base = pacelc.fit([(0, 0), (1, 1), (2, 1)])
+    assert pacelc.fit_line([(1, 3), (2, 5), (4, 9)]) == (2.0, 1.0)
+    slope, base = pacelc.fit_line([(0, 0), (1, 1), (2, 1)])
     assert (round(slope, 6), round(base, 6)) == (0.5, 0.166667)
-    assert pacelc.fit([(1, 3), (1, 4)]) is None
+    assert pacelc.fit_line([(1, 3), (1, 4)]) is None
 
 
 def test_a_quantile_counts_from_the_intended_time_and_only_what_was_answered():

@@ -9,7 +9,7 @@ import pytest
 
 from capray.commands.experiment import parse_request
 from capray.simulation.trial import simulate
-from capray.studies.postgres_failover.real_data import REAL, Real
+from capray.studies.postgres_failover.real_data import REAL, RealMeasurement
 from capray.studies.postgres_failover.study import MEASURED, STUDY
 from capray.sweep.grid import points, scenario_of
 from capray.sweep.results import Row
@@ -52,7 +52,7 @@ def test_what_a_failover_costs(label: str, silent: tuple[int, int], loses: bool)
 
 
 @pytest.mark.parametrize("real", TRIED, ids=lambda real: real.name)
-def test_a_trial_is_like_the_measured_runs_but_for_chance(real: Real) -> None:
+def test_a_trial_is_like_the_measured_runs_but_for_chance(real: RealMeasurement) -> None:
     """The study itself compares the ranges of 16 trials."""
     row = trial(MEASURED + real.name, "--real", "alone")
     for measure in ("old_last", "promoted", "gap_majority"):

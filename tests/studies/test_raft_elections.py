@@ -62,7 +62,7 @@ def election(trial: Trial) -> dict[str, Any]:
     while (row["heard_us"] is None or row["heard_us"] > trial.now) and trial.now < study.LIMIT_US:
         trial.advance(min(study.LIMIT_US, trial.now + 250_000))
         record: Any = SimpleNamespace(faults=trial.network.windows, trace=trial.network.traced())
-        row = study.measured(record)
+        row = study.measure_election(record)
     return row
 
 
@@ -71,7 +71,7 @@ def test_figure_16(name: str) -> None:
     """ATC 2014, figure 16: mean and median within 7 %, 10th and 99th percentile within 15 %, 90th
     within 20 %, as far as so many elections can tell."""
     rows = elections(["--range", name], ELECTIONS)[name]
-    for found in study.of_range(name, rows):
+    for found in study.answers_for_range(name, rows):
         assert found["within"], found
 
 
@@ -79,7 +79,7 @@ def test_the_broadcast_time_is_the_papers() -> None:
     """5.6: the average time to send RPCs in parallel to every server and receive their responses;
     with five servers the slowest of four."""
     for servers, slowest in ((5, 1 + 1 / 2 + 1 / 3 + 1 / 4), (3, 1.5)):
-        drawn = study.answer_time(given("--servers", str(servers)), 2000, 3000)
+        drawn = study.vote_reply_latency(given("--servers", str(servers)), 2000, 3000)
         assert drawn["shape"] == "exponential" and 2500 + 2000 + slowest * drawn[
             "mean_us"
         ] == pytest.approx(15_000, abs=2)
@@ -90,7 +90,7 @@ def test_a_constant_time_to_persist_a_vote_lets_no_election_be_short() -> None:
     were published to be over by 19.7."""
     rows = elections(["--range", "12-24", "--persist-ms", "8"], 200)["12-24"]
     assert min(row["leaderless_us"] for row in rows) >= 20_000
-    found = {answer["measure"]: answer for answer in study.of_range("12-24", rows)}
+    found = {answer["measure"]: answer for answer in study.answers_for_range("12-24", rows)}
     assert not found["p10"]["within"]
 
 
@@ -107,12 +107,12 @@ def test_wider_ranges_split_fewer_votes() -> None:
 
 def test_split_votes_follow_the_closed_form() -> None:
     """Thesis, 9.2; the closed form itself against its values, .06 %, 5.2 %, 18.1 %."""
-    shares = [round(100 * study.split_share(5, 4, share), 2) for share in study.SPLITS]
+    shares = [round(100 * study.split_vote_probability(5, 4, share), 2) for share in study.SPLITS]
     assert shares == [0.06, 5.23, 18.08]
     rows = elections(["--range", "150-300", "--splits"], ELECTIONS)
     for share in study.SPLITS:
         own = [{**row, "nodes": 5} for row in rows[f"split {share}"]]
-        assert study.of_split(share, own)["within"]
+        assert study.answer_for_split_vote(share, own)["within"]
 
 
 def test_the_page_has_the_split_votes(tmp_path: Path) -> None:
@@ -120,7 +120,7 @@ def test_the_page_has_the_split_votes(tmp_path: Path) -> None:
     words = ["--range", "12-24", "--splits", "0.1", "0.2", "--trials", "4"]
     run_sweep(parse_request("raft_elections", words)[1], tmp_path, "local")
     counted, form, *_ = figures(Results(tmp_path))["splits"].data
-    exact = [study.split_share(5, 4, share) for share in (0.1, 0.2)]
+    exact = [study.split_vote_probability(5, 4, share) for share in (0.1, 0.2)]
     assert list(counted.x) == list(form.x) == [0.1, 0.2] and list(form.y) == exact
     page = draw(tmp_path).read_text()
     assert all(f"<td>latency {share} of the range</td>" in page for share in (0.1, 0.2))
@@ -133,7 +133,7 @@ def test_split_votes_of_other_sizes_follow_the_closed_form_too() -> None:
     for servers in (4, 7):
         words = ["--range", "150-300", "--splits", "0.3", "--servers", str(servers)]
         rows = elections(words, 100)["split 0.3"]
-        found = study.of_split(0.3, [{**row, "nodes": servers} for row in rows])
+        found = study.answer_for_split_vote(0.3, [{**row, "nodes": servers} for row in rows])
         exact = {4: 0.657, 7: 0.25569}[servers]
         assert found["within"] and found["published"] == pytest.approx(exact, abs=1e-5)
 
@@ -162,9 +162,9 @@ def test_elections_that_cannot_end_are_tried_a_few_times(
     sweep = msgspec.structs.replace(sweep, after_us=1_000_000)
     digest_of, found = run_sweep(sweep, tmp_path, "local")
     rows = list(found)
-    assert [len(study.times(rows, name)) for name in given.range] == [4, 8]
+    assert [len(study.rows_with_label(rows, name)) for name in given.range] == [4, 8]
     assert run_sweep(sweep, tmp_path, "local")[0] == digest_of, "begun again, it is the same"
-    answers = study.answers(sweep, study.times(rows, "150-150"))
+    answers = study.answers(sweep, study.rows_with_label(rows, "150-150"))
     assert {(one.simulated, one["unfinished"]) for one in answers} == {(None, 4)}
     drawn = [line.name for line in figures(Results(tmp_path))["elections"].data]
     assert drawn == ["150-150 ms (4 of 4 never ended)", "20-30 ms"]
@@ -174,7 +174,7 @@ def test_no_election_outlasts_2500_timeouts() -> None:
     """Timeouts far below the broadcast time elect nobody: their members are stopped, so that it is
     not simulated for a minute."""
     stops = [
-        {fault["at_us"] for fault in study.election(name, given()).base["faults"]}
+        {fault["at_us"] for fault in study.make_election_variant(name, given()).base["faults"]}
         for name in ("2-3", "12-24")
     ]
     assert stops == [{0, 7_500_000}, {0}]
@@ -184,15 +184,15 @@ def test_nothing_is_published_of_another_set_up() -> None:
     """Figure 16 is of 5 servers, U(2, 3) ms, a broadcast time of 15 ms and heartbeats every half of
     the smallest timeout."""
     others = ("--servers 7", "--latency-ms 2 4", "--broadcast-ms 20", "--heartbeat-ms 20")
-    assert study.as_published(given())
-    assert not any(study.as_published(given(*words.split())) for words in others)
+    assert study.is_published_setup(given())
+    assert not any(study.is_published_setup(given(*words.split())) for words in others)
 
 
 def test_another_latency_keeps_what_a_vote_takes() -> None:
     """The interval in which the leader dies begins when its last heartbeats are heard, in the mean;
     a vote is persisted as fast as at the paper's latency."""
-    plain = study.election("150-300", given())
-    slow = study.election("150-300", given("--latency-ms", "10", "20"))
+    plain = study.make_election_variant("150-300", given())
+    slow = study.make_election_variant("150-300", given("--latency-ms", "10", "20"))
     assert (plain.settings["heard_after_us"], slow.settings["heard_after_us"]) == (500, 5000)
     assert plain.base["link"]["by_class"] == slow.base["link"]["by_class"]
 
@@ -282,7 +282,7 @@ def test_elections_that_never_end_count_as_longer_than_all_others() -> None:
     in our tests": such trials are not left out of a range's quantiles."""
     times = (160_000, 150_000, None, None, 170_000)
     rows = [{"label": "150-150", "leaderless_us": us} for us in times]
-    found = {answer["measure"]: answer for answer in study.of_range("150-150", rows)}
+    found = {answer["measure"]: answer for answer in study.answers_for_range("150-150", rows)}
     simulated = [found[name]["simulated"] for name in ("p10", "median", "p90", "mean")]
     assert simulated == [150.0, 160.0, None, None]
     assert {answer["unfinished"] for answer in found.values()} == {2}

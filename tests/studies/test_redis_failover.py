@@ -12,20 +12,20 @@ import pytest
 from capray.commands.experiment import parse_request, run_study
 from capray.errors import InputError
 from capray.studies.framework.answers import Answer
-from capray.studies.framework.study import Studied, read
+from capray.studies.framework.study import StudyResults, read_study_results
 from capray.sweep.run import run_sweep
 
 ROOT = Path(__file__).parents[2]
 SCRIPT = ROOT / "experiments" / "redis_failover.py"
 
 
-def studied(directory: Path, *options: str) -> Studied:
+def studied(directory: Path, *options: str) -> StudyResults:
     """What the study finds with these options. Its trials begin and end sooner: what is lost is
     decided within seconds after heal."""
     _, whole, _ = parse_request("redis_failover", list(options))
     sweep = msgspec.structs.replace(whole, at_us=3_000_000, after_us=10_000_000)
     run_sweep(sweep, directory, "local")
-    return read(directory)
+    return read_study_results(directory)
 
 
 @pytest.fixture(scope="module")

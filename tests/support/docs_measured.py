@@ -19,11 +19,11 @@ from capray.errors import InputError
 from capray.measures.measure import measure
 from capray.scenario.scenario import from_dict
 from capray.simulation.trial import simulate
-from capray.studies.framework.answers import Answer, grouped
-from capray.studies.framework.study import Study, read
+from capray.studies.framework.answers import Answer, group_by
+from capray.studies.framework.study import Study, read_study_results
 from capray.studies.kafka_cuts import real_data as kafka
 from capray.studies.mongodb import real_data as mongodb
-from capray.studies.mongodb.study import answer_table
+from capray.studies.mongodb.study import tabulate_concerns
 from capray.studies.postgres_failover import real_data as patroni
 from capray.studies.real_servers_data import measured_servers
 from capray.studies.transactions import real_data as transactions
@@ -111,7 +111,7 @@ def results(name: str) -> Path:
 
 def answers(name: str) -> Sequence[Answer]:
     """What an experiment answers."""
-    return read(results(name)).answers
+    return read_study_results(results(name)).answers
 
 
 def span(*numbers: float) -> str:
@@ -135,7 +135,7 @@ def by_place(
 ) -> str:
     """A row for each place, and a column for each measure that has a head."""
     body = []
-    for name, group in sorted(grouped(found, place).items()):
+    for name, group in sorted(group_by(found, place).items()):
         known = {one.measure: one for one in group}
         body.append((name, *(cell(known.get(measure)) for measure in heads)))
     return rows((first, *heads.values()), body)
@@ -198,7 +198,7 @@ def beside_mongodb() -> str:
 
 def mongodb_settings() -> str:
     """What each setting of MongoDB gives up."""
-    return rows(*answer_table(Results(results("mongodb")).rows()))
+    return rows(*tabulate_concerns(Results(results("mongodb")).rows()))
 
 
 def beside_transactions() -> str:

@@ -10,10 +10,9 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 from unittest.mock import patch
 
-from support.doc_pages import blocks, rows
-
 from capray.commands import cli
 from capray.play.site.incidents import chapters, file_of
+from support.doc_pages import blocks, rows
 
 # the long command below each of choose's settings, and how long a check took
 LEFT_OUT = re.compile(r"^(  capray run .*|.*, in [\d.]+ m?s\. .*)\n", re.MULTILINE)

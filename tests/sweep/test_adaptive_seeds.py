@@ -12,7 +12,7 @@ from capray.commands import cli
 from capray.commands.reproduce import reproduce_directory
 from capray.errors import InputError
 from capray.measures import measure
-from capray.sweep.adaptive_seeds import Until, parse_until
+from capray.sweep.adaptive_seeds import SeedStoppingRule, parse_until
 from capray.sweep.grid import Grid, Sweep, Variant
 from capray.sweep.results import Results
 from capray.sweep.run import run_sweep
@@ -31,7 +31,7 @@ WANTED = Sweep(
         Variant(label="bare", policy="rdbms", shape="none"),
     ),
     grids=(Grid(nodes=(3,), durations=("1s",)),),
-    until=Until(measure=MEASURE, width=WIDTH, max_seeds=15),
+    until=SeedStoppingRule(measure=MEASURE, width=WIDTH, max_seeds=15),
 )
 
 
@@ -107,7 +107,7 @@ def test_a_sweep_without_it_has_the_manifest_that_it_always_had(tmp_path):
 
 
 def test_nowhere_measured_needs_no_more_seeds_and_shares_use_wilsons_interval():
-    until = Until(measure="linearizable", width=0.5, max_seeds=100)
+    until = SeedStoppingRule(measure="linearizable", width=0.5, max_seeds=100)
     assert until.narrow([None] * 5) and until.narrow(["valid"] * 5) is True
     assert (
         until.narrow(["valid", "invalid"] * 3) is False
@@ -136,7 +136,7 @@ def test_a_wrong_request_is_refused_in_one_line(text, seeds, most, named):
 
 
 def test_a_width_may_have_a_unit_and_the_default_limit_is_stated():
-    assert parse_until("failover_write_us=500ms", 8) == Until(
+    assert parse_until("failover_write_us=500ms", 8) == SeedStoppingRule(
         measure="failover_write_us", width=500_000.0, max_seeds=160
     )
     assert parse_until("failover_write_us=500000", 8).width == 500_000.0

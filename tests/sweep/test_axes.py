@@ -10,11 +10,11 @@ from capray.sweep.grid import (
     Sweep,
     Variant,
     coordinates,
-    plain_names,
+    extend_sweep,
     points,
     scenario_of,
     sweep_from_dict,
-    with_more,
+    variant_display_names,
 )
 from capray.sweep.replay import scenario_toml
 from capray.sweep.run import manifest_of, run_sweep
@@ -32,7 +32,7 @@ SWEEP = Sweep(
 
 
 def over(*texts):
-    return with_more(SWEEP, (), parse_over(list(texts)))
+    return extend_sweep(SWEEP, (), parse_over(list(texts)))
 
 
 def test_every_combination_is_a_line_of_its_own_and_says_where_it_stands():
@@ -56,7 +56,7 @@ def test_every_combination_is_a_line_of_its_own_and_says_where_it_stands():
         "grid_election_timeout_us": 3_000_000,
         "grid_rate": 100,
     }
-    names = plain_names(manifest_of(sweep, "local", ""), 3)
+    names = variant_display_names(manifest_of(sweep, "local", ""), 3)
     assert names["etcd, election_timeout 3s, rate 100"] == (
         "3 servers of etcd, election_timeout 3s, rate 100"
     )

@@ -9,9 +9,9 @@ import pytest
 from capray.errors import InputError
 from capray.scenario.scenario import from_dict
 from capray.simulation.trial import simulate
-from capray.sweep.adaptive_seeds import Until
-from capray.sweep.extend_seeds import as_begun, begin_with_fewer
-from capray.sweep.grid import Grid, Sweep, Variant, plain_names, points
+from capray.sweep.adaptive_seeds import SeedStoppingRule
+from capray.sweep.extend_seeds import restore_initial_seeds, reuse_trials_of_fewer_seeds
+from capray.sweep.grid import Grid, Sweep, Variant, points, variant_display_names
 from capray.sweep.replay import scenario_of_row, scenario_toml
 from capray.sweep.results import Results
 from capray.sweep.run import manifest_of, run_sweep
@@ -56,14 +56,16 @@ def test_a_new_directory_begins_with_the_trials_of_the_same_request_with_fewer_s
     counted(tmp_path / "b", 2)
     wanted = manifest_of(of_seeds(3), "local", "")
     other = manifest_of(msgspec.structs.replace(of_seeds(3), after_us=600_000), "local", "")
-    assert begin_with_fewer(other, tmp_path / "c") is None and not (tmp_path / "c").exists()
-    assert begin_with_fewer(wanted, tmp_path / "c") == tmp_path / "b"
+    assert (
+        reuse_trials_of_fewer_seeds(other, tmp_path / "c") is None and not (tmp_path / "c").exists()
+    )
+    assert reuse_trials_of_fewer_seeds(wanted, tmp_path / "c") == tmp_path / "b"
     assert counted(tmp_path / "c", 3) == (whole, 2)
-    assert begin_with_fewer(wanted, tmp_path / "c") is None  # it is there
+    assert reuse_trials_of_fewer_seeds(wanted, tmp_path / "c") is None  # it is there
 
 
 AS_NEEDED = msgspec.structs.replace(
-    SWEEP, seeds=3, until=Until(measure="availability_during", width=1.0, max_seeds=4)
+    SWEEP, seeds=3, until=SeedStoppingRule(measure="availability_during", width=1.0, max_seeds=4)
 )
 
 
@@ -71,16 +73,25 @@ def test_a_sweep_that_adds_seeds_goes_on_as_its_directory_was_begun(tmp_path):
     """With as many seeds for every point as it could add: so did earlier versions."""
     counted(tmp_path / "a", 4)
     counted(tmp_path / "b", 3)
-    assert as_begun(AS_NEEDED, tmp_path / "a") == of_seeds(4)
-    assert as_begun(AS_NEEDED, tmp_path / "b") == as_begun(AS_NEEDED, tmp_path / "c") == AS_NEEDED
+    assert restore_initial_seeds(AS_NEEDED, tmp_path / "a") == of_seeds(4)
+    assert (
+        restore_initial_seeds(AS_NEEDED, tmp_path / "b")
+        == restore_initial_seeds(AS_NEEDED, tmp_path / "c")
+        == AS_NEEDED
+    )
 
 
 def test_every_seed_for_every_point_begins_with_those_that_were_needed(tmp_path):
     whole, _ = counted(tmp_path / "elsewhere" / "whole", 4)
     _, rows = run_sweep(AS_NEEDED, tmp_path / "a", "local")
     assert len(rows) == 6  # they were narrow enough
-    assert begin_with_fewer(manifest_of(of_seeds(3), "local", ""), tmp_path / "b") is None
-    assert begin_with_fewer(manifest_of(of_seeds(4), "local", ""), tmp_path / "b") == tmp_path / "a"
+    assert (
+        reuse_trials_of_fewer_seeds(manifest_of(of_seeds(3), "local", ""), tmp_path / "b") is None
+    )
+    assert (
+        reuse_trials_of_fewer_seeds(manifest_of(of_seeds(4), "local", ""), tmp_path / "b")
+        == tmp_path / "a"
+    )
     assert counted(tmp_path / "b", 4) == (whole, 2)
 
 
@@ -103,7 +114,9 @@ def test_trials_are_found_again_whatever_the_order_of_the_names_in_over(tmp_path
     for text in (results.manifest_path.read_text(), as_once):  # earlier versions sorted the names
         results.manifest_path.write_text(text)
         manifest = results.manifest()
-        assert plain_names(manifest, 3).keys() == {point.variant.label for point in points(sweep)}
+        assert variant_display_names(manifest, 3).keys() == {
+            point.variant.label for point in points(sweep)
+        }
         assert {scenario_of_row(manifest, row).digest() for row in rows} == {
             row["scenario"] for row in rows
         }

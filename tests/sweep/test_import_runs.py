@@ -15,10 +15,10 @@ from capray.commands.reproduce import reproduce_directory
 from capray.errors import InputError
 from capray.record.history import write_history
 from capray.record.record import Operation
-from capray.report.pages.html import unpacked
+from capray.report.pages.html import extract_embedded_data
 from capray.scenario.scenario import from_dict
 from capray.simulation.trial import simulate
-from capray.sweep.import_runs import import_runs, measured_again
+from capray.sweep.import_runs import import_runs, remeasure_runs
 from capray.sweep.results import Results
 
 REAL = Path(__file__).parents[3] / "shared" / "reference" / "real_servers"
@@ -78,7 +78,9 @@ def test_histories_and_their_faults_become_a_directory(
     assert reproduce_directory(out, "", None, True) == 0
     assert json.loads(capsys.readouterr().out)["digest_now"] == digest
     page = draw(out).read_text()
-    assert "my store, 5 nodes, cut 3s, recorded" in page and "timeline-0" in unpacked(page)
+    assert "my store, 5 nodes, cut 3s, recorded" in page and "timeline-0" in extract_embedded_data(
+        page
+    )
     assert compare_directories(out, out, [], [], [], False, None, False) == 0
 
 
@@ -132,14 +134,14 @@ def test_real_servers_are_measured_as_their_index_says(tmp_path: Path) -> None:
     import_runs([tmp_path], tmp_path / "out", "")
     [row] = Results(tmp_path / "out").rows()
     assert (row["label"], row["duration"], row["stale_reads"]) == ("redis leader_cut", "10s", 89)
-    assert measured_again(Results(tmp_path / "out").manifest(), tmp_path / "out") == [row]
+    assert remeasure_runs(Results(tmp_path / "out").manifest(), tmp_path / "out") == [row]
 
 
 def test_a_trial_that_another_version_made_is_left_out_of_the_drawing(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    from capray.commands.sweep import run_shown
-    from capray.engines.engine import Where
+    from capray.commands.sweep import run_sweep_with_progress
+    from capray.engines.engine import EngineConfig
     from capray.sweep.grid import sweep_from_dict
 
     spec = {
@@ -149,7 +151,9 @@ def test_a_trial_that_another_version_made_is_left_out_of_the_drawing(
         "variants": [{"label": name, "policy": "abd"} for name in ("kept", "changed")],
         "grids": [{"nodes": [3], "durations": ["0s", "1s"]}],
     }
-    run_shown(sweep_from_dict(spec, "tiny"), tmp_path / "out", Where(engine="local"), "")
+    run_sweep_with_progress(
+        sweep_from_dict(spec, "tiny"), tmp_path / "out", EngineConfig(engine="local"), ""
+    )
     trials = tmp_path / "out" / "trials.jsonl"
     lines = trials.read_text().splitlines(True)
     trials.write_text(
@@ -170,7 +174,7 @@ def one_run(folder: Path, history: str, more: str = "") -> dict[str, object]:
     shutil.rmtree(folder / "out", ignore_errors=True)
     import_runs([folder / "runs.toml"], folder / "out", "")
     [row] = Results(folder / "out").rows()
-    assert measured_again(Results(folder / "out").manifest(), folder / "out") == [row]
+    assert remeasure_runs(Results(folder / "out").manifest(), folder / "out") == [row]
     return row
 
 
@@ -243,7 +247,7 @@ def test_only_registers_are_measured_as_registers(
 ) -> None:
     row = one_run(tmp_path, history, "nodes = 3")
     assert (row["linearizable"], row["availability"]) == (linearizable, 1.0)
-    assert "timeline-0" in unpacked(draw(tmp_path / "out").read_text())
+    assert "timeline-0" in extract_embedded_data(draw(tmp_path / "out").read_text())
 
 
 def test_registers_may_begin_with_a_value(tmp_path: Path) -> None:

@@ -7,7 +7,7 @@ import pytest
 from capray.commands.reproduce import reproduce_directory
 from capray.errors import InputError
 from capray.scenario.toml_format import read_toml
-from capray.sweep import provenance as made_of
+from capray.sweep import provenance
 from capray.sweep.grid import sweep_from_dict
 from capray.sweep.provenance import changed_sources, code_digest, sources_of
 from capray.sweep.results import Results
@@ -166,11 +166,11 @@ def test_an_older_directory_goes_on_where_nothing_has_changed(measured, monkeypa
 
 def test_where_capray_has_changed_a_trial_is_run_again_and_compared(measured, monkeypatch):
     digest, _ = run(measured)
-    monkeypatch.setattr(made_of, "capray_digest", lambda: "another")
+    monkeypatch.setattr(provenance, "capray_digest", lambda: "another")
     assert run(measured)[0] == digest
     trials = measured / "out/trials.jsonl"
     trials.write_text(trials.read_text().replace('"availability": 1.0', '"availability": 0.5'))
-    monkeypatch.setattr(made_of, "capray_digest", lambda: "a third")
+    monkeypatch.setattr(provenance, "capray_digest", lambda: "a third")
     with pytest.raises(InputError, match="availability of trial .* was 0.5 and is 1.0"):
         run(measured)
 

@@ -18,7 +18,7 @@ from capray.sweep.stats import (
     paired_difference,
     summarize,
     summary,
-    t_point,
+    t_critical_value,
     wilson_interval,
 )
 
@@ -43,7 +43,7 @@ def test_student_1908_sleep_data_as_in_every_textbook() -> None:
 
 @pytest.mark.parametrize(("freedom", "point"), [(1, 12.706), (2, 4.303), (7, 2.365), (30, 2.042)])
 def test_points_of_t_as_tabulated(freedom: int, point: float) -> None:
-    assert t_point(freedom) == pytest.approx(point, abs=0.0005)
+    assert t_critical_value(freedom) == pytest.approx(point, abs=0.0005)
 
 
 @pytest.mark.parametrize(
@@ -116,7 +116,7 @@ def test_students_t_stands_as_scipy_has_it() -> None:
     from scipy.special import stdtrit
 
     for freedom in (*range(1, 25), 1.01, 7.3, 999, 100_000):
-        assert t_point(freedom) == pytest.approx(stdtrit(freedom, 0.975), rel=1e-12)
+        assert t_critical_value(freedom) == pytest.approx(stdtrit(freedom, 0.975), rel=1e-12)
 
 
 @pytest.mark.parametrize("share", [0.5, 0.03, 0.001])
@@ -243,7 +243,7 @@ def test_thousands_of_trials_take_little_memory_and_t_and_the_bootstrap_then_agr
     peak = tracemalloc.get_traced_memory()[1]
     tracemalloc.stop()
     assert peak < 150_000_000 and low is not None and high is not None
-    half = t_point(999) * (sum((x - mean) ** 2 for x in values) / 999 / 1000) ** 0.5
+    half = t_critical_value(999) * (sum((x - mean) ** 2 for x in values) / 999 / 1000) ** 0.5
     assert (low, high) == pytest.approx((mean - half, mean + half), abs=0.15 * half)
     many = mean_interval([*values, values[0]])
     # symmetric: t

@@ -7,23 +7,23 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from capray.commands.support.script_runner import place_of
-from capray.errors import Failed, InputError, duration_us
-from capray.report.partition_summary import opened_at
+from capray.commands.support.script_runner import resolve_name_and_directory
+from capray.errors import InputError, TrialsFailed, duration_us
+from capray.report.partition_summary import pick_size_and_duration
 from capray.scenario.faults import draw_duration
 from capray.simulation.trial import simulate
 from capray.simulation.windowed import NodeHost, WindowedTrial, decode_reports, encode
-from capray.studies.partition_sweep import GRIDS, SET_UPS, main_job
+from capray.studies.partition_sweep import GRIDS, SET_UPS, build_partition_sweep
 from capray.sweep.grid import (
     Grid,
     Sweep,
     Variant,
     coordinates,
-    plain_names,
+    inline_sweep_sample_files,
     points,
     scenario_of,
     sweep_from_dict,
-    with_files_read,
+    variant_display_names,
 )
 from capray.sweep.results import Results
 from capray.sweep.run import run_sweep
@@ -47,12 +47,14 @@ def test_results_stand_alone_without_the_files_that_were_measured(tmp_path):
     file = tmp_path / "rtt.txt"
     file.write_text("0.4\n2\n")
     latency = {"shape": "samples", "file": str(file), "unit": "ms"}
-    sweep = with_files_read(msgspec.structs.replace(TINY, base={"link": {"latency": latency}}))
+    sweep = inline_sweep_sample_files(
+        msgspec.structs.replace(TINY, base={"link": {"latency": latency}})
+    )
     file.unlink()
     held = {"shape": "samples", "times_us": (400, 2000), "counts": (1, 1)}
     assert sweep.base["link"]["latency"] == held
     assert scenario_of(sweep, points(sweep)[0], 0).link_used.latency.times_us == (400, 2000)
-    assert with_files_read(TINY) == TINY
+    assert inline_sweep_sample_files(TINY) == TINY
 
 
 def test_points_stand_once_in_the_order_of_the_grids():
@@ -118,7 +120,7 @@ def test_a_variants_plain_name_is_its_readers_and_decides_nothing(tmp_path):
     ran = []
     after, _ = run_sweep(named, tmp_path, "local", progress=lambda *told: ran.append(told))
     assert (after, len(ran)) == (before, 1)  # it only began
-    names = plain_names(Results(tmp_path).manifest(), 5)
+    names = variant_display_names(Results(tmp_path).manifest(), 5)
     assert names == {"register": "3 of 5 copies", "register, isolated": "register, isolated"}
 
 
@@ -133,7 +135,7 @@ def test_the_table_is_written_in_both_forms(tmp_path):
 
 
 def test_a_setting_may_be_the_number_of_nodes():
-    sweep = main_job("ci")
+    sweep = build_partition_sweep("ci")
     wanted = ("cassandra ONE, RF n", 5, "20s")
     point = next(p for p in points(sweep) if (p.variant.label, p.nodes, p.duration) == wanted)
     assert scenario_of(sweep, point, 0).policy_settings.replication_factor == 5
@@ -196,20 +198,25 @@ def test_a_sweep_reads_from_toml_data_with_units():
 
 
 def test_the_main_job_has_every_policy_duration_and_size_that_was_asked():
-    full = points(main_job("full"))
+    full = points(build_partition_sweep("full"))
     assert {p.nodes for p in full} == {3, 5, 9, 25}
     lengths = {"0s", "1s", "2s", "5s", "10s", "20s", "43s", "60s", "90s"}
     assert {p.duration for p in full if p.nodes == 9} == lengths
     policies = {"rdbms", "zookeeper", "write-all", "cassandra", "patroni", "redis", "kafka", "etcd"}
     assert {p.variant.policy for p in full} >= policies
-    assert main_job("full").seeds == 20 and main_job("default", 8).seeds == 8
-    assert main_job("default").until.max_seeds == 8 and main_job("default", 8).until is None
+    assert (
+        build_partition_sweep("full").seeds == 20 and build_partition_sweep("default", 8).seeds == 8
+    )
+    assert (
+        build_partition_sweep("default").until.max_seeds == 8
+        and build_partition_sweep("default", 8).until is None
+    )
 
 
 @pytest.mark.parametrize("scale", GRIDS)
 def test_the_page_of_the_main_job_opens_with_every_store(scale):
-    job = points(main_job(scale))
-    opened = opened_at((p.nodes, p.duration, duration_us(p.duration)) for p in job)
+    job = points(build_partition_sweep(scale))
+    opened = pick_size_and_duration((p.nodes, p.duration, duration_us(p.duration)) for p in job)
     there = [p.variant for p in job if (p.nodes, p.duration) == opened]
     assert opened == (5, "60s") and there[: len(SET_UPS)] == list(SET_UPS) and len(there) >= 10
 
@@ -229,7 +236,7 @@ def test_a_trial_whose_policy_raises_is_noted_with_a_command_and_stops_no_other(
 ):
     monkeypatch.syspath_prepend(TESTS)
     error = "RuntimeError: the third request is too much, .*failing_policy.py:15"
-    with pytest.raises(Failed, match=f"2 of 4 trials failed, the first with '{error}' "):
+    with pytest.raises(TrialsFailed, match=f"2 of 4 trials failed, the first with '{error}' "):
         run_sweep(FAILS, tmp_path / "a", "local")
     results = Results(tmp_path / "a")
     assert [row["label"] for row in results.rows()] == ["sound", "sound"]
@@ -286,10 +293,10 @@ def test_where_trials_are_run_is_checked_before_anything_is_written(tmp_path, ch
 def test_failures_are_counted_as_they_come(tmp_path, monkeypatch):
     monkeypatch.syspath_prepend(TESTS)
     told = []
-    with pytest.raises(Failed):
+    with pytest.raises(TrialsFailed):
         run_sweep(FAILS, tmp_path / "a", "local", progress=lambda *all: told.append(all[::4]))
     assert told[-1] == (2, 2) and [done + failed for done, failed in told] == list(range(5))
-    with pytest.raises(Failed):  # they are tried again, and noted once
+    with pytest.raises(TrialsFailed):  # they are tried again, and noted once
         run_sweep(FAILS, tmp_path / "a", "local")
     assert len(Results(tmp_path / "a").failures_path.read_text().splitlines()) == 2
 
@@ -298,4 +305,4 @@ def test_a_directory_that_is_named_after_its_request_keeps_its_name():
     """As earlier versions called it, which knew fewer fields."""
     variants, grids = (Variant(label="a", policy="abd"),), (Grid(nodes=(3,), durations=("0s",)),)
     sweep = Sweep(name="x", variants=variants, grids=grids)
-    assert str(place_of(sweep, False, None)[1]) == "results/x-3378cc7b"
+    assert str(resolve_name_and_directory(sweep, False, None)[1]) == "results/x-3378cc7b"

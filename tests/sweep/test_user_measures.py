@@ -6,12 +6,12 @@ import msgspec
 import pytest
 from test_sweep import TINY
 
-from capray.errors import Failed, InputError
-from capray.report.pages.labels_and_captions import numbers_of
+from capray.errors import InputError, TrialsFailed
+from capray.report.pages.labels_and_captions import select_measure_columns
 from capray.sweep.compare import default_measures
 from capray.sweep.results import Results
 from capray.sweep.run import run_sweep
-from capray.sweep.user_measures import function_named
+from capray.sweep.user_measures import load_user_measure
 
 MINE = """
 from helper import median
@@ -54,7 +54,7 @@ def test_a_measure_becomes_columns_that_pages_and_compare_take_up(tmp_path):
     _, rows = run_sweep(TINY, tmp_path, "local", measures=[reads])
     assert all(row["reads"] > 0 and row["age"] is None for row in rows)
     assert rows.frame("reads")["reads"].sum() == sum(row["reads"] for row in rows)
-    assert ("reads", "reads", "count") in numbers_of(rows)
+    assert ("reads", "reads", "count") in select_measure_columns(rows)
     assert default_measures(rows, rows)[-1] == "reads"
 
 
@@ -92,7 +92,7 @@ def test_a_mistake_names_its_line_and_ends_its_own_trial_alone(mine, tmp_path, e
     if engine != "local":
         request.getfixturevalue("one_ray")
     line = MINE.splitlines().index('    return {"fine": 1 if record.seed == 0 else 1 / 0}') + 1
-    with pytest.raises(Failed, match=rf"mine.py, line {line}: ZeroDivisionError") as caught:
+    with pytest.raises(TrialsFailed, match=rf"mine.py, line {line}: ZeroDivisionError") as caught:
         run_sweep(TINY, tmp_path / "out", engine=engine, measures=["mine:sometimes"])
     assert "4 of 8 trials failed" in str(caught.value)
     assert [row["fine"] for row in Results(tmp_path / "out").ordered()] == [1] * 4
@@ -109,7 +109,7 @@ def test_a_mistake_names_its_line_and_ends_its_own_trial_alone(mine, tmp_path, e
 )
 def test_what_is_no_measure_is_said(tmp_path, answer, said):
     sweep = msgspec.structs.replace(TINY, seeds=1, variants=TINY.variants[:1])
-    with pytest.raises(Failed, match=said):
+    with pytest.raises(TrialsFailed, match=said):
         run_sweep(sweep, tmp_path, "local", measures=[lambda record: answer])
 
 
@@ -123,4 +123,4 @@ def test_a_name_that_leads_nowhere_is_refused_before_anything_runs(mine, tmp_pat
 def test_a_module_that_cannot_be_read_names_its_line(mine):
     (mine / "unreadable.py").write_text("x = 1\ny = x / 0\n")
     with pytest.raises(InputError, match="division by zero, .*unreadable.py:2"):
-        function_named("unreadable:f")
+        load_user_measure("unreadable:f")

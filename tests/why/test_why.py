@@ -12,20 +12,20 @@ import msgspec
 import pytest
 
 from capray.commands.support.trial_options import NamedTrial
-from capray.commands.why import explain, turns_of
-from capray.errors import Failed, InputError
-from capray.play.films.build_stage import stage_of
+from capray.commands.why import explain, find_decisive_moments
+from capray.errors import InputError, TrialsFailed
+from capray.play.films.build_stage import build_stage_from_file
 from capray.replica import Replica
-from capray.report.prose.trial import trial_of
+from capray.report.prose.trial import summarize_trial
 from capray.scenario.scenario import Scenario, from_dict
 from capray.scenario.stories.story import story_from_dict
-from capray.simulation.reseed import go_on_with_luck
+from capray.simulation.reseed import reseed_trial
 from capray.simulation.trial import Trial, simulate
 from capray.why import Why, why
 from capray.why.branches import Branches
-from capray.why.explain import in_sentences
+from capray.why.explain import explain_bad_outcome
 from capray.why.figure import draw_why, why_section
-from capray.why.narrate_events import happened
+from capray.why.narrate_events import narrate_events_until
 
 S = 1_000_000
 
@@ -99,7 +99,7 @@ def test_other_luck_changes_nothing_before_and_all_that_is_drawn_after() -> None
         trial = Trial(scenario, 3)
         trial.advance(2 * S)
         if luck:
-            go_on_with_luck(trial, luck)
+            reseed_trial(trial, luck)
         trial.advance(scenario.end_us)
         histories.append(trial.record().history)
     own, other, again = histories
@@ -121,7 +121,7 @@ def test_luck_that_decided_is_found_to_the_event() -> None:
     low, high = before.range
     assert low < 0.25 < high  # the coin's own
     assert [event.said for event in found.events] == ["the timer `coin` of machine 0 ran out"]
-    assert in_sentences(found)[1] == (
+    assert explain_bad_outcome(found)[1] == (
         "It was certain from 2.5 s on: the timer `coin` of machine 0 ran out."
     )
     named = why(tossed(), unlucky(tossed()), names=("Ann", "Bob", "Cy"))
@@ -138,7 +138,7 @@ def test_where_the_schedule_decides_the_fault_is_named() -> None:
     found = why(scenario)
     assert found is not None and not found.by_luck and found.end == "unanswered"
     assert found.turn is not None and [one.at for one in found.turn] == [2 * S - 1, 2 * S]
-    assert in_sentences(found)[1] == (
+    assert explain_bad_outcome(found)[1] == (
         "It was certain from 2 s on: 1 of 3 machines, the leader, was cut off for 1 s."
     )
 
@@ -149,7 +149,7 @@ def test_every_fault_is_named_without_which_it_ends_otherwise() -> None:
     story = story_from_dict({"policy": "abd", "nodes": 3, "steps": [*steps, "1s write x = 1 at C"]})
     found = why(story.scenario(), names=story.node_names())
     assert found is not None and [one.at for one in found.needed] == [100_000, 500_000]
-    what, _, took, _ = in_sentences(found)
+    what, _, took, _ = explain_bad_outcome(found)
     assert what.endswith("The faults decided it: 5 of 5 repetitions left requests unanswered, too.")
     assert took.startswith("It took 2 faults, and none can be left out: at 0.1 s 1 of 3 machines")
     assert "for 2 s (A); at 0.5 s " in took and took.endswith("for 2 s (B).")
@@ -157,7 +157,7 @@ def test_every_fault_is_named_without_which_it_ends_otherwise() -> None:
 
 def test_a_timer_that_calls_a_method_is_not_told_by_a_name_in_the_code() -> None:
     trial = Trial(from_dict({"policy": "kafka", "nodes": 3, "duration": "1s"}), 0)
-    said = {one.said for one in happened(trial, 700_000, trial.record(0), "ABC")}
+    said = {one.said for one in narrate_events_until(trial, 700_000, trial.record(0), "ABC")}
     timers = [one for one in said if " ran out" in one]
     assert timers and all(", and now it " in one for one in timers)
     assert not any("_" in one or "{" in one for one in said)
@@ -182,14 +182,14 @@ def test_a_good_end_has_no_why() -> None:
 
 def test_a_policy_that_raises_with_other_luck_is_told() -> None:
     scenario = tossed("Edgy")
-    with pytest.raises(Failed, match="the other side"):
+    with pytest.raises(TrialsFailed, match="the other side"):
         why(scenario, unlucky(scenario))
 
 
 def test_no_process_is_left() -> None:
     scenario = tossed("Edgy")
     branches = Branches(scenario, 1, 3 * S, lambda record: 1 // 0)
-    with pytest.raises(Failed, match="ZeroDivisionError"):
+    with pytest.raises(TrialsFailed, match="ZeroDivisionError"):
         branches.leave(S, range(8))
     assert not branches.under_way
 
@@ -207,16 +207,16 @@ steps = '''
 
 def test_a_stage_marks_the_turn_of_its_own_steps_alone(tmp_path: Path) -> None:
     (tmp_path / "story.toml").write_text(STORY)
-    stage = stage_of(tmp_path / "story.toml", [], [], {})
+    stage = build_stage_from_file(tmp_path / "story.toml", [], [], {})
     assert stage.show().turns == []
-    stage.turns = turns_of(stage)
+    stage.turns = find_decisive_moments(stage)
     [turn] = stage.show().turns
     assert turn.at == S and turn.says.endswith("was cut off for 3 s (A).")
     assert stage.show(["1s cut A|B for 1s"]).turns == []
 
 
 def test_the_figure_says_and_shows_the_moment() -> None:
-    found, trial = answer(), trial_of(simulate(tossed(), unlucky(tossed())))
+    found, trial = answer(), summarize_trial(simulate(tossed(), unlucky(tossed())))
     for wide in (True, False):
         drawn = ElementTree.fromstring(draw_why(trial, found, "<Coin>", wide))
         said = [text.text for text in drawn.iter("{http://www.w3.org/2000/svg}text")]
@@ -233,7 +233,7 @@ def test_a_directory_has_the_line_on_its_page(
     trial = NamedTrial(scenario=tossed(), seed=unlucky(tossed()))
     explain(trial, "", None, tmp_path / "new", False)
     assert capsys.readouterr().out.splitlines() == [
-        *in_sentences(answer()),
+        *explain_bad_outcome(answer()),
         f"Open it: {tmp_path / 'new' / 'report.html'}",
     ]
     page = (tmp_path / "new" / "report.html").read_text()

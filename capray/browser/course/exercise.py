@@ -21,10 +21,15 @@ from pathlib import Path
 
 import msgspec
 
-from capray.atomic_write import not_written, replace_file
-from capray.browser.runtime.break_policy import fails, search_for
-from capray.browser.runtime.user_policy import Slip, claims_of, guarded, policy_in
-from capray.errors import InputError, complaint, wrong
+from capray.atomic_write import make_write_error, replace_file
+from capray.browser.runtime.break_policy import first_complaint, search_counterexample
+from capray.browser.runtime.user_policy import (
+    UserCodeError,
+    claims_of,
+    guard_user_code,
+    load_policy_from_code,
+)
+from capray.errors import InputError, invalid_value, translate_msgspec_error
 from capray.scenario.toml_format import read_toml
 from capray.searching.generate import FAULTS
 from capray.text_files import read_text
@@ -35,18 +40,18 @@ SIZES = (3, 4, 5)  # of the clusters of a grade, beside those that wrong answers
 SCHEDULES = 500  # that are tried against a wrong answer
 
 
-class Wrong(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+class WrongAnswer(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """What somebody may put into the hole, and on how many machines that goes wrong."""
 
     answer: str
     nodes: int = 3
 
 
-class Answers(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+class AnswerKey(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """answers.toml. `faults`: the kinds that an answer is to withstand, as for `capray search`."""
 
     right: str
-    wrong: tuple[Wrong, ...] = ()
+    wrong: tuple[WrongAnswer, ...] = ()
     faults: tuple[str, ...] = ("cut",)
 
 
@@ -70,7 +75,7 @@ def folders_in(folder: Path) -> list[Path]:
     found = found or sorted(task.parent for task in folder.glob("*/task.md"))
     if not found:
         accepts = "an exercise (task.md, policy.py, answers.toml), or a folder of exercises"
-        raise wrong("folder", str(folder), f"{accepts}; --new begins one")
+        raise invalid_value("folder", str(folder), f"{accepts}; --new begins one")
     return found
 
 
@@ -84,22 +89,29 @@ def read_exercise(folder: Path, made: Callable[[Path], object] | None = None) ->
     are written into the folder, and it is told of each. Raises InputError."""
     title, _, task = read_text(folder / "task.md").strip().partition("\n")
     if not title.strip("# "):
-        raise wrong("task", str(folder / "task.md"), "a text with its title in the first line")
+        raise invalid_value(
+            "task", str(folder / "task.md"), "a text with its title in the first line"
+        )
     code = read_text(folder / "policy.py").rstrip() + "\n"
     if len(HOLE.findall(code)) != 1:
         accepts = "a policy with one hole: lines one after the other that end with  # your turn"
-        raise wrong("policy", str(folder / "policy.py"), accepts)
+        raise invalid_value("policy", str(folder / "policy.py"), accepts)
     answers = _answers(folder / "answers.toml")
     with _about(str(folder / "policy.py")):
-        claims = claims_of(policy_in(code))
+        claims = claims_of(load_policy_from_code(code))
     if not claims:
         accepts = 'a policy that claims what `capray search` knows, such as claims = "linearizable"'
-        raise wrong("policy", str(folder / "policy.py"), accepts)
+        raise invalid_value("policy", str(folder / "policy.py"), accepts)
     checks = []
     for file in sorted(folder.glob("checks/*.toml")):
         read_toml(file)  # which says where it is no TOML
         checks.append(read_text(file))
-        _hold_to(checks[-1], f"{file}, with the right answer", filled(code, answers.right), claims)
+        _hold_to(
+            checks[-1],
+            f"{file}, with the right answer",
+            fill_in_answer(code, answers.right),
+            claims,
+        )
     found = _against_wrong_answers(folder, code, answers, claims, checks)
     if made is not None:
         for check in found:
@@ -116,44 +128,48 @@ def read_exercise(folder: Path, made: Callable[[Path], object] | None = None) ->
     )
 
 
-def filled(code: str, answer: str) -> str:
+def fill_in_answer(code: str, answer: str) -> str:
     """The code with this answer in its hole."""
     lines = textwrap.dedent(answer).strip("\n") + "\n"
     return HOLE.sub(lambda hole: textwrap.indent(lines, hole["indent"]), code)
 
 
-def _answers(file: Path) -> Answers:
+def _answers(file: Path) -> AnswerKey:
     raw = read_toml(file)
     try:
-        answers = msgspec.convert(raw, Answers)
+        answers = msgspec.convert(raw, AnswerKey)
     except msgspec.ValidationError as error:
-        known = {"": Answers.__struct_fields__, "wrong": Wrong.__struct_fields__}
-        raise InputError(f"{file}: {complaint('answers', raw, str(error), known)}") from None
+        known = {"": AnswerKey.__struct_fields__, "wrong": WrongAnswer.__struct_fields__}
+        raise InputError(
+            f"{file}: {translate_msgspec_error('answers', raw, str(error), known)}"
+        ) from None
     if strange := [kind for kind in answers.faults if kind not in FAULTS]:
-        raise wrong(f"{file}: faults", strange[0], f"some of {', '.join(FAULTS)}")
+        raise invalid_value(f"{file}: faults", strange[0], f"some of {', '.join(FAULTS)}")
     return answers
 
 
 def _against_wrong_answers(
-    folder: Path, code: str, answers: Answers, claims: list[str], checks: list[str]
+    folder: Path, code: str, answers: AnswerKey, claims: list[str], checks: list[str]
 ) -> list[str]:
     """A story against each wrong answer that all checks before it let pass."""
     tried = [(f"{folder / 'policy.py'} as it is", code, 3)]
     for one in answers.wrong:
         called = f"{folder / 'answers.toml'}, wrong answer {one.answer.strip()!r}"
-        tried.append((called, filled(code, one.answer), one.nodes))
+        tried.append((called, fill_in_answer(code, one.answer), one.nodes))
     found: list[str] = []
     for called, mistaken, nodes in tried:
         with _about(called):
-            policy = policy_in(mistaken)
-            if any(fails(policy, check, claims) for check in (*checks, *found)):
+            policy = load_policy_from_code(mistaken)
+            if any(first_complaint(policy, check, claims) for check in (*checks, *found)):
                 continue
-            breach = search_for(policy, claims, nodes, schedules=SCHEDULES, faults=answers.faults)
-            if breach is None or not fails(policy, breach.story, claims):
+            breach = search_counterexample(
+                policy, claims, nodes, schedules=SCHEDULES, faults=answers.faults
+            )
+            if breach is None or not first_complaint(policy, breach.story, claims):
                 advice = "name other faults or nodes, or write a check against it into checks/"
                 raise InputError(f"{SCHEDULES} schedules did not break it; {advice}")
         right = f"{folder / 'answers.toml'}, the right answer"
-        _hold_to(breach.story, right, filled(code, answers.right), claims)
+        _hold_to(breach.story, right, fill_in_answer(code, answers.right), claims)
         found.append(breach.story)
     return found
 
@@ -166,14 +182,14 @@ def _keep(folder: Path, check: str) -> Path:
         folder.mkdir(exist_ok=True)
         replace_file(file, check)
     except OSError as error:
-        raise not_written("folder", error) from None
+        raise make_write_error("folder", error) from None
     return file
 
 
 def _hold_to(check: str, called: str, code: str, claims: list[str]) -> None:
     """Raises InputError where this code does not survive a check."""
     with _about(called):
-        if says := fails(policy_in(code), check, claims):
+        if says := first_complaint(load_policy_from_code(code), check, claims):
             raise InputError(says)
 
 
@@ -181,9 +197,9 @@ def _hold_to(check: str, called: str, code: str, claims: list[str]) -> None:
 def _about(called: str) -> Iterator[None]:
     """What goes wrong within is an InputError about this."""
     try:
-        with guarded():
+        with guard_user_code():
             yield
-    except Slip as slip:
+    except UserCodeError as slip:
         raise InputError(f"{called}: {slip.with_line()}".replace("\n", "; ")) from None
     except InputError as error:
         raise InputError(f"{called}: {error}") from None

@@ -24,16 +24,16 @@ from urllib.parse import parse_qs
 import msgspec
 
 from capray.browser.course.exercise import Exercise
-from capray.browser.runtime.break_policy import fails, search_for
-from capray.browser.runtime.user_policy import Slip, guarded, policy_in
-from capray.errors import InputError, wrong
+from capray.browser.runtime.break_policy import first_complaint, search_counterexample
+from capray.browser.runtime.user_policy import UserCodeError, guard_user_code, load_policy_from_code
+from capray.errors import InputError, invalid_value
 from capray.text_files import read_text
 
 LONGEST = 1_000_000  # bytes of the code in a link
 LONGEST_S = 600  # of one answer
 
 
-class HandedIn(NamedTuple):
+class Submission(NamedTuple):
     """Code, and the exercise that its link names; "" where it came as a file."""
 
     code: str
@@ -54,22 +54,24 @@ class _Job(msgspec.Struct):
     schedules: int
 
 
-def handed_in(given: str) -> HandedIn:
+def read_submission(given: str) -> Submission:
     """From a link, a file that holds one, or a file of code. Raises InputError."""
     text = given if _is_link(given) else read_text(given)
     if not _is_link(text):
-        return HandedIn(text)
+        return Submission(text)
     words = parse_qs("".join(text.split()).strip("<>").partition("#")[2])  # as mail breaks it
     if "code" not in words:
-        raise wrong("grade", _short(given), "a link that holds code; this has the task as it was")
+        raise invalid_value(
+            "grade", _short(given), "a link that holds code; this has the task as it was"
+        )
     unpacker = zlib.decompressobj()
     try:
         code = unpacker.decompress(base64.urlsafe_b64decode(words["code"][0] + "=="), LONGEST)
         if unpacker.eof:
-            return HandedIn(code.decode(), words.get("do", [""])[0])
+            return Submission(code.decode(), words.get("do", [""])[0])
     except (binascii.Error, zlib.error, ValueError):
         pass
-    raise wrong("grade", _short(given), "a link that is whole, as “Copy link” gives it")
+    raise invalid_value("grade", _short(given), "a link that is whole, as “Copy link” gives it")
 
 
 def _is_link(text: str) -> bool:
@@ -102,14 +104,16 @@ def grade(exercise: Exercise, code: str, seed: int, schedules: int) -> Grade:
             return Grade(says=f"it ended Python (exit status {done.returncode})")
 
 
-def grade_here(exercise: Exercise, code: str, seed: int, schedules: int) -> Grade:
+def grade_in_process(exercise: Exercise, code: str, seed: int, schedules: int) -> Grade:
     """The same, in this process."""
     claims, found = exercise.claims, Grade()
     try:
-        with guarded():
-            policy = policy_in(code)
+        with guard_user_code():
+            policy = load_policy_from_code(code)
             for check in exercise.checks:
-                says = fails(policy, check, claims) or fails(policy, check, claims, seed)
+                says = first_complaint(policy, check, claims) or first_complaint(
+                    policy, check, claims, seed
+                )
                 found.survived += not says
                 found.says = found.says or says
             for number, nodes in enumerate(exercise.sizes):
@@ -118,10 +122,10 @@ def grade_here(exercise: Exercise, code: str, seed: int, schedules: int) -> Grad
                 if (
                     share
                     and not found.says
-                    and (breach := search_for(policy, claims, nodes, **how))
+                    and (breach := search_counterexample(policy, claims, nodes, **how))
                 ):
                     found.says = f"in a schedule that the page does not know: {breach.says}"
-    except Slip as slip:
+    except UserCodeError as slip:
         found.says = slip.with_line().partition("\n")[0]
     except InputError as error:
         found.says = str(error)
@@ -131,5 +135,5 @@ def grade_here(exercise: Exercise, code: str, seed: int, schedules: int) -> Grad
 if __name__ == "__main__":
     asked = msgspec.json.decode(sys.stdin.buffer.read(), type=_Job)
     with open(os.devnull, "w", encoding="utf-8") as nowhere, redirect_stdout(nowhere):
-        graded = grade_here(asked.exercise, asked.code, asked.seed, asked.schedules)
+        graded = grade_in_process(asked.exercise, asked.code, asked.seed, asked.schedules)
     sys.stdout.buffer.write(b"\n" + msgspec.json.encode(graded))

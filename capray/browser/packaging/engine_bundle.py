@@ -27,10 +27,10 @@ from capray.browser.packaging.pinned_packages import (
     PYODIDE,
     PYTHON,
     WHEELS,
-    NoEngine,
+    EngineBuildError,
     cache,
-    fetched,
-    program,
+    fetch_package,
+    find_program,
     run,
 )
 from capray.play.site.incidents import file_of, incidents
@@ -61,7 +61,7 @@ https://github.com/emscripten-core/emscripten/blob/main/LICENSE
 
 def engine_files(tell: Callable[[str], object] = lambda text: None) -> dict[str, bytes]:
     """The engine and its licences, by their names beside a page. `tell` is told what takes time.
-    Raises NoEngine."""
+    Raises EngineBuildError."""
     try:
         sources = _sources()
         stamp = hashlib.sha256(repr(sorted(sources.items())).encode()).hexdigest()[:16]
@@ -75,7 +75,7 @@ def engine_files(tell: Callable[[str], object] = lambda text: None) -> dict[str,
             replace_file(file, built[name])
     except OSError as error:
         helps = "; XDG_CACHE_HOME names another place" * (str(cache()) in str(error.filename))
-        raise NoEngine(f"{error.filename}: {error.strerror}{helps}") from None
+        raise EngineBuildError(f"{error.filename}: {error.strerror}{helps}") from None
     return built
 
 
@@ -91,14 +91,14 @@ def _sources() -> dict[str, bytes]:
 
 
 def _build(sources: dict[str, bytes], tell: Callable[[str], object]) -> dict[str, bytes]:
-    node = program("node")
+    node = find_program("node")
     tell("the engine for browsers: its parts are fetched")
-    with tarfile.open(fileobj=io.BytesIO(fetched(PYODIDE))) as archive:
+    with tarfile.open(fileobj=io.BytesIO(fetch_package(PYODIDE))) as archive:
         opened = {Path(one.name).name: archive.extractfile(one) for one in archive}
         pyodide = {name: file.read() for name, file in opened.items() if file}
     libraries: dict[str, bytes] = {}
     for wheel in WHEELS:
-        with zipfile.ZipFile(io.BytesIO(fetched(wheel))) as packed:
+        with zipfile.ZipFile(io.BytesIO(fetch_package(wheel))) as packed:
             libraries |= {name: packed.read(name) for name in packed.namelist()}
     tell("the engine for browsers: it is built")
     with tempfile.TemporaryDirectory() as name:
@@ -134,7 +134,7 @@ def _worker(pyodide: dict[str, bytes]) -> str:
     for name, file, export in exports:
         body, found = re.subn(export, r"return \1;", pyodide[file].decode(), flags=re.DOTALL)
         if found != 1:
-            raise NoEngine(f"Pyodide's {file} does not export {name} as it did")
+            raise EngineBuildError(f"Pyodide's {file} does not export {name} as it did")
         parts.append(
             f"const {name} = (() => {{{body.replace('import.meta.url', 'NOWHERE')}\n}})();"
         )

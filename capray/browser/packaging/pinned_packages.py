@@ -23,7 +23,7 @@ PATIENCE_S = 10  # with a registry that does not answer
 LONGEST_S = 600  # of one program
 
 
-class NoEngine(Exception):
+class EngineBuildError(Exception):
     """The engine cannot be had here; why, and what helps, in a line."""
 
 
@@ -75,8 +75,8 @@ def cache() -> Path:
     return Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache") / "capray" / "browser"
 
 
-def fetched(package: Package) -> bytes:
-    """A package's file, from its registry where it is not kept yet. Raises NoEngine."""
+def fetch_package(package: Package) -> bytes:
+    """A package's file, from its registry where it is not kept yet. Raises EngineBuildError."""
     kept = cache() / f"{package.name}-{package.version}"
     if kept.is_file() and _is(package, data := kept.read_bytes()):
         return data
@@ -85,7 +85,9 @@ def fetched(package: Package) -> bytes:
         run(command, f"{package.name} {package.version} could not be fetched")
         data = b"".join(file.read_bytes() for file in Path(folder).iterdir())
     if not _is(package, data):
-        raise NoEngine(f"{package.name} {package.version} came with another hash than is pinned")
+        raise EngineBuildError(
+            f"{package.name} {package.version} came with another hash than is pinned"
+        )
     kept.parent.mkdir(parents=True, exist_ok=True)
     replace_file(kept, data)
     return data
@@ -99,12 +101,12 @@ def _by_npm(package: Package, folder: str) -> list[str]:
     patience = ["--fetch-retries=0", f"--fetch-timeout={PATIENCE_S * 1000}"]
     quiet = ["--ignore-scripts", "--loglevel=error", "--no-update-notifier"]
     wanted = f"{package.name}@{package.version}"
-    return [program("npm"), "pack", wanted, f"--pack-destination={folder}", *patience, *quiet]
+    return [find_program("npm"), "pack", wanted, f"--pack-destination={folder}", *patience, *quiet]
 
 
 def _by_pip(package: Package, folder: str) -> list[str]:
     if find_spec("pip") is None:
-        raise NoEngine("it takes pip to fetch its parts: install capray[browser]")
+        raise EngineBuildError("it takes pip to fetch its parts: install capray[browser]")
     return [
         *(sys.executable, "-m", "pip", "download", f"{package.name}=={package.version}"),
         *("--no-deps", "--only-binary=:all:", "--implementation=cp", f"--dest={folder}"),
@@ -113,18 +115,18 @@ def _by_pip(package: Package, folder: str) -> list[str]:
     ]
 
 
-def program(name: str) -> str:
-    """Where node or npm is. Raises NoEngine."""
+def find_program(name: str) -> str:
+    """Where node or npm is. Raises EngineBuildError."""
     if found := shutil.which(name):
         return found
-    raise NoEngine(
+    raise EngineBuildError(
         f"it takes Node.js 18 or later with npm to build, and there is no {name} here "
         "(apt install npm, brew install node, or conda install nodejs)"
     )
 
 
 def run(command: Sequence[str], failed: str) -> None:
-    """Run a program. Raises NoEngine with `failed`, and the line in which the program says why."""
+    """Run a program. Raises EngineBuildError with `failed`, and the line in which the program says why."""
     try:
         done = subprocess.run(
             command,
@@ -136,7 +138,7 @@ def run(command: Sequence[str], failed: str) -> None:
             check=False,
         )
     except subprocess.TimeoutExpired:
-        raise NoEngine(f"{failed} within {LONGEST_S} s") from None
+        raise EngineBuildError(f"{failed} within {LONGEST_S} s") from None
     if done.returncode:
         why = done.stderr.strip().partition("\n")[0][:200] or f"exit status {done.returncode}"
-        raise NoEngine(f"{failed} ({why})")
+        raise EngineBuildError(f"{failed} ({why})")

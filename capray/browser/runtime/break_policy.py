@@ -11,21 +11,21 @@ import tomllib
 from collections.abc import Sequence
 from typing import Any, NamedTuple
 
-from capray.browser.runtime.user_policy import Slip, slip_of
+from capray.browser.runtime.user_policy import UserCodeError, parse_user_code_error
 from capray.errors import InputError
 from capray.measures.consistency.staleness import stale_reads
-from capray.measures.story_expectations import judge_answer, show_held
+from capray.measures.story_expectations import format_stored_value, judge_answer
 from capray.record.record import Operation
-from capray.scenario.stories.steps import ASKS, Step, step_words
+from capray.scenario.stories.steps import ASKS, Step, format_step_action
 from capray.scenario.stories.story import Story, story_from_dict, story_toml
-from capray.searching.api import Broken, withstands
+from capray.searching.api import ClaimViolation, withstands
 from capray.searching.claims import claim_named
-from capray.searching.counterexample import Find, read
-from capray.searching.evaluate import RUNS, complaint_of, run
-from capray.searching.finished_trial import Ended
+from capray.searching.counterexample import Counterexample, parse_scenario_quietly
+from capray.searching.evaluate import RUNS, run, run_and_check_claim
+from capray.searching.finished_trial import FinishedTrial
 from capray.searching.generate import Schedule
-from capray.searching.story_conversion import story_of, with_letters
-from capray.theme import took
+from capray.searching.story_conversion import name_nodes_by_letter, story_of
+from capray.theme import format_duration
 
 OF_STALE_READS = ("linearizable", "regular", "no-lost-writes", "fresh-in-the-end")
 WORDS = {
@@ -41,47 +41,53 @@ WORDS = {
 }
 
 
-class Breach(NamedTuple):
+class CounterexampleStory(NamedTuple):
     """A story in TOML, without its policy, and what goes wrong in it."""
 
     story: str
     says: str
 
 
-def search_for(policy: str, claims: Sequence[str], nodes: int, **how: Any) -> Breach | None:
+def search_counterexample(
+    policy: str, claims: Sequence[str], nodes: int, **how: Any
+) -> CounterexampleStory | None:
     """The first schedule that breaks a claim, made small. `how`: as for `capray.search`.
-    Raises Slip where the policy's code raises."""
+    Raises UserCodeError where the policy's code raises."""
     try:
         withstands(policy, claims, nodes=nodes, **{"schedules": 0, **how})
-    except Broken as broken:
+    except ClaimViolation as broken:
         return _breach(broken.find, nodes)
     return None
 
 
-def _breach(find: Find, nodes: int) -> Breach:
+def _breach(find: Counterexample, nodes: int) -> CounterexampleStory:
     if find.claim == RUNS:  # there is no film of it: what led there is told beside the line
-        slip = slip_of(find.complaint)
+        slip = parse_user_code_error(find.complaint)
         steps = story_of(Schedule(find.scenario, find.seed), "", []).steps
-        led = "".join(f"\nafter: {step_words(step)}" for step in steps)
-        raise Slip(f"{slip}{led}", slip.line)
+        led = "".join(f"\nafter: {format_step_action(step)}" for step in steps)
+        raise UserCodeError(f"{slip}{led}", slip.line)
     story = story_of(Schedule(_on_as_many(find, nodes), find.seed), "", [])
     says = _in_words(find.claim, find.complaint, run(story.scenario(), story.seed), story)
     setup = {name: value for name, value in story.setup.items() if name != "policy"}
     told = Story(setup=setup, steps=story.steps, story=says, seed=story.seed)
-    return Breach(story_toml(told), says)
+    return CounterexampleStory(story_toml(told), says)
 
 
-def _on_as_many(find: Find, nodes: int) -> dict[str, Any]:
+def _on_as_many(find: Counterexample, nodes: int) -> dict[str, Any]:
     """A find's schedule on as many machines as were asked for, where it breaks there too: the
     search has left out who is not needed."""
     larger = {**find.scenario, "nodes": nodes}
     try:
-        return larger if complaint_of(read(larger), find.seed, find.claim) else find.scenario
+        return (
+            larger
+            if run_and_check_claim(parse_scenario_quietly(larger), find.seed, find.claim)
+            else find.scenario
+        )
     except InputError:  # a cut that names each machine
         return find.scenario
 
 
-def fails(policy: str, check: str, claims: Sequence[str], seed: int | None = None) -> str:
+def first_complaint(policy: str, check: str, claims: Sequence[str], seed: int | None = None) -> str:
     """What a story in TOML has against a policy, or nothing: a claim that is broken, or an answer
     that is not as its step expects. `seed`: in place of the story's."""
     story = story_from_dict({**tomllib.loads(check), "policy": policy})
@@ -93,7 +99,7 @@ def fails(policy: str, check: str, claims: Sequence[str], seed: int | None = Non
         if step.do in ASKS and step.expect:
             judged = judge_answer(step.expect, _asked_by(step, story, ended.record.history))
             if not judged.holds:
-                words = step_words(step).partition(", expect")[0]
+                words = format_step_action(step).partition(", expect")[0]
                 return f"The answer to “{words}” should be {step.expect}; it is: {judged.found}"
     return ""
 
@@ -105,18 +111,20 @@ def _asked_by(step: Step, story: Story, history: Sequence[Operation]) -> Operati
     return next((op for op in there if op.f == step.do), then[0])
 
 
-def _in_words(claim: str, complaint: str, ended: Ended, story: Story) -> str:
+def _in_words(claim: str, complaint: str, ended: FinishedTrial, story: Story) -> str:
     history, names = ended.record.history, story.node_names()
     stale = stale_reads(history) if claim in OF_STALE_READS else None
     if not stale:
-        found = with_letters(complaint.splitlines()[0].removeprefix(f"not {claim}").lstrip(": "))
+        found = name_nodes_by_letter(
+            complaint.splitlines()[0].removeprefix(f"not {claim}").lstrip(": ")
+        )
         return WORDS.get(claim) or f"It does not keep “{claim}”" + f": {found}" * bool(found)
     old, age_us = history[stale[0].position], stale[0].age_us
     done = ("write", old.key, "ok", old.invoke - age_us)
     newer = [
-        f"{show_held(op.value)} is written at {names[op.node or 0]}"
+        f"{format_stored_value(op.value)} is written at {names[op.node or 0]}"
         for op in history
         if (op.f, op.key, op.type, op.complete) == done
     ]
-    reads = f"{names[old.node or 0]} answers “{show_held(old.result)}”"
-    return f"{(newer or ['Something is written'])[0]}, but {took(age_us)} later {reads}"
+    reads = f"{names[old.node or 0]} answers “{format_stored_value(old.result)}”"
+    return f"{(newer or ['Something is written'])[0]}, but {format_duration(age_us)} later {reads}"

@@ -17,7 +17,7 @@ LONGEST_STEP_S = 0.5  # more between two statements was a checker's, or the mach
 ALIVE_EVERY_S = 1.0
 
 
-class Stopped(BaseException):
+class EndlessLoop(BaseException):
     """It does not end. No Exception: neither the code nor a search is to go on after it."""
 
     def __init__(self, says: str, line: int) -> None:
@@ -25,8 +25,8 @@ class Stopped(BaseException):
         self.line = line
 
 
-class Loops:
-    """Watches code that `reporting` has prepared.
+class LoopGuard:
+    """Watches code that `instrument_module` has prepared.
 
     A loop within C reports nothing, and can only be ended from outside. For that `alive` is called
     now and then: with a line that is begun for the first time, and with 0 once that is over."""
@@ -45,16 +45,18 @@ class Loops:
         self.last = time.perf_counter()
 
     def at(self, line: int) -> bool:
-        """The code is at this line. Raises Stopped."""
+        """The code is at this line. Raises EndlessLoop."""
         now, seen = time.perf_counter(), self.progress()
         passed_s, self.last = min(now - self.last, LONGEST_STEP_S), now
         self.still_s = self.still_s + passed_s if seen == self.seen else 0.0
         self.seen = seen
         self.whole_s += passed_s
         if self.still_s > STILL_S:
-            raise Stopped(f"This never ends: in {STILL_S:g} s no time passed in the cluster", line)
+            raise EndlessLoop(
+                f"This never ends: in {STILL_S:g} s no time passed in the cluster", line
+            )
         if self.whole_s > WHOLE_S:
-            raise Stopped(f"This comes too often: one run took more than {WHOLE_S:g} s", line)
+            raise EndlessLoop(f"This comes too often: one run took more than {WHOLE_S:g} s", line)
         is_new = line not in self.reached
         if is_new or self.is_in_new_line or now - self.said > ALIVE_EVERY_S:
             self.reached.add(line)
@@ -63,7 +65,7 @@ class Loops:
         return True
 
 
-def reporting(module: ast.Module) -> ast.Module:
+def instrument_module(module: ast.Module) -> ast.Module:
     """The same code, which calls AT before each statement and in each round of a comprehension."""
     for part in list(ast.walk(module)):
         if isinstance(part, ast.comprehension):

@@ -14,9 +14,9 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from types import ModuleType
 
-from capray.browser.runtime.loop_guard import AT, Loops, Stopped, reporting
+from capray.browser.runtime.loop_guard import AT, EndlessLoop, LoopGuard, instrument_module
 from capray.engines import watchdog
-from capray.errors import Failed, InputError, error_text, reason_of
+from capray.errors import InputError, TrialsFailed, error_text, summarize_traceback
 from capray.policies import load
 from capray.replica import Replica
 from capray.searching.claims import claim_named
@@ -24,10 +24,10 @@ from capray.searching.claims import claim_named
 MODULE = "own_policy"  # as docs/own-policy.md names it: a story that is saved runs beside that file
 FILE = f"{MODULE}.py"
 LONGEST = 300  # characters of what a mistake says
-LOOPS = Loops()
+LOOPS = LoopGuard()
 
 
-class Slip(Exception):
+class UserCodeError(Exception):
     """What is wrong with the code, and where: its line, from 1 on; 0: at no line."""
 
     def __init__(self, says: str, line: int = 0) -> None:
@@ -39,49 +39,49 @@ class Slip(Exception):
 
 
 @contextmanager
-def guarded() -> Iterator[None]:
-    """Within it, whatever such code raises is a Slip, and so is that it never ends."""
+def guard_user_code() -> Iterator[None]:
+    """Within it, whatever such code raises is a UserCodeError, and so is that it never ends."""
     before, watchdog.without_threads = watchdog.without_threads, LOOPS.begin
     LOOPS.begin(lambda: None)
     try:
         with warnings.catch_warnings(record=True):
             yield
-    except (Slip, InputError):
+    except (UserCodeError, InputError):
         raise
-    except Stopped as stopped:
-        raise Slip(str(stopped), stopped.line) from None
+    except EndlessLoop as stopped:
+        raise UserCodeError(str(stopped), stopped.line) from None
     except SyntaxError as error:
-        raise Slip(f"{type(error).__name__}: {error.msg}", error.lineno or 0) from None
-    except Failed as error:
-        raise slip_of(reason_of(str(error))) from None
+        raise UserCodeError(f"{type(error).__name__}: {error.msg}", error.lineno or 0) from None
+    except TrialsFailed as error:
+        raise parse_user_code_error(summarize_traceback(str(error))) from None
     except (Exception, SystemExit) as error:  # noqa: BLE001  whatever the code raises
-        raise slip_of(reason_of(error_text(error))) from None
+        raise parse_user_code_error(summarize_traceback(error_text(error))) from None
     finally:
         watchdog.without_threads = before
 
 
-def slip_of(reason: str) -> Slip:
-    """Of a complaint that ends with its place, as `reason_of` gives it."""
+def parse_user_code_error(reason: str) -> UserCodeError:
+    """Of a complaint that ends with its place, as `summarize_traceback` gives it."""
     place = re.search(r", (\S+\.py):(\d+)$", reason)
     says = reason[: place.start()] if place else reason
-    return Slip(says[:LONGEST], int(place[2]) if place and place[1] == FILE else 0)
+    return UserCodeError(says[:LONGEST], int(place[2]) if place and place[1] == FILE else 0)
 
 
-def policy_in(code: str) -> str:
-    """Run this code as a module. Returns the name of its last policy. Raises Slip."""
+def load_policy_from_code(code: str) -> str:
+    """Run this code as a module. Returns the name of its last policy. Raises UserCodeError."""
     module = sys.modules[MODULE] = ModuleType(MODULE)
     vars(module).update({"__file__": FILE, AT: LOOPS.at})
     load.cache_clear()
     LOOPS.reached.clear()
-    with guarded():
+    with guard_user_code():
         tree = ast.parse(code, FILE)
         _refuse_numpy(tree)
-        exec(compile(reporting(tree), FILE, "exec", dont_inherit=True), vars(module))  # noqa: S102
+        exec(compile(instrument_module(tree), FILE, "exec", dont_inherit=True), vars(module))  # noqa: S102
         for part in reversed(tree.body):
             policy = vars(module).get(part.name) if isinstance(part, ast.ClassDef) else None
             if isinstance(policy, type) and issubclass(policy, Replica):
                 return _accepted(policy, part.lineno)
-    raise Slip("There is no policy here: it begins with  class Mine(Replica):")
+    raise UserCodeError("There is no policy here: it begins with  class Mine(Replica):")
 
 
 def _refuse_numpy(tree: ast.Module) -> None:
@@ -90,7 +90,7 @@ def _refuse_numpy(tree: ast.Module) -> None:
         if isinstance(part, (ast.Import, ast.ImportFrom)):
             names = [getattr(part, "module", None) or one.name for one in part.names]
             if any(name.partition(".")[0] == "numpy" for name in names):
-                raise Slip("ModuleNotFoundError: No module named 'numpy'", part.lineno)
+                raise UserCodeError("ModuleNotFoundError: No module named 'numpy'", part.lineno)
 
 
 def _accepted(policy: type[Replica], line: int) -> str:
@@ -99,12 +99,14 @@ def _accepted(policy: type[Replica], line: int) -> str:
     needed = ("on_request", "on_message") if policy.MESSAGES else ("on_request",)
     missing += [name for name in needed if getattr(policy, name) is getattr(Replica, name)]
     if missing:
-        raise Slip(f"{policy.__name__} has no {' and no '.join(missing)}", line)
+        raise UserCodeError(f"{policy.__name__} has no {' and no '.join(missing)}", line)
     name = f"{MODULE}:{policy.__name__}"
     try:
         load(name)
     except InputError as error:
-        raise Slip(str(error).removeprefix(f"policy: {name!r} is not accepted; "), line) from None
+        raise UserCodeError(
+            str(error).removeprefix(f"policy: {name!r} is not accepted; "), line
+        ) from None
     return name
 
 

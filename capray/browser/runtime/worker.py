@@ -14,13 +14,26 @@ from typing import Any
 import msgspec
 from msgspec.structs import replace
 
-from capray.browser.runtime.break_policy import fails, search_for
-from capray.browser.runtime.user_policy import LOOPS, Slip, claims_of, guarded, policy_in, slip_of
+from capray.browser.runtime.break_policy import first_complaint, search_counterexample
+from capray.browser.runtime.user_policy import (
+    LOOPS,
+    UserCodeError,
+    claims_of,
+    guard_user_code,
+    load_policy_from_code,
+    parse_user_code_error,
+)
 from capray.engines import watchdog
-from capray.errors import Failed, InputError, complaint, reason_of, wrong
-from capray.play.films.build_stage import stage_of, stage_of_raw
-from capray.play.films.side_by_side_stage import Shown, Stage
-from capray.play.player_requests import answer
+from capray.errors import (
+    InputError,
+    TrialsFailed,
+    invalid_value,
+    summarize_traceback,
+    translate_msgspec_error,
+)
+from capray.play.films.build_stage import build_stage_from_dict, build_stage_from_file
+from capray.play.films.side_by_side_stage import PlayerData, Stage
+from capray.play.player_requests import handle_page_request
 from capray.play.site.incidents import file_of, incidents
 from capray.policies import POLICIES, load
 
@@ -31,7 +44,7 @@ TRIED = "1s write x = 1 at A\n1s write x = 2 at B\n2s read x at A\n2s read x at 
 JSON = "application/json"
 
 
-class Cast(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+class StageSpec(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """A stage. In the words of `capray play`: `story` is an incident, the lesson, or "" for a
     cluster that nobody has asked yet. Or a policy's `code`, and the story that is `told` of it, in
     TOML."""
@@ -47,7 +60,7 @@ class Cast(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     told: str = ""
 
 
-class Asked(msgspec.Struct, forbid_unknown_fields=True):
+class WorkerRequest(msgspec.Struct, forbid_unknown_fields=True):
     """`steps` (null: the stage's own) for films. For a search the kinds of `faults` (none: all),
     how long it looks, and its seed. `checks`: stories to survive; `claims`: in place of the
     policy's."""
@@ -76,7 +89,7 @@ class Worker:
 
     def __init__(self, tell: Callable[[str], object], alive: Callable[[int], object]) -> None:
         self.tell = tell
-        self.staged: tuple[Cast, Stage] | None = None
+        self.staged: tuple[StageSpec, Stage] | None = None
         LOOPS.alive = alive
         watchdog.without_threads = LOOPS.begin
 
@@ -84,36 +97,39 @@ class Worker:
         """Status, kind and body, as a server would answer. 422: a mistake in the code, as JSON."""
         try:
             return self._answer(path, _read_cast(cast), question)
-        except Slip as slip:
+        except UserCodeError as slip:
             self.staged = None
             return 422, JSON, msgspec.json.encode({"line": slip.line, "says": str(slip)}).decode()
-        except (InputError, Failed, msgspec.DecodeError) as error:
-            return 400, "text/plain", reason_of(str(error))
+        except (InputError, TrialsFailed, msgspec.DecodeError) as error:
+            return 400, "text/plain", summarize_traceback(str(error))
 
-    def _answer(self, path: str, cast: Cast, question: str) -> tuple[int, str, str]:
+    def _answer(self, path: str, cast: StageSpec, question: str) -> tuple[int, str, str]:
         if cast.code is None:
             return self._about_stage(path, cast, question)
-        with guarded():
+        with guard_user_code():
             if path not in ("/break", "/check"):
                 return self._about_stage(path, cast, question)
             self.staged = None  # whose module is replaced now
-            policy, asked = policy_in(cast.code), msgspec.json.decode(question, type=Asked)
+            policy, asked = (
+                load_policy_from_code(cast.code),
+                msgspec.json.decode(question, type=WorkerRequest),
+            )
             does = self._break if path == "/break" else self._check
             return 200, JSON, msgspec.json.encode(does(policy, cast.nodes, asked)).decode()
 
-    def _about_stage(self, path: str, cast: Cast, question: str) -> tuple[int, str, str]:
+    def _about_stage(self, path: str, cast: StageSpec, question: str) -> tuple[int, str, str]:
         if self.staged is None or self.staged[0] != cast:
             self.staged = cast, _known(cast) if cast.code is None else _own(cast.code, cast)
         stage = self.staged[1]
         if path == "/stage":
-            shown: Shown = stage.show(msgspec.json.decode(question, type=Asked).steps)
+            shown: PlayerData = stage.show(msgspec.json.decode(question, type=WorkerRequest).steps)
             return 200, JSON, msgspec.json.encode(replace(shown, live=True)).decode()
-        status, kind, body, failure = answer(stage, path, question.encode())
+        status, kind, body, failure = handle_page_request(stage, path, question.encode())
         if failure and cast.code is not None:
-            raise slip_of(reason_of(failure))
+            raise parse_user_code_error(summarize_traceback(failure))
         return status, kind, body.decode()
 
-    def _break(self, policy: str, nodes: int, asked: Asked) -> Outcome:
+    def _break(self, policy: str, nodes: int, asked: WorkerRequest) -> Outcome:
         claims = asked.claims or claims_of(policy)
         outcome = Outcome(tried=0, survived=0, claims=claims)
 
@@ -122,14 +138,16 @@ class Worker:
             self.tell("Broken. Making it small…" if search.found else f"Schedules tried: {tried}")
 
         how = {"budget": f"{asked.seconds}s", "faults": asked.faults, "seed": asked.seed}
-        if breach := search_for(policy, claims, nodes, tell=tell, **how):
+        if breach := search_counterexample(policy, claims, nodes, tell=tell, **how):
             outcome.told, outcome.says = breach
         outcome.survived = outcome.tried - bool(breach)
         return outcome
 
-    def _check(self, policy: str, nodes: int, asked: Asked) -> Outcome:
+    def _check(self, policy: str, nodes: int, asked: WorkerRequest) -> Outcome:
         claims = asked.claims or claims_of(policy)
-        failed = [(one, says) for one in asked.checks if (says := fails(policy, one, claims))]
+        failed = [
+            (one, says) for one in asked.checks if (says := first_complaint(policy, one, claims))
+        ]
         told, says = failed[0] if failed else ("", "")
         tried = len(asked.checks)
         return Outcome(
@@ -137,37 +155,37 @@ class Worker:
         )
 
 
-def _read_cast(text: str) -> Cast:
+def _read_cast(text: str) -> StageSpec:
     plain = msgspec.json.decode(text)
     try:
-        return msgspec.convert(plain, Cast)
+        return msgspec.convert(plain, StageSpec)
     except msgspec.ValidationError as error:
-        raise complaint("address", plain, str(error)) from None
+        raise translate_msgspec_error("address", plain, str(error)) from None
 
 
-def _known(cast: Cast) -> Stage:
+def _known(cast: StageSpec) -> Stage:
     """A stage of capray's own stores. An address names no file and no module."""
     for name in cast.policy:
         if name not in POLICIES:
-            raise wrong("policy", name, f"one of {', '.join(POLICIES)}")
+            raise invalid_value("policy", name, f"one of {', '.join(POLICIES)}")
     if cast.story not in ("", LESSON, *incidents()):
-        raise wrong("story", cast.story, f"{LESSON}, or an incident that the page lists")
+        raise invalid_value("story", cast.story, f"{LESSON}, or an incident that the page lists")
     given = {"seed": cast.seed, "link": cast.link or None}
     setup: dict[str, Any] = {name: value for name, value in given.items() if value is not None}
     if not cast.story:
         raw = {"story": _machines(cast.nodes), "nodes": cast.nodes, **NOBODY_ASKS, **setup}
-        return stage_of_raw(raw, cast.policy, cast.set)
+        return build_stage_from_dict(raw, cast.policy, cast.set)
     file = None if cast.story == LESSON else file_of(cast.story)
-    return stage_of(file, cast.policy, cast.set, setup, cast.variant)
+    return build_stage_from_file(file, cast.policy, cast.set, setup, cast.variant)
 
 
-def _own(code: str, cast: Cast) -> Stage:
+def _own(code: str, cast: StageSpec) -> Stage:
     """A stage of the policy in this code, under that policy's own name."""
-    policy = policy_in(code)
-    stage_of_raw({"nodes": 3, "steps": TRIED, "policy": policy}).show()
+    policy = load_policy_from_code(code)
+    build_stage_from_dict({"nodes": 3, "steps": TRIED, "policy": policy}).show()
     idle = {"story": f"Your store on {_machines(cast.nodes)}", "nodes": cast.nodes, **NOBODY_ASKS}
     raw = {**tomllib.loads(cast.told), "story": "These steps broke it"} if cast.told else idle
-    stage = stage_of_raw({**raw, "policy": policy})
+    stage = build_stage_from_dict({**raw, "policy": policy})
     title = load(policy).__name__
     stage.stores = tuple(replace(store, title=title) for store in stage.stores)
     return stage

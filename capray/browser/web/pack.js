@@ -1,4 +1,4 @@
-// Runs under node, in a folder with Pyodide's files and sources.zip: writes what pack.py makes of them.
+// Runs under node, in a folder with Pyodide's files and sources.zip: writes what browser/packaging/bytecode_archives.py makes of them.
 
 import {readFileSync, writeFileSync} from "node:fs";
 import {fileURLToPath} from "node:url";

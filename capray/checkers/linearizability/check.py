@@ -13,7 +13,7 @@ from typing import Any
 
 from capray.checkers.linearizability.queues import judge_queue
 from capray.checkers.linearizability.wing_gong import Search
-from capray.checkers.linearizability.zones import clusters, verdict_of
+from capray.checkers.linearizability.zones import build_value_clusters, check_zones
 from capray.checkers.specs.base import REGISTERS, Model
 from capray.checkers.verdict import PAIRS, Evidence, Verdict
 from capray.record.record import Operation
@@ -40,7 +40,7 @@ def by_key(ops: Sequence[Operation]) -> dict[str | None, list[Operation]]:
     return keys
 
 
-def linearizable(
+def check_linearizable(
     ops: Sequence[Operation], model: Model, initial: Any = None, budget: int = DEFAULT_BUDGET
 ) -> Verdict:
     """Is the history linearizable, every key being one object of `model` that is `initial` at
@@ -54,9 +54,9 @@ def linearizable(
         return model.judge(ops, initial, "linearizable")
     registers = model.name in REGISTERS
     if registers:
-        by_value = clusters(ops, initial)
+        by_value = build_value_clusters(ops, initial)
         if by_value is not None:
-            return verdict_of(ops, by_value)
+            return check_zones(ops, by_value)
     keys = by_key(ops)
     answer = Verdict(status="valid", algorithm="search", ops=len(ops), keys=len(keys), by_key=True)
     searches = []
@@ -67,10 +67,10 @@ def linearizable(
                 return _with_pairs(answer, ops, group, evidence)
             if status == "valid":
                 continue
-        by_value = clusters(group, initial) if registers and len(keys) > 1 else None
+        by_value = build_value_clusters(group, initial) if registers and len(keys) > 1 else None
         if by_value is None:
             searches.append((key, Search(group, model, initial)))
-        elif verdict_of(group, by_value).status == "invalid":
+        elif check_zones(group, by_value).status == "invalid":
             _refute(answer, key)
             return answer
     if model.name == "queue" and not searches:
@@ -140,9 +140,9 @@ def linearizable_register(ops: Sequence[Operation], initial: Any = None) -> Verd
     Zones where the written values are distinct; where they are not, the search of
     capray.checkers.linearizability.check.
     """
-    by_value = clusters(ops, initial)
+    by_value = build_value_clusters(ops, initial)
     if by_value is not None:
-        return verdict_of(ops, by_value)
+        return check_zones(ops, by_value)
     from capray.checkers.specs.builtin import MODELS
 
-    return linearizable(ops, MODELS["register"], initial)
+    return check_linearizable(ops, MODELS["register"], initial)

@@ -19,10 +19,10 @@ from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 
 from msgspec.structs import replace
 
-from capray.checkers.linearizability.check import linearizable
+from capray.checkers.linearizability.check import check_linearizable
 from capray.checkers.specs.builtin import MODELS
 from capray.checkers.verdict import Evidence, Verdict, end_of, evidence_of, verdict_on
-from capray.checkers.weak.precedence import in_time
+from capray.checkers.weak.precedence import positions_by_invocation
 from capray.record.record import Operation
 
 UNEXPLAINED = "the totals are not explained"
@@ -34,7 +34,7 @@ def is_update(op: Operation) -> bool:
     return op.f != "read" and op.type != "fail"
 
 
-def show(op: Operation) -> str:
+def describe_commuting_op(op: Operation) -> str:
     if op.f != "read":
         return (
             f"process {op.process} {'removed' if op.f == 'remove' else 'added'} {op.value!r} "
@@ -46,7 +46,7 @@ def show(op: Operation) -> str:
     return f"process {op.process} read {op.key}: {answer}"
 
 
-def doubted(
+def downgrade_unproven(
     ops: Sequence[Operation], found: Mapping[str, Verdict], budget: int
 ) -> dict[str, Verdict]:
     """A counter's verdicts: what does not hold by a witness (`found`) is invalid only where the
@@ -67,11 +67,11 @@ def doubted(
             note = found[name].note or NOT_REFUTED
             out[name] = verdict_on(ops, name, "totals", status="unknown", note=note)
     if out["linearizable"].status == "unknown":
-        out["linearizable"] = searched(ops, "counter", budget)
+        out["linearizable"] = search_linearization(ops, "counter", budget)
     return out
 
 
-def refuted(ops: Sequence[Operation], kept: Collection[str] = ()) -> Evidence | None:
+def refute_by_totals(ops: Sequence[Operation], kept: Collection[str] = ()) -> Evidence | None:
     """What the totals prove against linearizability, the first proof alone. `kept`: the levels that
     a witness shows, against which there is none."""
     grows = all(op.value >= 0 for op in ops if is_update(op))
@@ -81,10 +81,10 @@ def refuted(ops: Sequence[Operation], kept: Collection[str] = ()) -> Evidence | 
     return None
 
 
-def searched(ops: Sequence[Operation], model: str, budget: int) -> Verdict:
+def search_linearization(ops: Sequence[Operation], model: str, budget: int) -> Verdict:
     """Whether there is a linearization, by search: `write` is the model's `add`."""
     adds = [replace(op, f="add", result=None) if op.f == "write" else op for op in ops]
-    return linearizable(adds, MODELS[model], None, budget)
+    return check_linearizable(adds, MODELS[model], None, budget)
 
 
 def _reachable(certain: int, possible: Iterable[int], total: int) -> bool:
@@ -124,20 +124,22 @@ def _sums(ops: Sequence[Operation], own: bool) -> Evidence | None:
                 f"where {'its own' if own else 'acknowledged'} updates give {certain} and all "
                 f"that were asked {low} to {high}"
             )
-            return evidence_of(ops, [i], f"{show(op)}, {told}")
+            return evidence_of(ops, [i], f"{describe_commuting_op(op)}, {told}")
     return None
 
 
 def _falls(ops: Sequence[Operation]) -> Evidence | None:
     """A process that read less than before, where nothing is subtracted."""
     most: dict[tuple[int, str | None], tuple[int, int]] = {}
-    for i in in_time(ops):
+    for i in positions_by_invocation(ops):
         op = ops[i]
         if op.f == "read" and op.type == "ok":
             total, before = op.result or 0, most.get((op.process, op.key), (-1, i))
             if total < before[0]:
                 return evidence_of(
-                    ops, [before[1], i], f"{show(op)}, after it had read {before[0]}"
+                    ops,
+                    [before[1], i],
+                    f"{describe_commuting_op(op)}, after it had read {before[0]}",
                 )
             most[op.process, op.key] = max(before, (total, i))
     return None
@@ -158,7 +160,7 @@ def _no_one_order(ops: Sequence[Operation]) -> Evidence | None:
             low, high = sum(one for one, _ in bounds), sum(one for _, one in bounds)
             if not low <= total <= high:
                 told = (
-                    f"{show(op)}, where in one order of all it must be from {low} to {high}, "
+                    f"{describe_commuting_op(op)}, where in one order of all it must be from {low} to {high}, "
                     "by what each process had added before it read as much"
                 )
                 return evidence_of(ops, [i], told)

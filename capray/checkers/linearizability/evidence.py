@@ -20,7 +20,7 @@ from typing import Any
 import msgspec
 
 from capray.checkers.linearizability.wing_gong import Search
-from capray.checkers.linearizability.zones import NOTHING_WROTE, clusters, verdict_of
+from capray.checkers.linearizability.zones import NOTHING_WROTE, build_value_clusters, check_zones
 from capray.checkers.specs.base import REGISTERS, Call, Model, State
 from capray.checkers.value_equality import canonical
 from capray.checkers.verdict import EXPLAINED, NEVER_US, Evidence, Verdict, end_of
@@ -53,8 +53,8 @@ def explain(
     inside = [i for i in positions if ops[i].invoke <= end]
     prefix = sorted([i for i in inside if end_of(ops[i]) < end], key=lambda i: end_of(ops[i]))
     known = [_upto(ops[i], end) for i in inside]
-    in_clusters = clusters(known, initial) if model.name in REGISTERS else None
-    evidence = None if in_clusters is None else verdict_of(known, in_clusters).evidence
+    in_clusters = build_value_clusters(known, initial) if model.name in REGISTERS else None
+    evidence = None if in_clusters is None else check_zones(known, in_clusters).evidence
     if evidence is not None:
         evidence.operations = [inside[i] for i in evidence.operations]
         evidence.offending = [inside[i] for i in evidence.offending]
@@ -99,9 +99,9 @@ def _upto(op: Operation, end: int) -> Operation:
 def _fails(ops: Sequence[Operation], model: Model, initial: Any) -> bool:
     """Shown not to be linearizable, within the budget."""
     if model.name in REGISTERS:
-        by_value = clusters(ops, initial)
+        by_value = build_value_clusters(ops, initial)
         if by_value is not None:
-            return verdict_of(ops, by_value).status == "invalid"
+            return check_zones(ops, by_value).status == "invalid"
     return Search(ops, model, initial).run(_BUDGET) == "invalid"
 
 
@@ -125,7 +125,7 @@ def _searched(
     start = _start(known, search.classes.model, search.classes.states)
     window = [i for i, op in zip(inside, known) if end_of(op) >= start]
     last = {i: op for i, op in zip(inside, known) if end_of(op) == end}
-    told = ", ".join(say_operation(op, NO_NAMES) for op in last.values())
+    told = ", ".join(format_operation(op, NO_NAMES) for op in last.values())
     fixed = " whatever the state was at its start" if start > known[0].invoke else ""
     return Evidence(
         problem=(
@@ -165,12 +165,12 @@ def _from(op: Operation, start: int) -> Operation:
 # ---- for the reader ------------------------------------------------------------------------------
 
 
-def named(line: str, names: Names) -> str:
+def substitute_process_names(line: str, names: Names) -> str:
     """Processes that have names by those."""
     return re.sub(r"(?<=\bprocess )\d+", lambda number: names.get(int(number[0]), number[0]), line)
 
 
-def say_operation(op: Operation, names: Names) -> str:
+def format_operation(op: Operation, names: Names) -> str:
     asked = "" if op.value is None else f" {op.value!r}"
     told = (
         f" -> {op.result!r}"
@@ -190,12 +190,12 @@ def shown_operations(ops: Sequence[Operation], evidence: Evidence) -> list[int]:
     )
 
 
-def text(
+def format_evidence(
     ops: Sequence[Operation], evidence: Evidence, width: int = 48, names: Names = NO_NAMES
 ) -> str:
     """The problem in a sentence, then the window: a line an operation, `>` before the offending
     ones, `...` where the outcome is unknown. `names`: what processes are called."""
-    problem = named(evidence.problem, names)
+    problem = substitute_process_names(evidence.problem, names)
     lines = [("" if evidence.key is None else f"key {evidence.key}: ") + problem]
     shown = shown_operations(ops, evidence)
     if not shown:
@@ -213,7 +213,7 @@ def text(
         bar = " " * begin + ("." if op.complete is None else "=") * max(1, until - begin)
         mark = ">" if i in evidence.offending else " "
         lines.append(
-            f"  {mark} {say_operation(op, names):<34.34} |{bar:<{width}}| [{op.invoke}, {'...' if op.complete is None else op.complete}]"
+            f"  {mark} {format_operation(op, names):<34.34} |{bar:<{width}}| [{op.invoke}, {'...' if op.complete is None else op.complete}]"
         )
     if len(shown) < len(evidence.operations):
         lines.append(f"    ({len(evidence.operations) - len(shown)} more operations in the window)")

@@ -15,7 +15,7 @@ from capray.checkers.verdict import DISTINCT_ANSWERS, Evidence, Verdict, verdict
 from capray.record.record import Operation
 
 
-def distinct(
+def check_unique_ids(
     ops: Sequence[Operation], given: Any = None, consistency: str = "linearizable"
 ) -> Verdict:
     """The verdict; evidence is the first answer that had been given before. `given`: identifiers

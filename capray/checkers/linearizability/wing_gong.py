@@ -37,7 +37,16 @@ from collections.abc import Sequence
 from sys import getsizeof
 from typing import Any
 
-from capray.checkers.specs.base import ANY, ILLEGAL, SAME, Call, Model, State, as_it_is, never_lost
+from capray.checkers.specs.base import (
+    ANY,
+    ILLEGAL,
+    SAME,
+    Call,
+    Model,
+    State,
+    keep_call_unchanged,
+    never_lost,
+)
 from capray.checkers.value_equality import PLAIN, canonical
 from capray.checkers.verdict import LONG_AGO_US, Status
 from capray.record.record import Operation
@@ -55,7 +64,7 @@ _FEW = 64  # up to so many classes, a row of transitions is a list and known at 
 Config = tuple[bool, int, int, int, int, int]
 
 
-def search_plainly(ops: Sequence[Operation], model: Model, initial: Any) -> Status:
+def search_without_reductions(ops: Sequence[Operation], model: Model, initial: Any) -> Status:
     """The search without its reductions: what Search answers, in as few lines as it takes to say
     what linearizable means. For small histories, and to hold Search to.
 
@@ -87,12 +96,12 @@ def search_plainly(ops: Sequence[Operation], model: Model, initial: Any) -> Stat
     return "invalid"
 
 
-class Row(dict[int, int]):
+class TransitionRow(dict[int, int]):
     """One state's transitions, asked of the model one by one."""
 
     __slots__ = ("classes", "state")
 
-    def __init__(self, classes: Classes, state: int) -> None:
+    def __init__(self, classes: TransitionTable, state: int) -> None:
         super().__init__()
         self.classes = classes
         self.state = state
@@ -104,13 +113,13 @@ class Row(dict[int, int]):
         return answer
 
 
-class Classes:
+class TransitionTable:
     """The calls of one object by what they do, and its states by number; transitions are computed
     once."""
 
     def __init__(self, model: Model) -> None:
         self.model = model
-        self.prepared = model.prepare is not as_it_is
+        self.prepared = model.prepare is not keep_call_unchanged
         self.held_bytes = 0
         self.calls: list[Call] = []
         self.pure: list[bool] = []
@@ -153,7 +162,7 @@ class Classes:
         number_of = self.numbers[state] = len(self.states)
         self.states.append(state)
         if not self.shapes or len(self.calls) > _FEW:
-            self.rows.append(Row(self, number_of))
+            self.rows.append(TransitionRow(self, number_of))
             self.held_bytes += 400 + getsizeof(state)
             return number_of
         self.rows.append([])
@@ -198,7 +207,7 @@ class Search:
     def __init__(self, ops: Sequence[Operation], model: Model, initial: Any) -> None:
         """`ops`: one object's operations in order of invocation; `fail` ones are left out here."""
         model = model.packed() if model.packed else model
-        self.classes = classes = Classes(model)
+        self.classes = classes = TransitionTable(model)
         self.status: Status = "unknown"
         self.spent = 0
         self.held_bytes = 0
@@ -493,7 +502,7 @@ class Search:
         self.stack += rest
 
 
-def _calls(ops: Sequence[Operation], classes: Classes) -> list[_Timed]:
+def _calls(ops: Sequence[Operation], classes: TransitionTable) -> list[_Timed]:
     """(invocation, completion or None, class) of every operation that may have happened."""
     ids, of, calls = classes.ids, classes.of, []
     for op in ops:

@@ -35,8 +35,8 @@ NOTHING_WROTE = "nothing wrote that value"
 Times = npt.NDArray[np.int64]
 
 
-class Columns(NamedTuple):
-    """What Clusters has, as arrays; of its reads the position and the cluster of each."""
+class ClusterArrays(NamedTuple):
+    """What ValueClusters has, as arrays; of its reads the position and the cluster of each."""
 
     first: Times
     last: Times
@@ -47,7 +47,7 @@ class Columns(NamedTuple):
     cluster: Times
 
 
-class Clusters:
+class ValueClusters:
     """The clusters of a history, all keys together. `first` and `last` are first_complete and
     last_start; `begin` the write's invocation; `write` its position (-1 for an initial value);
     `key` a number for each key."""
@@ -63,14 +63,14 @@ class Clusters:
         self.reads: list[tuple[int, int]] = []
         self.early: list[tuple[int, int]] = []
         self.thin: list[int] = []
-        self._columns: Columns | None = None
+        self._columns: ClusterArrays | None = None
 
     @property
-    def columns(self) -> Columns:
+    def columns(self) -> ClusterArrays:
         """The clusters as arrays, once they are whole."""
         if self._columns is None:
             reads = np.fromiter(chain.from_iterable(self.reads), np.int64, 2 * len(self.reads))
-            self._columns = Columns(
+            self._columns = ClusterArrays(
                 np.array(self.first, np.int64),
                 np.array(self.last, np.int64),
                 np.array(self.begin, np.int64),
@@ -99,10 +99,10 @@ class Clusters:
         self.key.append(key)
 
 
-def clusters(ops: Sequence[Operation], initial: Any = None) -> Clusters | None:
+def build_value_clusters(ops: Sequence[Operation], initial: Any = None) -> ValueClusters | None:
     """The clusters of `ops`; None if they are not reads and writes of distinct values (a rewritten
     initial value counts as not distinct)."""
-    groups = Clusters()
+    groups = ValueClusters()
     tables, start = groups.tables, canonical(initial)
     first, last, begin, write, owner = (
         groups.first,
@@ -142,7 +142,9 @@ def clusters(ops: Sequence[Operation], initial: Any = None) -> Clusters | None:
     return groups
 
 
-def _place_reads(clusters: Clusters, reads: list[tuple[int, Operation]], start: Hashable) -> None:
+def _place_reads(
+    clusters: ValueClusters, reads: list[tuple[int, Operation]], start: Hashable
+) -> None:
     """Each ok read into its value's cluster; those of values never written, or written only later,
     are remembered."""
     tables, first, last, begin, placed = (
@@ -173,7 +175,7 @@ def _place_reads(clusters: Clusters, reads: list[tuple[int, Operation]], start: 
             last[cluster] = op.invoke
 
 
-def conflict(first: Times, last: Times, key: Times) -> tuple[int, int] | None:
+def find_zone_conflict(first: Times, last: Times, key: Times) -> tuple[int, int] | None:
     """Two clusters of one key each of which must come before the other, those with the smallest
     window; None if there are none."""
     count = len(first)
@@ -203,7 +205,7 @@ def conflict(first: Times, last: Times, key: Times) -> tuple[int, int] | None:
     return int(pairs_a[best]), int(pairs_b[best])
 
 
-def verdict_of(ops: Sequence[Operation], found: Clusters) -> Verdict:
+def check_zones(ops: Sequence[Operation], found: ValueClusters) -> Verdict:
     """The verdict over clusters already built."""
     answer = Verdict(
         status="valid", algorithm="zones", ops=len(ops), keys=len(found.names), by_key=True
@@ -213,7 +215,7 @@ def verdict_of(ops: Sequence[Operation], found: Clusters) -> Verdict:
     elif found.early:
         answer.evidence = _read_before_write(ops, found, *found.early[0])
     else:
-        pair = conflict(found.columns.first, found.columns.last, found.columns.key)
+        pair = find_zone_conflict(found.columns.first, found.columns.last, found.columns.key)
         if pair is not None:
             answer.evidence = _contradiction(ops, found, *pair)
     if answer.evidence is not None:
@@ -238,19 +240,19 @@ def _never_written(ops: Sequence[Operation], i: int) -> Evidence:
 
 
 def _read_before_write(
-    ops: Sequence[Operation], clusters: Clusters, i: int, cluster: int
+    ops: Sequence[Operation], clusters: ValueClusters, i: int, cluster: int
 ) -> Evidence:
     write = clusters.write[cluster]
     problem = f"{_show(ops, i)} was completed before {_show(ops, write)} began"
     return evidence_of(ops, [i, write], problem)
 
 
-def _members(clusters: Clusters, cluster: int) -> list[int]:
+def _members(clusters: ValueClusters, cluster: int) -> list[int]:
     own = [clusters.write[cluster]] if clusters.write[cluster] >= 0 else []
     return own + [i for i, c in clusters.reads if c == cluster]
 
 
-def _contradiction(ops: Sequence[Operation], clusters: Clusters, a: int, b: int) -> Evidence:
+def _contradiction(ops: Sequence[Operation], clusters: ValueClusters, a: int, b: int) -> Evidence:
     """Which operations force a before b, and which b before a."""
     parts, offending = [], []
     members = {a: _members(clusters, a), b: _members(clusters, b)}

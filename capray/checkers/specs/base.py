@@ -49,7 +49,7 @@ class Call(msgspec.Struct, frozen=True, gc=False):
     known: bool
 
 
-class Shape(msgspec.Struct, frozen=True, gc=False):
+class CallTransition(msgspec.Struct, frozen=True, gc=False):
     """A call that is legal in exactly one state (`needs`) or ANY, and leads to exactly one
     (`gives`) or the SAME."""
 
@@ -57,7 +57,7 @@ class Shape(msgspec.Struct, frozen=True, gc=False):
     gives: Any
 
 
-def as_it_is(call: Call) -> Call:
+def keep_call_unchanged(call: Call) -> Call:
     return call
 
 
@@ -65,7 +65,7 @@ def _never(call: Call) -> bool:
     return False
 
 
-def _no_shape(call: Call) -> Shape | None:
+def _no_shape(call: Call) -> CallTransition | None:
     return None
 
 
@@ -81,7 +81,7 @@ def _always(reset: Call, call: Call) -> bool:
     return True
 
 
-def unsearched(state: State, call: Call) -> State:
+def reject_every_call(state: State, call: Call) -> State:
     """The step of a model whose `judge` decides alone, the same at every consistency."""
     return ILLEGAL
 
@@ -98,7 +98,7 @@ class Model(NamedTuple):
     takes effect (ILLEGAL where taking effect would change nothing: then it may as well never
     happen). `prepare` drops from a call what `step` does not look at, so that equal calls are seen
     to be equal, and makes its values canonical (hashable). `pure(call)`: it can never change any
-    state. `shape(call)`: see Shape. `lost(state, call)`: from `state`, this pure call can become
+    state. `shape(call)`: see CallTransition. `lost(state, call)`: from `state`, this pure call can become
     legal only after some `reset(other)` with `revives(other, call)`. `problem(call)` says why a
     call, as it was recorded, is none of this model's ("" where it is): a read of a list that
     answers a number, say. `packed()`: a model that behaves alike, with smaller states, for one
@@ -111,9 +111,9 @@ class Model(NamedTuple):
     initial: Any
     step: Callable[[State, Call], State]
     start: Callable[[Any], State] = _as_given
-    prepare: Callable[[Call], Call] = as_it_is
+    prepare: Callable[[Call], Call] = keep_call_unchanged
     pure: Callable[[Call], bool] = _never
-    shape: Callable[[Call], Shape | None] = _no_shape
+    shape: Callable[[Call], CallTransition | None] = _no_shape
     lost: Callable[[State, Call], bool] = never_lost
     reset: Callable[[Call], bool] = _never
     revives: Callable[[Call, Call], bool] = _always

@@ -4,7 +4,7 @@ Decides: legality and next state.
 May not know: time, concurrency, processes, how a search uses them.
 Sources: functions' names after Jepsen's workloads (register, cas-register, counter, set, queue,
 list-append on one object) and Porcupine's key-value test model (get / put / append, "" where
-nothing was put). The form of a model is contract.py's.
+nothing was put). The form of a model is base.py's.
 """
 
 from __future__ import annotations
@@ -15,10 +15,10 @@ from fractions import Fraction
 from typing import Any
 
 from capray.checkers.append_only_logs import LOG
-from capray.checkers.specs.base import ANY, ILLEGAL, SAME, Call, Model, Shape, State
+from capray.checkers.specs.base import ANY, ILLEGAL, SAME, Call, CallTransition, Model, State
 from capray.checkers.specs.jepsen import BANK, LOCK, UNIQUE_IDS, VERSIONED_REGISTER
 from capray.checkers.value_equality import canonical
-from capray.errors import wrong
+from capray.errors import invalid_value
 
 # ---- register, cas-register ----------------------------------------------------------------------
 
@@ -34,7 +34,7 @@ def _register_prepare(call: Call) -> Call:
         return Call("write", canonical(call.value), None, True)
     pair = call.value
     if not isinstance(pair, (list, tuple)) or len(pair) != 2:
-        raise wrong("value of a cas", pair, "[old, new]")
+        raise invalid_value("value of a cas", pair, "[old, new]")
     return Call("cas", canonical(pair), call.known and call.result is False, True)
 
 
@@ -55,13 +55,13 @@ def _register_pure(call: Call) -> bool:
     )
 
 
-def _register_shape(call: Call) -> Shape | None:
+def _register_shape(call: Call) -> CallTransition | None:
     if call.f == "write":
-        return Shape(ANY, call.value)
+        return CallTransition(ANY, call.value)
     if call.f == "read":
-        return Shape(call.result, SAME)
+        return CallTransition(call.result, SAME)
     old, new = call.value
-    return None if call.result else Shape(old, SAME if old == new else new)
+    return None if call.result else CallTransition(old, SAME if old == new else new)
 
 
 def _register_problem(call: Call) -> str:
@@ -411,11 +411,11 @@ def model_named(name: str) -> Model:
     module, colon, attribute = name.partition(":")
     accepts = f"one of {', '.join(MODELS)}, or package.module:name of a capray.checkers.specs.builtin.Model"
     if not colon:
-        raise wrong("model", name, accepts)
+        raise invalid_value("model", name, accepts)
     try:
         model = getattr(importlib.import_module(module), attribute)
     except (ImportError, AttributeError, ValueError):
-        raise wrong("model", name, accepts) from None
+        raise invalid_value("model", name, accepts) from None
     if not isinstance(model, Model):
-        raise wrong("model", name, accepts)
+        raise invalid_value("model", name, accepts)
     return model

@@ -4,15 +4,15 @@ once, registers that count their versions.
 Decides: legality and next state.
 May not know: time, concurrency, processes, how a search uses them.
 Sources: knossos.model (mutex), jepsen.tests.bank, jepsen.checker (unique-ids), jepsen.etcd.register
-(versioned register). The form of a model is contract.py's.
+(versioned register). The form of a model is base.py's.
 """
 
 from __future__ import annotations
 
 from typing import Any
 
-from capray.checkers.linearizability.unique_ids import distinct
-from capray.checkers.specs.base import ILLEGAL, SAME, Call, Model, Shape, State
+from capray.checkers.linearizability.unique_ids import check_unique_ids
+from capray.checkers.specs.base import ILLEGAL, SAME, Call, CallTransition, Model, State
 from capray.checkers.value_equality import canonical
 
 # ---- lock ----------------------------------------------------------------------------------------
@@ -32,8 +32,12 @@ def _lock_step(held: Any, call: Call) -> State:
     return (not held) if held is (call.f == "release") else ILLEGAL
 
 
-def _lock_shape(call: Call) -> Shape:
-    return Shape(True, SAME) if call.result else Shape(call.f == "release", call.f == "acquire")
+def _lock_shape(call: Call) -> CallTransition:
+    return (
+        CallTransition(True, SAME)
+        if call.result
+        else CallTransition(call.f == "release", call.f == "acquire")
+    )
 
 
 LOCK = Model(
@@ -152,7 +156,7 @@ UNIQUE_IDS = Model(
     _ids_step,
     lambda given: frozenset(map(canonical, given or ())),
     _ids_prepare,
-    judge=distinct,
+    judge=check_unique_ids,
 )
 
 # ---- versioned-register --------------------------------------------------------------------------

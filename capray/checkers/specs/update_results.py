@@ -32,7 +32,7 @@ _SAID = frozenset(("ok", "queued", "success", "done", "stored"))
 ADDS = ("add", "increment", "decrement")
 
 
-def understood(ops: Sequence[Operation], model: Model) -> list[Operation]:
+def interpret_update_results(ops: Sequence[Operation], model: Model) -> list[Operation]:
     """The operations, with answers of no as what they mean to the built-in models. Positions
     stay."""
     out = list(ops)
@@ -74,7 +74,7 @@ def _yes_and_no(ops: Sequence[Operation], f: str) -> dict[Any, bool]:
 # ---- totals --------------------------------------------------------------------------------------
 
 
-def telling(ops: Sequence[Operation], model: Model, start: Any) -> Model:
+def model_with_totals(ops: Sequence[Operation], model: Model, start: Any) -> Model:
     """The counter's model, with the totals that its updates were answered, if they were. All
     answers alike (1, say) are no totals: so many rows were changed."""
     if model is not MODELS["counter"]:
@@ -111,7 +111,7 @@ def _telling(model: Model, new: bool) -> Model:
     return model._replace(prepare=prepare, step=step)
 
 
-def passed_over(ops: Sequence[Operation], model: Model) -> list[str]:
+def updates_with_ignored_results(ops: Sequence[Operation], model: Model) -> list[str]:
     """The updates that were answered something which no model looks at."""
     if MODELS.get(model.name) is None or model.name in _TELLING:
         return []

@@ -1,7 +1,7 @@
 """Histories of transactions, from read uncommitted to strict serializable.
 
-steps.py reads the steps; lists.py and registers.py say what each key shows (facts.py); circles.py
-finds what no order allows, orders.py tries the orders of writes that nobody saw; levels.py judges.
+micro_ops.py reads the steps; lists.py and registers.py say what each key shows (anomalies.py); cycles.py
+finds what no order allows, version_orders.py tries the orders of writes that nobody saw; levels.py judges.
 """
 
 from capray.checkers.transactions.anomalies import LEVELS

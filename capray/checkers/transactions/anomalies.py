@@ -83,7 +83,7 @@ ANOMALIES: Mapping[str, Anomaly] = {
 }
 
 
-class Finding(NamedTuple):
+class NonCycleAnomaly(NamedTuple):
     """An anomaly that takes no circle: its name, who took part (the guilty one last), and the value
     that it is about."""
 
@@ -93,7 +93,7 @@ class Finding(NamedTuple):
     value: Any = None
 
 
-class Run(NamedTuple):
+class WriteChain(NamedTuple):
     """Writes of one key that follow one another directly: who wrote the first, who the last, and
     who read the last."""
 
@@ -102,15 +102,15 @@ class Run(NamedTuple):
     readers: Collection[int]
 
 
-class Facts:
+class DependencyFacts:
     """What the keys show. `happened`: by transaction; one of unknown outcome did where somebody
     built on it. `open`: the runs of keys whose order is not told; each key's first comes first."""
 
     def __init__(self, ops: Sequence[Operation], happened: Sequence[bool]) -> None:
         self.ops, self.happened = ops, happened
         self.edges: list[Edge] = []
-        self.findings: list[Finding] = []
-        self.open: dict[Hashable, list[Run]] = {}
+        self.findings: list[NonCycleAnomaly] = []
+        self.open: dict[Hashable, list[WriteChain]] = {}
         self.is_all_linked = True  # whether each key's first run has its edges to all others
 
     def link(self, before: int, after: int, why: str, key: Hashable) -> None:
@@ -124,13 +124,13 @@ class Facts:
             self.edges.append((before, after, why, key))
 
     def find(self, name: str, key: Hashable, value: Any, *transactions: int) -> None:
-        self.findings.append(Finding(name, tuple(dict.fromkeys(transactions)), key, value))
+        self.findings.append(NonCycleAnomaly(name, tuple(dict.fromkeys(transactions)), key, value))
 
     def is_refused(self, transaction: int) -> bool:
         return transaction != NOBODY and self.ops[transaction].type == "fail"
 
     def follow(
-        self, key: Hashable, known: Run, others: Sequence[Run], is_told: bool = True
+        self, key: Hashable, known: WriteChain, others: Sequence[WriteChain], is_told: bool = True
     ) -> None:
         """Runs in an order that nobody saw, all after the one that is known. `is_told`: at every
         level, and not just from snapshot isolation on."""
@@ -148,7 +148,7 @@ class Facts:
 _MOST_PAIRS = 10_000  # of readers and later writers of one key; of more the search links some
 
 
-def name_of(circle: Sequence[Edge]) -> str:
+def classify_cycle(circle: Sequence[Edge]) -> str:
     """The anomaly that a circle is."""
     whys = [why for _, _, why, _ in circle]
     if SESSION in whys or REAL_TIME in whys:

@@ -24,7 +24,7 @@ _LENGTHS = (2, 3, 4, 6, 10, 20)  # short circles are looked for first: most are
 _STEPS_AN_EDGE, _LEAST_STEPS = 4, 20_000  # of the search for the shortest
 
 
-class Graph:
+class DependencyGraph:
     """What must come before what, at one level, among some transactions. `after`: the nodes that
     follow each; `times`: about when each was."""
 
@@ -105,7 +105,7 @@ def components(after: Sequence[Sequence[int]]) -> list[list[int]]:
 Place = tuple[int, bool]  # a transaction, and whether no rw may leave it, since one led there
 
 
-class Finder:
+class CycleFinder:
     """Looks for circles within one knot. One step of real time is enough: where a circle has two,
     a..b then c..d then a, b ended before a began or d before c did."""
 

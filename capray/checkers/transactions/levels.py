@@ -25,18 +25,18 @@ from capray.checkers.transactions.anomalies import (
     SESSION,
     SNAPSHOT,
     STRICT,
+    DependencyFacts,
     Edge,
-    Facts,
-    Finding,
     Level,
-    name_of,
+    NonCycleAnomaly,
+    classify_cycle,
 )
-from capray.checkers.transactions.cycles import Finder, Graph
+from capray.checkers.transactions.cycles import CycleFinder, DependencyGraph
 from capray.checkers.transactions.lists import ListKey
 from capray.checkers.transactions.micro_ops import APPEND, WRITE, Use, by_key
 from capray.checkers.transactions.registers import MOST_WRITERS, RegisterKey
-from capray.checkers.transactions.strict_serializable import in_real_time
-from capray.checkers.transactions.version_orders import Search
+from capray.checkers.transactions.strict_serializable import check_strict_serializable
+from capray.checkers.transactions.version_orders import VersionOrderSearch
 from capray.checkers.verdict import Evidence, Link, Status, Verdict, evidence_of
 from capray.record.record import Operation
 
@@ -91,7 +91,7 @@ def isolation(
     first = {key.key: guessed.get(key.key, _given(initial, key.key)) for key in registers}
     for register in registers:
         register.begin_with(first[register.key])
-    judged = Judged(ops, keys, budget)
+    judged = IsolationChecker(ops, keys, budget)
     if any(len(read.writers) > 1 for register in registers for read in register.reads):
         _read_every_way(judged, registers, first)
     levels = [judged.verdict(level) for level in LADDER]
@@ -122,7 +122,7 @@ def _strongest(levels: Sequence[Verdict]) -> str:
     return unsure + held if held else "unknown" if unsure else "none"
 
 
-class Judged:
+class IsolationChecker:
     """Each level's status, from what the keys show."""
 
     def __init__(self, ops: Sequence[Operation], keys: Sequence[Key], budget: int) -> None:
@@ -132,7 +132,7 @@ class Judged:
         self.notes: dict[Level, str] = {}
         self.anomalies: Counter[str] = Counter()
         self.steps = 0
-        self.facts = facts = Facts(ops, _happened(ops, keys))
+        self.facts = facts = DependencyFacts(ops, _happened(ops, keys))
         for key in keys:
             key.tell(facts)
         self.members = [at for at, happened in enumerate(facts.happened) if happened]
@@ -160,7 +160,7 @@ class Judged:
         self.evidence.setdefault(level, evidence)
 
     def _take_findings(self) -> None:
-        firsts: dict[str, Finding] = {}
+        firsts: dict[str, NonCycleAnomaly] = {}
         for finding in {one[:2]: one for one in self.facts.findings}.values():
             self.anomalies[finding.name] += 1
             firsts.setdefault(finding.name, finding)
@@ -172,19 +172,21 @@ class Judged:
         """Where the strongest level has no circle, none has; else the others have theirs among the
         same transactions."""
         ops, edges = self.ops, self.facts.edges
-        strictest = Graph(ops, self.members, edges, STRICT).knots()
+        strictest = DependencyGraph(ops, self.members, edges, STRICT).knots()
         inside = {at for knot in strictest for at in knot}
         edges = [edge for edge in edges if edge[0] in inside and edge[1] in inside]
         told = {at for finding in self.facts.findings for at in finding.transactions}
         for level in reversed(LADDER) if inside else ():
             knots = (
-                strictest if level is STRICT else Graph(ops, sorted(inside), edges, level).knots()
+                strictest
+                if level is STRICT
+                else DependencyGraph(ops, sorted(inside), edges, level).knots()
             )
             # what takes no circle may have broken a stronger level alone
             is_first = self.status[level] == "valid"
             new = [knot for knot in knots if is_first or told.isdisjoint(knot)]
             circles = _circles(ops, new, edges, level)
-            self.anomalies.update(map(name_of, circles))
+            self.anomalies.update(map(classify_cycle, circles))
             told.update(at for knot in knots for at in knot)
             if circles:
                 self.refute(level, _of_circle(ops, min(circles, key=len)))
@@ -201,7 +203,9 @@ class Judged:
                 continue
             if is_free and level is not SNAPSHOT:  # any order of the transactions has one of these
                 break
-            search = Search(Graph(self.ops, self.members, self.facts.edges, level), self.facts.open)
+            search = VersionOrderSearch(
+                DependencyGraph(self.ops, self.members, self.facts.edges, level), self.facts.open
+            )
             self.status[level] = search.run(self.budget + _STEPS_A_TRANSACTION * len(self.members))
             self.steps += search.steps
             if self.status[level] == "valid":
@@ -210,9 +214,9 @@ class Judged:
                 last = level, self.facts.edges + search.forced()
         if last is not None:
             level, edges = last
-            knots = Graph(self.ops, self.members, edges, level).knots()
+            knots = DependencyGraph(self.ops, self.members, edges, level).knots()
             circle = min(_circles(self.ops, knots, edges, level), key=len)
-            self.anomalies[name_of(circle)] += 1
+            self.anomalies[classify_cycle(circle)] += 1
             self.notes[level] = _EITHER_WAY
             self.refute(level, _of_circle(self.ops, circle))
 
@@ -256,11 +260,11 @@ def _circles(
         if edge[2] in level.links and edge[0] in numbers and edge[1] in numbers:
             for number in numbers[edge[0]] & numbers[edge[1]]:
                 within[number].append(edge)
-    return [Finder(ops, within[number], level).shortest() for number in range(len(knots))]
+    return [CycleFinder(ops, within[number], level).shortest() for number in range(len(knots))]
 
 
 def _read_every_way(
-    judged: Judged, registers: Sequence[RegisterKey], first: dict[Hashable, Any]
+    judged: IsolationChecker, registers: Sequence[RegisterKey], first: dict[Hashable, Any]
 ) -> None:
     """Decide what was judged without the reads whose writer is not known, by trying each writer."""
     ops, reads = judged.ops, [one for key in registers for one in key.reads if len(one.writers) > 1]
@@ -268,11 +272,11 @@ def _read_every_way(
     if ways * len(ops) > _MOST_TRIED or any(len(read.writers) > MOST_WRITERS for read in reads):
         _read_one_way(judged, registers, first)
         return
-    best: Judged | None = None
+    best: IsolationChecker | None = None
     for writers in product(*(read.writers for read in reads)):
         for read, writer in zip(reads, writers):
             read.writer = writer
-        tried = Judged(ops, judged.keys, judged.budget // ways)
+        tried = IsolationChecker(ops, judged.keys, judged.budget // ways)
         if best is None or _rank(tried) > _rank(best):
             best = tried
         if best.status == judged.status:
@@ -283,18 +287,18 @@ def _read_every_way(
 
 
 def _read_one_way(
-    judged: Judged, registers: Sequence[RegisterKey], first: dict[Hashable, Any]
+    judged: IsolationChecker, registers: Sequence[RegisterKey], first: dict[Hashable, Any]
 ) -> None:
     """The same where the ways are too many. What holds with the likeliest writers holds; else one
     order in real time is searched for."""
     for register in registers:
         register.take_likeliest()
-    likely = Judged(judged.ops, judged.keys, judged.budget)
+    likely = IsolationChecker(judged.ops, judged.keys, judged.budget)
     for level in LADDER:
         if judged.status[level] != "invalid" and likely.status[level] != "valid":
             judged.status[level], judged.notes[level] = "unknown", _REPEATED
     if judged.status[STRICT] == "unknown" and len(registers) == len(judged.keys):
-        verdict = in_real_time(judged.ops, first, judged.budget)
+        verdict = check_strict_serializable(judged.ops, first, judged.budget)
         if verdict.status != "unknown":
             del judged.notes[STRICT]
         if verdict.status == "valid":
@@ -303,7 +307,7 @@ def _read_one_way(
             judged.refute(STRICT, verdict.evidence)
 
 
-def _rank(judged: Judged) -> list[int]:
+def _rank(judged: IsolationChecker) -> list[int]:
     return [_RANKS[judged.status[level]] for level in LADDER]
 
 
@@ -318,13 +322,13 @@ def _text(key: Hashable) -> str | None:
 
 def _of_circle(ops: Sequence[Operation], circle: Sequence[Edge]) -> Evidence:
     turn = min(range(len(circle)), key=lambda i: (ops[circle[i][0]].invoke, circle[i][0]))
-    evidence = evidence_of(ops, [edge[0] for edge in circle], _problem(name_of(circle)))
-    evidence.anomaly, evidence.key = name_of(circle), None
+    evidence = evidence_of(ops, [edge[0] for edge in circle], _problem(classify_cycle(circle)))
+    evidence.anomaly, evidence.key = classify_cycle(circle), None
     evidence.circle = [Link(*edge) for edge in (*circle[turn:], *circle[:turn])]
     return evidence
 
 
-def _of_finding(ops: Sequence[Operation], finding: Finding) -> Evidence:
+def _of_finding(ops: Sequence[Operation], finding: NonCycleAnomaly) -> Evidence:
     some = finding.transactions[:2]
     evidence = evidence_of(ops, some[-1:], _problem(finding.name), some)
     if finding.name == "lost update":

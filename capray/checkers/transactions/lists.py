@@ -14,7 +14,7 @@ from itertools import groupby, pairwise
 from operator import itemgetter
 from typing import Any
 
-from capray.checkers.transactions.anomalies import NOBODY, RW, WR, WW, Facts, Run
+from capray.checkers.transactions.anomalies import NOBODY, RW, WR, WW, DependencyFacts, WriteChain
 from capray.checkers.transactions.micro_ops import APPEND, READ, BadStep, Use
 from capray.checkers.value_equality import canonical
 from capray.record.record import Operation
@@ -69,7 +69,7 @@ class ListKey:
     def _fits(self, read: list[Any]) -> bool:
         return self.order[: len(read)] == read
 
-    def tell(self, facts: Facts) -> None:
+    def tell(self, facts: DependencyFacts) -> None:
         elements = [canonical(element) for element in self.order]
         owners = [self.writers.get(element, NOBODY) for element in elements]
         self._doubt(self.teller, self.order, facts)
@@ -78,8 +78,8 @@ class ListKey:
         readers = self._link_reads(elements, owners, facts)
         seen = set(elements)
         unseen = [at for one, at in self.writers.items() if one not in seen and facts.happened[at]]
-        known = Run(NOBODY, owners[-1] if owners else NOBODY, readers)
-        facts.follow(self.key, known, [Run(at, at, ()) for at in dict.fromkeys(unseen)])
+        known = WriteChain(NOBODY, owners[-1] if owners else NOBODY, readers)
+        facts.follow(self.key, known, [WriteChain(at, at, ()) for at in dict.fromkeys(unseen)])
         changers = defaultdict(list)  # by what they had read
         for at, group in groupby(self.uses, itemgetter(0)):
             own = list(group)
@@ -91,7 +91,7 @@ class ListKey:
             if len(some) > 1:
                 facts.find("lost update", self.key, found, *some)
 
-    def _doubt(self, reader: int, read: Sequence[Any], facts: Facts) -> None:
+    def _doubt(self, reader: int, read: Sequence[Any], facts: DependencyFacts) -> None:
         """What a read has that no list may have."""
         seen: set[Hashable] = set()
         refused = NOBODY
@@ -112,7 +112,7 @@ class ListKey:
             seen.add(element)
 
     def _link_reads(
-        self, elements: Sequence[Hashable], owners: Sequence[int], facts: Facts
+        self, elements: Sequence[Hashable], owners: Sequence[int], facts: DependencyFacts
     ) -> list[int]:
         """Link each reader to who wrote the last that it saw, and the first that it did not.
         Returns those who saw all."""
@@ -140,7 +140,7 @@ class ListKey:
                 facts.link(at, owners[place], RW, key)
         return list(dict.fromkeys(whole))
 
-    def _within(self, own: Sequence[Use], facts: Facts) -> None:
+    def _within(self, own: Sequence[Use], facts: DependencyFacts) -> None:
         """Whether a transaction finds again what it has read and appended."""
         known: list[Any] | None = None
         appended: list[Any] = []  # since then

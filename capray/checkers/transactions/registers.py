@@ -15,7 +15,7 @@ from collections import defaultdict
 from collections.abc import Hashable, Iterator, Sequence
 from typing import Any
 
-from capray.checkers.transactions.anomalies import NOBODY, RW, WR, WW, Facts, Run
+from capray.checkers.transactions.anomalies import NOBODY, RW, WR, WW, DependencyFacts, WriteChain
 from capray.checkers.transactions.micro_ops import READ, Step, Use
 from capray.checkers.value_equality import canonical
 from capray.checkers.verdict import NEVER_US, end_of
@@ -24,7 +24,7 @@ from capray.record.record import Operation
 MOST_WRITERS = 64  # of one value, that are told apart
 
 
-def mark_of(step: Step) -> Hashable:
+def write_identity(step: Step) -> Hashable:
     """What tells one write of a key from the others: its value, with its version if it has one."""
     return canonical(step[2]) if len(step) == 3 else ("version", canonical(step[2:4]))
 
@@ -36,7 +36,7 @@ class Read:
     __slots__ = ("at", "mark", "value", "writer", "writers")
 
     def __init__(self, at: int, step: Step) -> None:
-        self.at, self.mark, self.value = at, mark_of(step), step[2]
+        self.at, self.mark, self.value = at, write_identity(step), step[2]
         self.writers: list[int] = [NOBODY] if len(step) > 3 and step[3] is None else []
         self.writer: int | None = None
 
@@ -60,7 +60,7 @@ class RegisterKey:
                 versions[canonical(step[3])] = at  # type: ignore[index]
             if len(step) > 4 and at not in self.last:
                 replaced[at] = canonical(step[4])
-            self.last[at] = mark_of(step)
+            self.last[at] = write_identity(step)
             self.written[self.last[at]].append(at)
         self.replaced = {at: versions[old] for at, old in replaced.items() if old in versions}
 
@@ -126,7 +126,7 @@ class RegisterKey:
         yield from ((read.at, read.writer) for read in self.reads if read.writer is not None)
         yield from self.replaced.items()
 
-    def tell(self, facts: Facts) -> None:
+    def tell(self, facts: DependencyFacts) -> None:
         for name, value, at in self.own:
             facts.find(name, self.key, value, at)
         readers = self._link_reads(facts)
@@ -138,12 +138,12 @@ class RegisterKey:
             last = first
             while last in after:
                 last = after.pop(last)[0]
-            runs.append(Run(first, last, readers.get(last, ())))
+            runs.append(WriteChain(first, last, readers.get(last, ())))
         # what follows a read is an order from snapshot isolation on, and no ww below it
         is_told = runs[0].last == NOBODY or bool(self.replaced)
         facts.follow(self.key, runs[0], runs[1:], is_told)
 
-    def _link_reads(self, facts: Facts) -> dict[int, list[int]]:
+    def _link_reads(self, facts: DependencyFacts) -> dict[int, list[int]]:
         """Link each reader to its writer. Returns the readers of each write."""
         key, readers = self.key, defaultdict(list)
         for read in self.reads:
@@ -163,7 +163,9 @@ class RegisterKey:
                 readers[writer].append(read.at)
         return readers
 
-    def _link_writes(self, readers: dict[int, list[int]], facts: Facts) -> dict[int, list[int]]:
+    def _link_writes(
+        self, readers: dict[int, list[int]], facts: DependencyFacts
+    ) -> dict[int, list[int]]:
         """Link the readers of each write to who replaced it. Returns those, of each write."""
         key, former = self.key, dict[int, int]()
         for writer, some in readers.items():

@@ -12,7 +12,7 @@ from typing import Any
 
 from msgspec.structs import replace
 
-from capray.checkers.linearizability.check import linearizable
+from capray.checkers.linearizability.check import check_linearizable
 from capray.checkers.linearizability.evidence import explain
 from capray.checkers.specs.base import ILLEGAL, Call, Model
 from capray.checkers.transactions.micro_ops import READ, by_key
@@ -21,7 +21,9 @@ from capray.checkers.verdict import Verdict
 from capray.record.record import Operation
 
 
-def in_real_time(ops: Sequence[Operation], first: Mapping[Hashable, Any], budget: int) -> Verdict:
+def check_strict_serializable(
+    ops: Sequence[Operation], first: Mapping[Hashable, Any], budget: int
+) -> Verdict:
     """`first`: what each register holds at first."""
     steps: list[list[tuple[bool, int, Hashable]]] = [[] for _ in ops]
     uses = by_key(ops)
@@ -33,7 +35,7 @@ def in_real_time(ops: Sequence[Operation], first: Mapping[Hashable, Any], budget
     ]
     start = tuple(map(canonical, first.values()))
     model = Model("transactions", ("txn",), start, _step, pure=_only_reads)
-    verdict = linearizable(whole, model, start, budget)
+    verdict = check_linearizable(whole, model, start, budget)
     if evidence := explain(whole, model, start, verdict):
         evidence.problem = "No order of the transactions in real time gives these answers"
     return verdict

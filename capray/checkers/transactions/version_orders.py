@@ -18,23 +18,23 @@ from heapq import heapify, heappop, heappush
 from itertools import pairwise
 from typing import NamedTuple
 
-from capray.checkers.transactions.anomalies import NOBODY, RW, WW, Edge, Run
-from capray.checkers.transactions.cycles import Graph
+from capray.checkers.transactions.anomalies import NOBODY, RW, WW, Edge, WriteChain
+from capray.checkers.transactions.cycles import DependencyGraph
 from capray.checkers.verdict import Status
 
 Guesses = frozenset[int]  # by their numbers, which rise
 _NONE: Guesses = frozenset()
 
 
-class Pair(NamedTuple):
+class WriteChainPair(NamedTuple):
     """One run of a key before another."""
 
     key: Hashable
-    earlier: Run
-    later: Run
+    earlier: WriteChain
+    later: WriteChain
 
-    def turned(self) -> Pair:
-        return Pair(self.key, self.later, self.earlier)
+    def turned(self) -> WriteChainPair:
+        return WriteChainPair(self.key, self.later, self.earlier)
 
     def edges(self) -> Iterator[Edge]:
         first = self.later.first
@@ -43,11 +43,13 @@ class Pair(NamedTuple):
         yield from ((at, first, RW, self.key) for at in self.earlier.readers if at != first)
 
 
-class Search:
+class VersionOrderSearch:
     """`place`: of each node in the order. `rests`: the links that were added, each with the guesses
     that it rests on. `steps`: how many nodes were looked at."""
 
-    def __init__(self, graph: Graph, runs: Mapping[Hashable, Sequence[Run]]) -> None:
+    def __init__(
+        self, graph: DependencyGraph, runs: Mapping[Hashable, Sequence[WriteChain]]
+    ) -> None:
         self.graph, self.runs, self.steps = graph, runs, 0
         self.after = graph.after
         self.before: list[list[int]] = [[] for _ in self.after]
@@ -57,7 +59,7 @@ class Search:
         self.place = self._by_time()
         self.rests: dict[tuple[int, int], tuple[Edge, Guesses]] = {}
         self.resting: dict[int, list[tuple[int, int]]] = defaultdict(list)  # on each guess
-        self.guesses: list[Pair] = []
+        self.guesses: list[WriteChainPair] = []
         self.last: list[Edge] = []  # of the pair that has a circle either way
 
     def _by_time(self) -> list[int]:
@@ -91,18 +93,20 @@ class Search:
         """After `invalid`: the links that no guess is behind, and those that close a circle."""
         return [edge for edge, rests in self.rests.values() if not rests] + self.last
 
-    def _neighbours(self) -> Iterator[Pair]:
+    def _neighbours(self) -> Iterator[WriteChainPair]:
         place, begin, commit = self.place, self.graph.begin, self.graph.width - 1
         for key, (known, *others) in self.runs.items():
             self.steps += len(others)
             others.sort(key=lambda run: place[begin[run.first] + commit])
-            yield from (Pair(key, one, other) for one, other in pairwise([known, *others]))
+            yield from (
+                WriteChainPair(key, one, other) for one, other in pairwise([known, *others])
+            )
 
-    def _is_kept(self, pair: Pair) -> bool:
+    def _is_kept(self, pair: WriteChainPair) -> bool:
         nodes = map(self.graph.nodes_of, pair.edges())
         return all(self.place[source] < self.place[target] for source, target in nodes)
 
-    def _settle(self, pair: Pair) -> bool:
+    def _settle(self, pair: WriteChainPair) -> bool:
         """Put one run before the other, whatever must be taken back for that; False where nothing
         helps."""
         against = self._obstacle(pair)
@@ -124,7 +128,7 @@ class Search:
         self._add(pair, rests)
         return True
 
-    def _obstacle(self, pair: Pair) -> Guesses | None:
+    def _obstacle(self, pair: WriteChainPair) -> Guesses | None:
         """The guesses on the circle that a pair would close; None where it closes none."""
         for source, target in map(self.graph.nodes_of, pair.edges()):
             came = self._reach(target, self.after, self.place[target], self.place[source])
@@ -147,7 +151,7 @@ class Search:
         self.steps += len(front)
         return came
 
-    def _add(self, pair: Pair, rests: Guesses) -> None:
+    def _add(self, pair: WriteChainPair, rests: Guesses) -> None:
         place = self.place
         for edge in pair.edges():
             link = source, target = self.graph.nodes_of(edge)

@@ -36,13 +36,15 @@ _MOST_ROUNDS = 10_000
 _CYCLIC_HB = "CyclicHB (what one process read cannot be put in one order)"
 
 
-def causal(ops: Sequence[Operation], initial: Any = None, consistency: str = "causal") -> Verdict:
+def check_causal(
+    ops: Sequence[Operation], initial: Any = None, consistency: str = "causal"
+) -> Verdict:
     """The verdict on one of CAUSAL; `unknown`, saying why, where values are not distinct or the
     history is too large for its clocks."""
-    return causal_all(ops, initial, (consistency,))[consistency]
+    return check_causal_levels(ops, initial, (consistency,))[consistency]
 
 
-def causal_all(
+def check_causal_levels(
     ops: Sequence[Operation], initial: Any = None, wanted: Sequence[str] = CAUSAL
 ) -> dict[str, Verdict]:
     """The verdicts on several of CAUSAL, the common part done once."""
@@ -149,10 +151,13 @@ def _memory(ops: Sequence[Operation], order: Precedence) -> Evidence | None:
     First for all processes at once: that relation holds each process's own, so where it is sound so
     are they."""
     reads = _reads_by_process(order)
-    if happened_before(ops, order, [e for own in reads.values() for e in own]) is None:
+    if (
+        find_happens_before_violation(ops, order, [e for own in reads.values() for e in own])
+        is None
+    ):
         return None
     for own in reads.values():
-        cycle = happened_before(ops, order, own)
+        cycle = find_happens_before_violation(ops, order, own)
         if cycle is not None:
             return cycle
     return None
@@ -166,7 +171,7 @@ def _reads_by_process(order: Precedence) -> dict[int, list[int]]:
     return reads
 
 
-def happened_before(
+def find_happens_before_violation(
     ops: Sequence[Operation], order: Precedence, reads: list[int]
 ) -> Evidence | None:
     """What breaks the closed `order` once each write before one of `reads` goes before the write it
@@ -189,10 +194,12 @@ def happened_before(
     raise MemoryError("happened-before did not settle")
 
 
-def pram(ops: Sequence[Operation], initial: Any = None, memory: Verdict | None = None) -> Verdict:
+def check_pram(
+    ops: Sequence[Operation], initial: Any = None, memory: Verdict | None = None
+) -> Verdict:
     """The verdict; `unknown` where values are not distinct. `memory`: the verdict on causal memory,
     where it is known already."""
-    memory = causal(ops, initial) if memory is None else memory
+    memory = check_causal(ops, initial) if memory is None else memory
     verdict = verdict_on(ops, "PRAM", "closure by process", status=memory.status)
     if memory.status != "invalid":
         verdict.note = "implied by causal memory" if memory.status == "valid" else memory.note
@@ -219,7 +226,7 @@ def _broken(ops: Sequence[Operation], order: Precedence) -> Evidence | None:
         evidence = (
             explain_cycle(ops, _CYCLIC_HB, [order.ops[e] for e in cycle])
             if cycle
-            else happened_before(ops, view, own)
+            else find_happens_before_violation(ops, view, own)
         )
         if evidence is not None:
             return evidence

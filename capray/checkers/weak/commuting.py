@@ -36,14 +36,14 @@ from collections.abc import Iterable, Mapping, Sequence
 
 from capray.checkers.linearizability.counters import (
     UNEXPLAINED,
-    doubted,
+    downgrade_unproven,
     is_update,
-    refuted,
-    searched,
+    refute_by_totals,
+    search_linearization,
 )
 from capray.checkers.verdict import Evidence, Verdict, end_of, verdict_on
-from capray.checkers.weak.set_reads import Judged, Story, members
-from capray.checkers.weak.sets import levels_of, linear, regular
+from capray.checkers.weak.set_reads import CommutingHistory, LevelResult, iter_set_bits
+from capray.checkers.weak.sets import check_regular, check_set_levels, check_set_linearizable
 from capray.record.record import Operation
 
 CAUSAL_LEVELS = ("causal", "causal-convergence", "causal-consistency")
@@ -52,71 +52,73 @@ MERGED_LEVELS = ("linearizable", "sequential", *CAUSAL_LEVELS, "PRAM", *SESSION_
 Seen = Mapping[int, Iterable[int]]  # position of an ok read -> positions of the updates that it saw
 
 
-def merged_levels(
+def check_commuting_levels(
     ops: Sequence[Operation], kind: str, witness: Seen | None = None, budget: int = 20_000
 ) -> dict[str, Verdict]:
     """The verdicts on MERGED_LEVELS of a history of sets (kind `set`) or counters (`counter`; see
     `witness` above). `budget`: configurations that the search for a linearization may look at,
     where what was seen does not decide."""
     if kind != "counter":
-        return _levels(Story(ops), budget)
+        return _levels(CommutingHistory(ops), budget)
     seen = _verified(ops, witness)
     if seen is None:
         unknown = {
-            name: _verdict(name, Judged("unknown", None, UNEXPLAINED), ops)
+            name: _verdict(name, LevelResult("unknown", None, UNEXPLAINED), ops)
             for name in MERGED_LEVELS
         }
-        return doubted(ops, unknown, budget)
-    return doubted(ops, _levels(Story(ops, seen), budget), budget)
+        return downgrade_unproven(ops, unknown, budget)
+    return downgrade_unproven(ops, _levels(CommutingHistory(ops, seen), budget), budget)
 
 
-def _levels(story: Story, budget: int) -> dict[str, Verdict]:
+def _levels(story: CommutingHistory, budget: int) -> dict[str, Verdict]:
     """The verdicts by what each read saw."""
-    judged = levels_of(story)
+    judged = check_set_levels(story)
     if isinstance(judged, Evidence):
-        judged = dict.fromkeys(MERGED_LEVELS, Judged("invalid", judged))
+        judged = dict.fromkeys(MERGED_LEVELS, LevelResult("invalid", judged))
     else:
         judged.update(dict.fromkeys(CAUSAL_LEVELS, judged["causal-consistency"]))
-        judged["linearizable"] = linear(story) if story.tells else _broken_below(judged)
+        judged["linearizable"] = (
+            check_set_linearizable(story) if story.tells else _broken_below(judged)
+        )
     verdicts = {name: _verdict(name, one, story.ops) for name, one in judged.items()}
     if verdicts["linearizable"].status == "unknown":
-        verdicts["linearizable"] = searched(story.ops, "set", budget)
+        verdicts["linearizable"] = search_linearization(story.ops, "set", budget)
     for stronger, weaker in (
         ("linearizable", MERGED_LEVELS),
         ("sequential", (*CAUSAL_LEVELS, "PRAM")),
     ):
         if verdicts[stronger].status == "valid":
-            implied = Judged("valid", None, f"implied by {stronger}")
+            implied = LevelResult("valid", None, f"implied by {stronger}")
             for name in weaker:
                 if verdicts[name].status != "valid":
                     verdicts[name] = _verdict(name, implied, story.ops)
     return {name: verdicts[name] for name in MERGED_LEVELS}
 
 
-def _broken_below(judged: dict[str, Judged]) -> Judged:
+def _broken_below(judged: dict[str, LevelResult]) -> LevelResult:
     """What breaks `regular` or `sequential` breaks linearizability, too; else it takes a search."""
     for name in ("regular", "sequential"):
         if judged[name].status == "invalid":
             return judged[name]
-    return Judged("unknown")
+    return LevelResult("unknown")
 
 
-def merged_linearizable(
+def check_commuting_linearizable(
     ops: Sequence[Operation], kind: str, witness: Seen | None = None, budget: int = 20_000
 ) -> Verdict:
-    """The first of merged_levels alone, which costs less."""
+    """The first of check_commuting_levels alone, which costs less."""
     if kind == "counter":
         return _linear_counter(ops, _verified(ops, witness), budget)
-    story = Story(ops)
+    story = CommutingHistory(ops)
     if story.tells and story.thin is None:
-        return _verdict("linearizable", linear(story), ops)
-    judged = regular(story)
+        return _verdict("linearizable", check_set_linearizable(story), ops)
+    judged = check_regular(story)
     if judged.status == "invalid":
         return _verdict("linearizable", judged, ops)
-    verdict = searched(ops, kind, budget)
+    verdict = search_linearization(ops, kind, budget)
     if verdict.status != "unknown":
         return verdict
-    return merged_levels(ops, kind, witness, budget)["linearizable"]
+    return check_commuting_levels(ops, kind, witness, budget)["linearizable"]
 
 
 def _linear_counter(
@@ -125,12 +127,16 @@ def _linear_counter(
     """By what was seen, else by the totals; a read that lacks what was acknowledged says at once
     that what was seen shows no linearization."""
     told = seen is not None and _all_acknowledged(ops, seen)
-    if seen is not None and told and (judged := linear(Story(ops, seen))).status == "valid":
+    if (
+        seen is not None
+        and told
+        and (judged := check_set_linearizable(CommutingHistory(ops, seen))).status == "valid"
+    ):
         return _verdict("linearizable", judged, ops)
-    proof = refuted(ops, ("regular",) if told else ())
+    proof = refute_by_totals(ops, ("regular",) if told else ())
     if proof is None:
-        return searched(ops, "counter", budget)
-    return _verdict("linearizable", Judged("invalid", proof), ops, "totals")
+        return search_linearization(ops, "counter", budget)
+    return _verdict("linearizable", LevelResult("invalid", proof), ops, "totals")
 
 
 def _all_acknowledged(ops: Sequence[Operation], seen: Mapping[int, Sequence[int]]) -> bool:
@@ -148,21 +154,24 @@ def _all_acknowledged(ops: Sequence[Operation], seen: Mapping[int, Sequence[int]
     )
 
 
-def what_was_seen(
+def visible_updates_by_read(
     ops: Sequence[Operation], kind: str, witness: Seen | None = None
 ) -> dict[int, list[int]] | None:
     """For each ok read the positions of the updates that it saw; None where answers and witness do
     not tell."""
     if kind == "counter":
         return _verified(ops, witness)
-    story = Story(ops)
+    story = CommutingHistory(ops)
     if not story.tells or story.thin is not None:
         return None
-    return {read: [story.updates[n] for n in members(bits)] for read, bits in story.present.items()}
+    return {
+        read: [story.updates[n] for n in iter_set_bits(bits)]
+        for read, bits in story.present.items()
+    }
 
 
 def _verdict(
-    name: str, judged: Judged, ops: Sequence[Operation], algorithm: str = "what was seen"
+    name: str, judged: LevelResult, ops: Sequence[Operation], algorithm: str = "what was seen"
 ) -> Verdict:
     return verdict_on(ops, name, algorithm, judged.evidence, judged.status, judged.note)
 

@@ -21,7 +21,7 @@ from capray.record.record import Operation
 Ops = Sequence[Operation]
 
 
-def asked_elsewhere(ops: Ops, model: str) -> str:
+def weaker_guarantee_met(ops: Ops, model: str) -> str:
     """What Jepsen or Maelstrom asks of such a history, if it holds; "" where it does not, or where
     they ask nothing else."""
     return WEAKER[model](ops) if model in WEAKER else ""

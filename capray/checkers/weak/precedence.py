@@ -38,14 +38,14 @@ class NotDistinct(ValueError):
     why."""
 
 
-def in_time(ops: Sequence[Operation]) -> list[int]:
+def positions_by_invocation(ops: Sequence[Operation]) -> list[int]:
     """The positions of operations by their beginning, those that begin at once by their end: so
     each process's own are in its order."""
     times = [(op.invoke, end_of(op)) for op in ops]
     return sorted(range(len(ops)), key=times.__getitem__)
 
 
-def pairs_in_time(ops: Sequence[Operation], some: Sequence[int]) -> list[tuple[int, int]]:
+def real_time_edges(ops: Sequence[Operation], some: Sequence[int]) -> list[tuple[int, int]]:
     """Pairs of these positions of which the first had ended when the second began; those that
     follow from others are left out."""
     pairs: list[tuple[int, int]] = []
@@ -127,7 +127,7 @@ class Precedence:
         last: dict[int, int] = {}
         chains: dict[int, int] = {}
         event: dict[int, int] = {}
-        for i in in_time(history):
+        for i in positions_by_invocation(history):
             op = history[i]
             if op.type == "fail" or (op.type == "info" and i not in seen):
                 continue

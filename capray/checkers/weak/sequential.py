@@ -21,12 +21,16 @@ from collections.abc import Mapping, Sequence
 from itertools import pairwise
 from typing import Any
 
-from capray.checkers.linearizability.check import DEFAULT_BUDGET, MEMORY_BYTES, linearizable
+from capray.checkers.linearizability.check import DEFAULT_BUDGET, MEMORY_BYTES, check_linearizable
 from capray.checkers.specs.base import ILLEGAL, REGISTERS, Call, Model
 from capray.checkers.value_equality import canonical
 from capray.checkers.verdict import Evidence, Verdict, evidence_of, verdict_on
-from capray.checkers.weak.precedence import NotDistinct, Precedence, in_time
-from capray.checkers.weak.write_order import refutation, show_op, write_order
+from capray.checkers.weak.precedence import NotDistinct, Precedence, positions_by_invocation
+from capray.checkers.weak.write_order import (
+    can_complete_write_order,
+    refute_by_write_order,
+    show_op,
+)
 from capray.record.record import Operation
 
 # of the budget: what a guess at the order of the writes counts for (both take some 50 ms on a
@@ -34,7 +38,7 @@ from capray.record.record import Operation
 _STATES_A_GUESS = 1_000
 
 
-def sequential(
+def check_sequential(
     ops: Sequence[Operation],
     model: Model,
     initial: Any = None,
@@ -58,7 +62,7 @@ def sequential(
             return verdict
         verdict.note = f"the given order is no witness: {refuted.problem}"
     if not ties_in_a_process(ops):
-        plain = linearizable(ops, model, initial, budget // 4)
+        plain = check_linearizable(ops, model, initial, budget // 4)
         verdict.states = plain.states
         if plain.status == "valid":
             verdict.status, verdict.algorithm = "valid", "linearizable"
@@ -67,8 +71,8 @@ def sequential(
     if model.name in REGISTERS:
         try:
             saturated = Precedence(ops, initial)
-            verdict.evidence = refutation(ops, saturated)
-            if verdict.evidence is not None or write_order(
+            verdict.evidence = refute_by_write_order(ops, saturated)
+            if verdict.evidence is not None or can_complete_write_order(
                 ops, saturated, budget // _STATES_A_GUESS
             ):
                 verdict.status, verdict.algorithm = (
@@ -108,7 +112,7 @@ def ties_in_a_process(ops: Sequence[Operation]) -> bool:
 def version_order(
     ops: Sequence[Operation], orders: Mapping[tuple[str | None, Any], Any]
 ) -> list[Any]:
-    """For `sequential`'s `order`: what each write's (key, value) was ordered by, from a table such
+    """For `check_sequential`'s `order`: what each write's (key, value) was ordered by, from a table such
     as a record's versions give."""
     return [orders.get((op.key, op.value)) if op.f == "write" else None for op in ops]
 
@@ -162,7 +166,7 @@ def _place_reads(
 ) -> Evidence | None:
     at: dict[int, int] = {}
     cursor: dict[tuple[int, str | None], int] = {}
-    for i in in_time(ops):
+    for i in positions_by_invocation(ops):
         op = ops[i]
         now = at.get(op.process, 0)
         if i in rank:
@@ -223,7 +227,7 @@ class _Search:
 
     def _lay_out(self) -> None:
         chain_of: dict[int, int] = {}
-        for i in in_time(self.ops):
+        for i in positions_by_invocation(self.ops):
             op = self.ops[i]
             if op.type == "fail":
                 continue

@@ -32,7 +32,7 @@ from typing import Any
 
 from capray.checkers.value_equality import canonical
 from capray.checkers.verdict import LONG_AGO_US, NEVER_US, Evidence, Verdict, verdict_on
-from capray.checkers.weak.precedence import NotDistinct, in_time, writers
+from capray.checkers.weak.precedence import NotDistinct, positions_by_invocation, writers
 from capray.record.record import Operation
 
 GUARANTEES = ("read_your_writes", "monotonic_reads", "monotonic_writes", "writes_follow_reads")
@@ -138,7 +138,7 @@ class _Sessions:
         # of each read the position of the write that it returned; -1 for the initial value; None if
         # nothing wrote it
         self.source: dict[int, int | None] = {}
-        for i in in_time(ops):
+        for i in positions_by_invocation(ops):
             op = ops[i]
             if op.type != "fail" and (op.type == "ok" or op.f == "write"):
                 self._add(i, op)

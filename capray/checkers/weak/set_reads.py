@@ -12,10 +12,10 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence
 from typing import NamedTuple
 
-from capray.checkers.linearizability.counters import is_update, show
+from capray.checkers.linearizability.counters import describe_commuting_op, is_update
 from capray.checkers.value_equality import canonical
 from capray.checkers.verdict import Evidence, Status, end_of, evidence_of
-from capray.checkers.weak.precedence import in_time
+from capray.checkers.weak.precedence import positions_by_invocation
 from capray.record.record import Operation
 
 State = tuple[dict[int, int], dict[int, int], int]
@@ -26,7 +26,7 @@ GUESSED = (
 )
 
 
-class Judged(NamedTuple):
+class LevelResult(NamedTuple):
     """A level's status, and what proves it broken or why it is open."""
 
     status: Status
@@ -34,7 +34,7 @@ class Judged(NamedTuple):
     note: str = ""
 
 
-class Broken(Exception):
+class Contradiction(Exception):
     """No reading of the answers is possible under what was assumed."""
 
     def __init__(self, evidence: Evidence) -> None:
@@ -43,7 +43,7 @@ class Broken(Exception):
 
 
 # ---- what the history has ------------------------------------------------------------------------
-class Story:
+class CommutingHistory:
     """The events by invocation: ok reads, and updates that happened or may have, numbered (sets of
     updates are bits). `seen`: for each read the positions of the updates that it saw, where its
     answer does not tell them: a counter's is a total."""
@@ -54,7 +54,7 @@ class Story:
         self.ops = ops
         self.seen = seen
         elements = self._elements_read()
-        self.events = [i for i in in_time(ops) if self._counts(i, elements)]
+        self.events = [i for i in positions_by_invocation(ops) if self._counts(i, elements)]
         self.updates = [i for i in self.events if ops[i].f != "read"]
         self.number = {i: n for n, i in enumerate(self.updates)}
         self.reads = [i for i in self.events if ops[i].f == "read"]
@@ -77,7 +77,7 @@ class Story:
         self.against = {
             r: sum(
                 1 << m
-                for add in members(bits if self.removes else 0)
+                for add in iter_set_bits(bits if self.removes else 0)
                 for m in self.removes.get(add, ())
             )
             for r, bits in self.present.items()
@@ -220,7 +220,7 @@ class Story:
         return edges
 
 
-def members(bits: int) -> Iterator[int]:
+def iter_set_bits(bits: int) -> Iterator[int]:
     while bits:
         low = bits & -bits
         yield low.bit_length() - 1
@@ -228,13 +228,13 @@ def members(bits: int) -> Iterator[int]:
 
 
 # ---- a level as what must be visible -------------------------------------------------------------
-class Rule:
+class VisibilityRule:
     """`seen`: for each read the updates of its key that were visible to it, by what is assumed so
     far; it only grows."""
 
     why = ""
 
-    def __init__(self, story: Story) -> None:
+    def __init__(self, story: CommutingHistory) -> None:
         self.story = story
         self.seen = dict(story.present)
         self.unseen = dict.fromkeys(story.reads, 0)  # what a read cannot have seen
@@ -270,22 +270,22 @@ class Rule:
         self.chosen |= 1 << remove
 
 
-def settled(rule: Rule) -> Judged:
+def is_satisfiable(rule: VisibilityRule) -> LevelResult:
     """Whether there is a way to have seen what each read answered. A guess that leads to a
     contradiction is taken back and excluded, the last one first."""
     guesses, taken_back = list[tuple[State, list[tuple[int, int]]]](), 0
     while True:
         try:
-            open_ = propagated(rule)
+            open_ = propagate_constraints(rule)
             if not open_:
-                return Judged("valid")
+                return LevelResult("valid")
             guesses.append((rule.state(), _guess(rule, open_)))
-        except Broken as broken:
+        except Contradiction as broken:
             if not guesses:
-                return Judged("invalid", broken.evidence)
+                return LevelResult("invalid", broken.evidence)
             taken_back += 1
             if taken_back > TAKEN_BACK:
-                return Judged("unknown", None, GUESSED)
+                return LevelResult("unknown", None, GUESSED)
             before, made = guesses.pop()
             rule.restore(before)
             read, remove = made[0]
@@ -297,9 +297,9 @@ def settled(rule: Rule) -> Judged:
                 rule.unseen[read] |= 1 << remove
 
 
-def propagated(rule: Rule) -> list[tuple[int, list[int]]]:
+def propagate_constraints(rule: VisibilityRule) -> list[tuple[int, list[int]]]:
     """What follows without a guess. Returns the reads that several removes may explain, and which.
-    Raises Broken."""
+    Raises Contradiction."""
     done = dict[int, tuple[int, int]]()
     while True:
         rule.close()
@@ -319,11 +319,11 @@ def propagated(rule: Rule) -> list[tuple[int, list[int]]]:
             return open_
 
 
-def _exclude(rule: Rule) -> bool:
+def _exclude(rule: VisibilityRule) -> bool:
     """What reads cannot have seen, by what is known.  Returns whether that is more than before."""
     story, effective, more = rule.story, rule.effective(), False
     for read, seen in rule.seen.items():
-        for add in members(story.unanswered(read) & ~(seen | rule.unseen[read])):
+        for add in iter_set_bits(story.unanswered(read) & ~(seen | rule.unseen[read])):
             if not any(
                 rule.could(m, read) and not _spoils(rule, read, m, effective)
                 for m in story.removes.get(add, ())
@@ -333,7 +333,7 @@ def _exclude(rule: Rule) -> bool:
     return more
 
 
-def _guess(rule: Rule, open_: Sequence[tuple[int, list[int]]]) -> list[tuple[int, int]]:
+def _guess(rule: VisibilityRule, open_: Sequence[tuple[int, list[int]]]) -> list[tuple[int, int]]:
     """At the first read of each process whose answer is open: the remove that brings least with it.
     Returns what was guessed."""
     made: dict[int, tuple[int, int]] = {}
@@ -349,60 +349,60 @@ def _guess(rule: Rule, open_: Sequence[tuple[int, list[int]]]) -> list[tuple[int
     return list(made.values())
 
 
-def _forced(rule: Rule, read: int, effective: int) -> list[list[int]]:
+def _forced(rule: VisibilityRule, read: int, effective: int) -> list[list[int]]:
     """See what can be explained by one remove only.  Returns the options where there are
     several."""
-    wanted = wants(rule, read, effective)
+    wanted = candidate_removes(rule, read, effective)
     for options in wanted:
         if len(options) == 1:
             rule.see(options[0], read)
     return [options for options in wanted if len(options) > 1]
 
 
-def wants(rule: Rule, read: int, effective: int) -> list[list[int]]:
+def candidate_removes(rule: VisibilityRule, read: int, effective: int) -> list[list[int]]:
     """For each element that the read had an add of and does not answer, and no remove that was seen
-    explains it: the removes that may. Raises Broken where there is none, or one was seen of what it
+    explains it: the removes that may. Raises Contradiction where there is none, or one was seen of what it
     answers."""
     story, seen, gone = rule.story, rule.seen[read], 0
     adds, present = story.adds.get(story.ops[read].key, 0), story.present[read]
-    for remove in members(seen & ~adds & effective):
+    for remove in iter_set_bits(seen & ~adds & effective):
         gone |= 1 << story.target[remove]
         if present >> story.target[remove] & 1:
-            raise Broken(_still(rule, read, remove))
+            raise Contradiction(_still(rule, read, remove))
     wanted = []
-    for add in members(seen & adds & ~present & ~gone):
+    for add in iter_set_bits(seen & adds & ~present & ~gone):
         options = [
             m
             for m in story.removes.get(add, ())
             if rule.could(m, read) and not _spoils(rule, read, m, effective)
         ]
         if not options:
-            raise Broken(_missing(rule, read, add))
+            raise Contradiction(_missing(rule, read, add))
         wanted.append(options)
     return wanted
 
 
-def _spoils(rule: Rule, read: int, remove: int, effective: int) -> bool:
+def _spoils(rule: VisibilityRule, read: int, remove: int, effective: int) -> bool:
     """Would seeing this remove bring one of an element that the read answers, or an add that it
     cannot have seen?"""
     return bool(rule.brings(remove) & (effective & rule.story.against[read] | rule.unseen[read]))
 
 
-def _missing(rule: Rule, read: int, add: int) -> Evidence:
+def _missing(rule: VisibilityRule, read: int, add: int) -> Evidence:
     story, one = rule.story, rule.story.updates[add]
     why = ", and no remove that it can have seen explains that" if story.removes.get(add) else ""
     told = (
-        f"{show(story.ops[read])}, without what it must have seen{why}: "
-        f"{show(story.ops[one])}; {rule.why}"
+        f"{describe_commuting_op(story.ops[read])}, without what it must have seen{why}: "
+        f"{describe_commuting_op(story.ops[one])}; {rule.why}"
     )
     return evidence_of(story.ops, [read, one], told)
 
 
-def _still(rule: Rule, read: int, remove: int) -> Evidence:
+def _still(rule: VisibilityRule, read: int, remove: int) -> Evidence:
     story, one = rule.story, rule.story.updates[remove]
     op = story.ops[one]
     told = (
-        f"{show(story.ops[read])}, {op.value!r} among them, whose remove by process "
+        f"{describe_commuting_op(story.ops[read])}, {op.value!r} among them, whose remove by process "
         f"{op.process} it must have seen; {rule.why}"
     )
     return evidence_of(story.ops, [read, one], told)

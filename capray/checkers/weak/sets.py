@@ -30,10 +30,18 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 
-from capray.checkers.linearizability.counters import show
+from capray.checkers.linearizability.counters import describe_commuting_op
 from capray.checkers.verdict import Evidence, end_of, evidence_of
-from capray.checkers.weak.precedence import pairs_in_time
-from capray.checkers.weak.set_reads import Broken, Judged, Rule, Story, members, propagated, settled
+from capray.checkers.weak.precedence import real_time_edges
+from capray.checkers.weak.set_reads import (
+    CommutingHistory,
+    Contradiction,
+    LevelResult,
+    VisibilityRule,
+    is_satisfiable,
+    iter_set_bits,
+    propagate_constraints,
+)
 from capray.record.record import Operation
 
 TWICE = "an element is added twice: answers do not tell which add they saw"
@@ -41,35 +49,39 @@ TWICE = "an element is added twice: answers do not tell which add they saw"
 NO_ORDER = "nothing refutes one order of all, and none was found"
 
 
-def levels_of(story: Story) -> dict[str, Judged] | Evidence:
+def check_set_levels(story: CommutingHistory) -> dict[str, LevelResult] | Evidence:
     """Every level but linearizable; evidence alone where an answer has what nobody added."""
     if story.twice:
-        return dict.fromkeys((*VISIBLE_LEVELS, "sequential"), Judged("unknown", None, TWICE))
+        return dict.fromkeys((*VISIBLE_LEVELS, "sequential"), LevelResult("unknown", None, TWICE))
     if story.thin is not None:
         return story.thin
-    causal = Causal(story)
-    by_causes = settled(causal)
+    causal = CausalRule(story)
+    by_causes = is_satisfiable(causal)
     levels = {"causal-consistency": by_causes}
     for name, rule in _KEPT_BY_CAUSES.items():
-        levels[name] = by_causes if by_causes.status == "valid" else settled(rule(story))
-    levels["regular"] = settled(Regular(story))
+        levels[name] = by_causes if by_causes.status == "valid" else is_satisfiable(rule(story))
+    levels["regular"] = is_satisfiable(RegularRule(story))
     if by_causes.status == "invalid":
         levels["sequential"] = by_causes
     else:
-        levels["sequential"] = _told_order(story) if story.tells else one_order(causal)
+        levels["sequential"] = _told_order(story) if story.tells else check_set_sequential(causal)
     return levels
 
 
-def regular(story: Story) -> Judged:
+def check_regular(story: CommutingHistory) -> LevelResult:
     """The one level that takes no other: is what was acknowledged before a read began visible to
     it?"""
     if story.twice or story.thin is not None:
-        return Judged("unknown", None, TWICE) if story.twice else Judged("invalid", story.thin)
-    return settled(Regular(story))
+        return (
+            LevelResult("unknown", None, TWICE)
+            if story.twice
+            else LevelResult("invalid", story.thin)
+        )
+    return is_satisfiable(RegularRule(story))
 
 
 # ---- the session guarantees, PRAM, regular -------------------------------------------------------
-class Own(Rule):
+class ReadYourWritesRule(VisibilityRule):
     why = "read your writes: its own updates"
 
     def close(self) -> None:
@@ -77,7 +89,7 @@ class Own(Rule):
             self.seen[read] |= self.before[read] & self.story.keys.get(self.story.ops[read].key, 0)
 
 
-class Monotonic(Rule):
+class MonotonicReadsRule(VisibilityRule):
     why = "monotonic reads: what it had seen before"
 
     def close(self) -> None:
@@ -89,7 +101,7 @@ class Monotonic(Rule):
                     shown |= self.seen[i]
 
 
-class Followed(Rule):
+class WritesFollowReadsRule(VisibilityRule):
     why = (
         "writes follow reads: what a process had read before it asked for something that "
         "this one has seen"
@@ -113,13 +125,13 @@ class Followed(Rule):
             must = shown = 0
             for i in line:
                 if i in self.seen:
-                    for n in members(self.seen[i] & ~shown):
+                    for n in iter_set_bits(self.seen[i] & ~shown):
                         must |= brought[n]
                     shown |= self.seen[i]
                     self.seen[i] |= must & self.story.keys.get(self.story.ops[i].key, 0)
 
 
-class Written(Followed):
+class MonotonicWritesRule(WritesFollowReadsRule):
     why = "monotonic writes: what its process had asked before something that this one has seen"
 
     def brought(self) -> dict[int, int]:
@@ -129,7 +141,7 @@ class Written(Followed):
         return 1 << remove | self.before[self.story.updates[remove]]
 
 
-class Pram(Written):
+class PramRule(MonotonicWritesRule):
     """The first three together, and nothing of a process's own before it asks it (Brzezinski et al.
     2003)."""
 
@@ -142,16 +154,16 @@ class Pram(Written):
                 if i not in self.seen:
                     past |= 1 << self.story.number[i] if self.story.ops[i].type == "ok" else 0
                     continue
-                for n in members(self.seen[i] & ~past):
+                for n in iter_set_bits(self.seen[i] & ~past):
                     past |= self.before[self.story.updates[n]] | 1 << n
                 self.seen[i] |= past & self.story.keys.get(self.story.ops[i].key, 0)
                 if own := self.seen[i] & self.story.later[i]:
-                    one = self.story.updates[next(members(own))]
-                    raise Broken(
+                    one = self.story.updates[next(iter_set_bits(own))]
+                    raise Contradiction(
                         evidence_of(
                             self.story.ops,
                             [i, one],
-                            f"{show(self.story.ops[i])}, with what it added only later",
+                            f"{describe_commuting_op(self.story.ops[i])}, with what it added only later",
                         )
                     )
 
@@ -160,20 +172,20 @@ class Pram(Written):
 
 
 # what was seen by causal order keeps all of these
-_KEPT_BY_CAUSES: dict[str, type[Rule]] = {
-    "PRAM": Pram,
-    "read-your-writes": Own,
-    "monotonic-reads": Monotonic,
-    "monotonic-writes": Written,
-    "writes-follow-reads": Followed,
+_KEPT_BY_CAUSES: dict[str, type[VisibilityRule]] = {
+    "PRAM": PramRule,
+    "read-your-writes": ReadYourWritesRule,
+    "monotonic-reads": MonotonicReadsRule,
+    "monotonic-writes": MonotonicWritesRule,
+    "writes-follow-reads": WritesFollowReadsRule,
 }
 VISIBLE_LEVELS = ("causal-consistency", *_KEPT_BY_CAUSES, "regular")
 
 
-class Regular(Rule):
+class RegularRule(VisibilityRule):
     why = "acknowledged before it asked"
 
-    def __init__(self, story: Story) -> None:
+    def __init__(self, story: CommutingHistory) -> None:
         super().__init__(story)
         ended = sorted((end_of(story.ops[i]), n) for n, i in enumerate(story.updates))
         self.done, done, at = {}, 0, 0
@@ -197,12 +209,12 @@ class Regular(Rule):
 
 
 # ---- causal order, and one order of all ----------------------------------------------------------
-class Causal(Rule):
+class CausalRule(VisibilityRule):
     """Program order and what was seen, closed; `past` has each event's updates before it."""
 
     why = "it is in its causal past"
 
-    def __init__(self, story: Story) -> None:
+    def __init__(self, story: CommutingHistory) -> None:
         super().__init__(story)
         self.past: dict[int, int] = {}
 
@@ -211,11 +223,11 @@ class Causal(Rule):
         edges_of = story.program()
         edges_of += [(i, read) for read, seen in self.seen.items() for i in story.lasts(seen)]
         return edges_of + [
-            (story.updates[story.target[m]], story.updates[m]) for m in members(self.chosen)
+            (story.updates[story.target[m]], story.updates[m]) for m in iter_set_bits(self.chosen)
         ]
 
     def close(self) -> None:
-        self.past = pasts(self.story, self.edges())
+        self.past = compute_predecessors(self.story, self.edges())
         for read in self.seen:
             self.seen[read] |= self.past[read] & self.story.keys.get(self.story.ops[read].key, 0)
 
@@ -235,9 +247,11 @@ class Causal(Rule):
         return self.past[self.story.updates[remove]] | 1 << remove
 
 
-def pasts(story: Story, edges: Iterable[tuple[int, int]], every: bool = False) -> dict[int, int]:
+def compute_predecessors(
+    story: CommutingHistory, edges: Iterable[tuple[int, int]], every: bool = False
+) -> dict[int, int]:
     """Each event's updates (with `every`: events, by their position) before it, in the order that
-    the edges make. Raises Broken where they make a cycle."""
+    the edges make. Raises Contradiction where they make a cycle."""
     into: dict[int, set[int]] = {i: set() for i in story.events}
     out: dict[int, list[int]] = {i: [] for i in story.events}
     for a, b in edges:
@@ -256,35 +270,35 @@ def pasts(story: Story, edges: Iterable[tuple[int, int]], every: bool = False) -
             if not waits[follower]:
                 ready.append(follower)
     if len(ready) < len(story.events):
-        raise Broken(_cycle(story, into, waits))
+        raise Contradiction(_cycle(story, into, waits))
     return past
 
 
-def _cycle(story: Story, into: dict[int, set[int]], waits: dict[int, int]) -> Evidence:
+def _cycle(story: CommutingHistory, into: dict[int, set[int]], waits: dict[int, int]) -> Evidence:
     walked: dict[int, int] = {}
     i = next(i for i in story.events if waits[i])
     while i not in walked:
         walked[i] = len(walked)
         i = next(a for a in into[i] if waits[a])
     ring = [event for event, place in walked.items() if place >= walked[i]][::-1]
-    told = " -> ".join(show(story.ops[event]) for event in ring[:8])
+    told = " -> ".join(describe_commuting_op(story.ops[event]) for event in ring[:8])
     return evidence_of(
         story.ops, ring, "each must come before the next, and the last before the first: " + told
     )
 
 
-def one_order(causal: Causal) -> Judged:
+def check_set_sequential(causal: CausalRule) -> LevelResult:
     """Sequential consistency, of a history that may be causally consistent. What causal order
     forces is taken from a run without guesses."""
-    story, forced = causal.story, Causal(causal.story)
+    story, forced = causal.story, CausalRule(causal.story)
     try:
-        propagated(forced)
+        propagate_constraints(forced)
         order = _ordered(forced)
-    except Broken as broken:
-        return Judged("invalid", broken.evidence)
-    latest = Regular(story)
+    except Contradiction as broken:
+        return LevelResult("invalid", broken.evidence)
+    latest = RegularRule(story)
     # what was seen: as little as may be, as much as may be
-    for rule in [causal, *([latest] if settled(latest).status == "valid" else [])]:
+    for rule in [causal, *([latest] if is_satisfiable(latest).status == "valid" else [])]:
         seen = [(i, read) for read in story.reads for i in story.lasts(rule.seen[read])]
         unseen = [
             (read, i)
@@ -292,20 +306,20 @@ def one_order(causal: Causal) -> Judged:
             for i in story.firsts(story.unanswered(read) & ~rule.seen[read])
         ]
         try:
-            past = pasts(story, [*order, *seen, *unseen, *_kept(causal)], every=True)
-        except Broken:
+            past = compute_predecessors(story, [*order, *seen, *unseen, *_kept(causal)], every=True)
+        except Contradiction:
             continue
         if _explains(story, sorted(story.events, key=lambda i: past[i].bit_count())):
-            return Judged("valid")
-    return Judged("unknown", None, NO_ORDER)
+            return LevelResult("valid")
+    return LevelResult("unknown", None, NO_ORDER)
 
 
-def linear(story: Story) -> Judged:
+def check_set_linearizable(story: CommutingHistory) -> LevelResult:
     """Linearizability, where the answers tell all that was seen."""
-    return _told_order(story, pairs_in_time(story.ops, story.events))
+    return _told_order(story, real_time_edges(story.ops, story.events))
 
 
-def _told_order(story: Story, more: Sequence[tuple[int, int]] = ()) -> Judged:
+def _told_order(story: CommutingHistory, more: Sequence[tuple[int, int]] = ()) -> LevelResult:
     """One order of all, where the answers tell what was seen: what was goes before the read, and
     what was not, after it."""
     edges = [*story.program(), *more]
@@ -313,13 +327,13 @@ def _told_order(story: Story, more: Sequence[tuple[int, int]] = ()) -> Judged:
         edges += [(i, read) for i in story.lasts(story.present[read])]
         edges += [(read, i) for i in story.firsts(story.unanswered(read))]
     try:
-        pasts(story, edges)
-    except Broken as broken:
-        return Judged("invalid", broken.evidence)
-    return Judged("valid")
+        compute_predecessors(story, edges)
+    except Contradiction as broken:
+        return LevelResult("invalid", broken.evidence)
+    return LevelResult("valid")
 
 
-def _kept(rule: Rule) -> list[tuple[int, int]]:
+def _kept(rule: VisibilityRule) -> list[tuple[int, int]]:
     """A read comes before the removes of what it answers that observed it."""
     story, effective = rule.story, rule.effective()
     return [
@@ -327,15 +341,15 @@ def _kept(rule: Rule) -> list[tuple[int, int]]:
     ]
 
 
-def _ordered(rule: Causal) -> list[tuple[int, int]]:
+def _ordered(rule: CausalRule) -> list[tuple[int, int]]:
     """The edges that every one order has."""
     story = rule.story
     edges = {*rule.edges(), *_kept(rule)}
     while True:
-        past, more = pasts(story, edges, every=True), set()
+        past, more = compute_predecessors(story, edges, every=True), set()
         for read in story.reads:
             after = 0
-            for add in members(story.unanswered(read)):
+            for add in iter_set_bits(story.unanswered(read)):
                 i, options = story.updates[add], story.removes.get(add, ())
                 left = [
                     story.updates[m]
@@ -352,7 +366,7 @@ def _ordered(rule: Causal) -> list[tuple[int, int]]:
         edges |= more
 
 
-def _explains(story: Story, order: Sequence[int]) -> bool:
+def _explains(story: CommutingHistory, order: Sequence[int]) -> bool:
     """Whether a set that takes the operations in this order gives every answer."""
     held: dict[str | None, int] = {}
     for i in order:
@@ -367,6 +381,6 @@ def _explains(story: Story, order: Sequence[int]) -> bool:
     return True
 
 
-def removed_levels(ops: Sequence[Operation]) -> dict[str, Judged] | Evidence:
-    """`levels_of`, for programs written for earlier versions."""
-    return levels_of(Story(ops))
+def removed_levels(ops: Sequence[Operation]) -> dict[str, LevelResult] | Evidence:
+    """`check_set_levels`, for programs written for earlier versions."""
+    return check_set_levels(CommutingHistory(ops))

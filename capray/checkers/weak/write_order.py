@@ -17,14 +17,14 @@ from collections.abc import Sequence
 from itertools import pairwise
 
 from capray.checkers.verdict import Evidence, evidence_of
-from capray.checkers.weak.precedence import INITIAL, Precedence, pairs_in_time
+from capray.checkers.weak.precedence import INITIAL, Precedence, real_time_edges
 from capray.record.record import Operation
 
 _MOST_ROUNDS = 1_000
 _MOST_GUESSES = 200
 
 
-def refutation(ops: Sequence[Operation], order: Precedence) -> Evidence | None:
+def refute_by_write_order(ops: Sequence[Operation], order: Precedence) -> Evidence | None:
     """Add to `order` what is forced, until nothing new is; a cycle, or a value nobody wrote, is the
     evidence."""
     if order.thin:
@@ -51,7 +51,9 @@ def show_op(op: Operation) -> str:
     )
 
 
-def write_order(ops: Sequence[Operation], order: Precedence, guesses: int = _MOST_GUESSES) -> bool:
+def can_complete_write_order(
+    ops: Sequence[Operation], order: Precedence, guesses: int = _MOST_GUESSES
+) -> bool:
     """Can the forced order be completed by ordering writes as real time did, then what is still
     open as it was invoked? No is no answer.
 
@@ -62,7 +64,7 @@ def write_order(ops: Sequence[Operation], order: Precedence, guesses: int = _MOS
     event = {i: e for e, i in enumerate(order.ops)}
     for chains in order.writes.values():
         writes = [order.ops[w] for chain in chains.values() for w in chain]
-        for before, after in pairs_in_time(ops, writes):
+        for before, after in real_time_edges(ops, writes):
             guess.preds[event[after]].append(event[before])
     if _saturate(guess):
         guess = order.copy()

@@ -15,7 +15,13 @@ from collections import deque
 from typing import Any
 
 from capray.clients.libpq import NO_HOST, Libpq
-from capray.clients.transactions.programs import PROGRAMS, THINK, Order, Program, order_of
+from capray.clients.transactions.programs import (
+    PROGRAMS,
+    THINK,
+    Program,
+    TransactionRequest,
+    parse_transaction_request,
+)
 from capray.clients.transactions.settings import ApplicationSettings
 from capray.policies.common.transactions import messages as sql
 from capray.policies.common.transactions.tcp_timeouts import CLOSED, Kernel, Socket
@@ -26,10 +32,12 @@ TIMEOUT = "timeout"
 MOST_CLIENTS = 1 << 20  # a transaction's number is its client's machine, and multiples of this
 
 
-class Try:
+class TransactionAttempt:
     """One transaction: one try of what was ordered."""
 
-    def __init__(self, request: int, order: Order, number: int, to: int, tries: int = 1) -> None:
+    def __init__(
+        self, request: int, order: TransactionRequest, number: int, to: int, tries: int = 1
+    ) -> None:
         """`to`: the server that was named (-1: none); `tries`: so far, with this one."""
         self.request, self.order, self.number, self.to, self.tries = (
             request,
@@ -42,7 +50,7 @@ class Try:
         self.steps: list[sql.Step] = []
         self.awaits = ""  # the answer to such a statement
         self.sent_at = self.waited_us = 0
-        self.again: Try | None = None  # the next try
+        self.again: TransactionAttempt | None = None  # the next try
 
     def told(self, now: int) -> dict[str, Any]:
         """What a history has as its value, where it ends or is given up `now`."""
@@ -75,8 +83,8 @@ class Application(Libpq):
         super().__init__(*given)
         self.deadline_us = 0  # the workload's
         self.kernel = Kernel(self, self.settings.patience)
-        self.tries: dict[int, Try] = {}  # by request, until its history has it
-        self.queue: deque[Try] = deque()  # the first is under way
+        self.tries: dict[int, TransactionAttempt] = {}  # by request, until its history has it
+        self.queue: deque[TransactionAttempt] = deque()  # the first is under way
         self.program: Program | None = None  # its statements, once it has a session
         self.socket: Socket | None = None
         self.is_open = False  # the session has been taken
@@ -91,8 +99,8 @@ class Application(Libpq):
             super().on_request(request)
             return
         number = self._next_number()
-        order = order_of(request.f, request.key, request.value, number)
-        one = self.tries[request.id] = Try(request.id, order, number, request.to)
+        order = parse_transaction_request(request.f, request.key, request.value, number)
+        one = self.tries[request.id] = TransactionAttempt(request.id, order, number, request.to)
         self.queue.append(one)
         if len(self.queue) > 1 or not self.settings.patient:
             self.later(self.deadline_us, self._overdue, one)
@@ -157,7 +165,7 @@ class Application(Libpq):
         else:
             self._proceed([step[2] for step in outcome.steps])
 
-    def _overdue(self, one: Try) -> None:
+    def _overdue(self, one: TransactionAttempt) -> None:
         """The workload's deadline has come."""
         if one not in self.queue:
             return
@@ -178,7 +186,7 @@ class Application(Libpq):
         self.never(self._proceed)
         retries = {"fail": how.retry != "never", "info": how.retry in ("blindly", "with_key")}
         if retries.get(outcome) and error != sql.DUPLICATE and one.tries < how.tries:
-            one.again = Try(0, one.order, self._next_number(), one.to, one.tries + 1)
+            one.again = TransactionAttempt(0, one.order, self._next_number(), one.to, one.tries + 1)
             self.queue.appendleft(one.again)
             if not how.patient:
                 self.later(self.deadline_us, self._overdue, one.again)

@@ -25,7 +25,7 @@ THINK, PAUSE = "think", "pause"
 KEY = "payment"  # with its number, the row that a payment inserts
 
 
-class Order(NamedTuple):
+class TransactionRequest(NamedTuple):
     """What somebody wants done: a name of PROGRAMS, about these rows. `number`: that of its first
     try."""
 
@@ -35,9 +35,11 @@ class Order(NamedTuple):
     number: int
 
 
-def order_of(f: str, key: str, amount: int | None, number: int) -> Order:
+def parse_transaction_request(
+    f: str, key: str, amount: int | None, number: int
+) -> TransactionRequest:
     """That of a request, whose key names the rows with commas between them."""
-    return Order(f, tuple(key.split(",")), amount or 0, number)
+    return TransactionRequest(f, tuple(key.split(",")), amount or 0, number)
 
 
 class Sql(NamedTuple):
@@ -52,7 +54,7 @@ class Sql(NamedTuple):
 Program = Generator[Sql | str, list[int], None]
 
 
-def pay(order: Order, how: ApplicationSettings) -> Program:
+def pay(order: TransactionRequest, how: ApplicationSettings) -> Program:
     """Move money from the first account to the second, if the first has enough."""
     payer, payee = order.rows
     changes = {payer: -order.amount, payee: order.amount}
@@ -74,7 +76,7 @@ def pay(order: Order, how: ApplicationSettings) -> Program:
     yield Sql(COMMIT)
 
 
-def leave(order: Order, how: ApplicationSettings) -> Program:
+def go_off_call(order: TransactionRequest, how: ApplicationSettings) -> Program:
     """The first doctor goes home if the second is on call too."""
     on_call = yield Sql(SELECT, order.rows)
     yield THINK
@@ -84,21 +86,21 @@ def leave(order: Order, how: ApplicationSettings) -> Program:
     yield Sql(COMMIT)
 
 
-def count(order: Order, how: ApplicationSettings) -> Program:
+def increment_counter(order: TransactionRequest, how: ApplicationSettings) -> Program:
     """Raise a counter by one."""
     yield Sql(ADD, order.rows, 1)
     yield PAUSE
     yield Sql(COMMIT)
 
 
-def check(order: Order, how: ApplicationSettings) -> Program:
+def read_rows(order: TransactionRequest, how: ApplicationSettings) -> Program:
     """Read some rows in one statement."""
     yield Sql(SELECT, order.rows, alone=True)
 
 
-PROGRAMS: dict[str, Callable[[Order, ApplicationSettings], Program]] = {
+PROGRAMS: dict[str, Callable[[TransactionRequest, ApplicationSettings], Program]] = {
     "pay": pay,
-    "leave": leave,
-    "count": count,
-    "check": check,
+    "leave": go_off_call,
+    "count": increment_counter,
+    "check": read_rows,
 }

@@ -13,7 +13,7 @@ from capray.policies.common.transactions.tcp_timeouts import (
     KEEPALIVE_COUNT,
     KEEPALIVE_IDLE_US,
     KEEPALIVE_INTERVAL_US,
-    Patience,
+    TcpTimeouts,
 )
 
 RICHEST = 10**12
@@ -80,9 +80,9 @@ class ApplicationSettings(LibpqSettings, frozen=True, kw_only=True):
         return self.balances.get(row, usual)
 
     @property
-    def patience(self) -> Patience:
+    def patience(self) -> TcpTimeouts:
         """When the application's kernel gives a server up."""
-        return Patience(
+        return TcpTimeouts(
             self.keepalives_idle_us,
             self.keepalives_interval_us,
             self.keepalives_count,

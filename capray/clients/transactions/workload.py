@@ -19,7 +19,7 @@ MOST_CHECKED = 10  # rows of one check
 Asked = tuple[str, str, int | None, int]  # f, rows, amount, microseconds to the next
 
 
-def transfers_or_counts(
+def generate_transactions(
     how: ApplicationSettings,
     client: int,
     keys: int,
@@ -41,7 +41,9 @@ def transfers_or_counts(
             yield "pay", f"{name(drawn)},{name(other)}", 1 + stream.below(how.most), gap
 
 
-def rounds(client: int, round_us: int, together_us: int, stream: Stream) -> Iterator[Asked]:
+def generate_on_call_rounds(
+    client: int, round_us: int, together_us: int, stream: Stream
+) -> Iterator[Asked]:
     """A doctor's decisions, of which the first is at the start of the first round."""
     late = 0
     for turn in count(1):

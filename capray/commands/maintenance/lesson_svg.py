@@ -18,7 +18,7 @@ from textwrap import wrap
 from typing import Any, NamedTuple
 
 from capray.report.figures.static.canvas import Drawing
-from capray.theme import DARK, FONT, LIGHT, LOOK, Cast, listed
+from capray.theme import DARK, FONT, LIGHT, LOOK, ValueColours, join_names
 
 CLOSING = "One truth, or an answer for everybody. Not both."
 FIRST_S, CUT_S, ASKED_S, TOLD_S, LAST_S = 4.0, 1.5, 0.9, 2.0, 3.0  # seconds that a picture stays
@@ -33,7 +33,7 @@ Film = Mapping[str, Any]
 Told = tuple[str, str, str]  # what was asked, what was told, and its colour
 
 
-class Picture(NamedTuple):
+class LessonFrame(NamedTuple):
     """One picture of the loop: its words, the instant that it shows, what stands above the machines
     of each store, the requests whose messages fly, and what each store kept in the end."""
 
@@ -49,14 +49,14 @@ def draw_lesson(
     shown: Mapping[str, Any], wide: bool = True, colours: Mapping[str, str] = LIGHT
 ) -> str:
     """`shown`: what `capray play` shows of a story, as plain data."""
-    loop = Loop(shown, wide, colours)
-    for picture in pictures(shown):
+    loop = LessonAnimation(shown, wide, colours)
+    for picture in build_lesson_frames(shown):
         loop.add(picture)
     return loop.svg(str(shown["title"]))
 
 
 # ---- which pictures ------------------------------------------------------------------------------
-def pictures(shown: Mapping[str, Any]) -> list[Picture]:
+def build_lesson_frames(shown: Mapping[str, Any]) -> list[LessonFrame]:
     """From the cut until the network is healed: each request first as it is asked, then as it was
     answered."""
     films = [store["film"] for store in shown["stores"]]
@@ -66,7 +66,7 @@ def pictures(shown: Mapping[str, Any]) -> list[Picture]:
     ends = [scene["at"] for scene in shown["scenes"][first + 1 : healed + 1]]
     told: list[dict[int, Told]] = [{} for _ in films]
     writes: list[dict[int, Told]] = [{} for _ in films]
-    out: list[Picture] = []
+    out: list[LessonFrame] = []
     settled = int(shown["until"])
     for scene, end in zip(scenes, [*ends, shown["until"]]):
         settled = end - 1
@@ -77,16 +77,16 @@ def pictures(shown: Mapping[str, Any]) -> list[Picture]:
                 if ask:
                     words[ask["node"]] = (question, "…", "faint")
             before = [dict(words) for words in told]
-            out.append(Picture(ASKED_S, _caption(scene), scene["at"] - 1, before, asks))
+            out.append(LessonFrame(ASKED_S, _caption(scene), scene["at"] - 1, before, asks))
             for words, kept, film, ask in zip(told, writes, films, asks):
                 if ask:
                     words[ask["node"]] = _reply(film, ask, question)
                     if ask["f"] == "write":
                         kept[ask["node"]] = words[ask["node"]]
         lasts = TOLD_S if any(asks) else CUT_S
-        out.append(Picture(lasts, _caption(scene), settled, [dict(words) for words in told]))
+        out.append(LessonFrame(lasts, _caption(scene), settled, [dict(words) for words in told]))
     outcomes = [_outcome(film) for film in films]
-    last = Picture(LAST_S, CLOSING, settled, writes, ends=outcomes)
+    last = LessonFrame(LAST_S, CLOSING, settled, writes, ends=outcomes)
     return [last._replace(seconds=FIRST_S, words=str(shown["title"])), *out, last]
 
 
@@ -133,7 +133,7 @@ def _outcome(film: Film) -> tuple[str, str]:
     told = [str(op["value"]) for op in writes if op["type"] == "ok"]
     if len(told) < 2:
         return f"Only {told[0]} was told ok" if told else "Nobody was told ok", "ink"
-    said = listed(told)
+    said = join_names(told)
     return f"{said[0].upper()}{said[1:]} were {'both' if len(told) == 2 else 'all'} told ok", "said"
 
 
@@ -145,19 +145,19 @@ def _holds(film: Film, node: int, key: str, at: int) -> list[str]:
 
 
 # ---- how they are drawn --------------------------------------------------------------------------
-class Loop:
+class LessonAnimation:
     """The pictures one after another, in a card."""
 
     def __init__(self, shown: Mapping[str, Any], wide: bool, colours: Mapping[str, str]) -> None:
         self.stores, self.key, self.colours = shown["stores"], shown["keys"][0], dict(colours)
         self.wide = wide
         self.panel, self.high, self.top = (366, 198, 48) if wide else (332, 204, 50)
-        self.total = sum(picture.seconds for picture in pictures(shown))
+        self.total = sum(picture.seconds for picture in build_lesson_frames(shown))
         self.begun = 0.0
-        self.cast, self.dark = Cast(), self.colours["paper"] == DARK["paper"]
+        self.cast, self.dark = ValueColours(), self.colours["paper"] == DARK["paper"]
         self.frames: list[str] = []
 
-    def add(self, picture: Picture) -> None:
+    def add(self, picture: LessonFrame) -> None:
         """One more picture."""
         lines = [picture.words] if self.wide else wrap(picture.words, 30)
         out = Drawing(self.panel, self.colours)
@@ -181,7 +181,7 @@ class Loop:
         )
         self.begun += picture.seconds
 
-    def _store(self, picture: Picture, number: int) -> str:
+    def _store(self, picture: LessonFrame, number: int) -> str:
         """The machines of one store, in a row as the cut groups them."""
         store = self.stores[number]
         film, out = store["film"], Drawing(self.panel, self.colours)

@@ -21,33 +21,33 @@ from typing import Any
 import msgspec
 
 from capray.atomic_write import replace_file
-from capray.commands.support.narrate_story import run_here, tell
-from capray.errors import InputError, duration_us, wrong
+from capray.commands.support.narrate_story import narrate_story, simulate_in_process
+from capray.errors import InputError, duration_us, invalid_value
 from capray.measures.inputs.phases import is_ok
 from capray.measures.measure import measure
-from capray.measures.story_expectations import Seen, judge
+from capray.measures.story_expectations import MeasuredRecord, judge
 from capray.play.films.verdict import NOBODY_ASKED
 from capray.play.site.incidents import file_of, incidents
 from capray.play.site.mitigations import (
     SEEDS,
     WAITED_US,
     WRITES_A_SECOND,
-    Outage,
-    Run,
-    Tried,
-    all_tried,
-    helps_of,
-    kept_file,
+    Mitigation,
+    MitigationResult,
+    PartitionImpact,
+    list_mitigations,
+    mitigation_results_path,
+    parse_mitigation_spec,
     settings_of,
 )
 from capray.policies import load
 from capray.record.record import Record
-from capray.report.prose.story import Line, Told
+from capray.report.prose.story import NarratedStory, StoryLine
 from capray.scenario.parse_settings import fields_of
 from capray.scenario.scenario import from_dict
 from capray.scenario.stories.story import Story, story_from_dict
 from capray.scenario.toml_format import read_toml
-from capray.theme import percent, took
+from capray.theme import format_duration, percent
 
 SETTLED_US = 10_000_000  # an outage begins no sooner, nor before the story's first step
 SOON_US = 15_000_000  # most stores have got over a machine's death by then
@@ -55,27 +55,27 @@ SLOW_US = 1_500_000  # of a later answer it is said how late it came
 PLACE = ("policy", "link", "disk")  # what a set-up keeps of its story, beside nodes and settings
 
 
-def runs_of(name: str) -> list[Run]:
+def run_all_mitigations(name: str) -> list[MitigationResult]:
     """Run all that an incident's file says was tried. Raises InputError."""
     raw = read_toml(file_of(name))
-    helps = helps_of(raw)
+    helps = parse_mitigation_spec(raw)
     if helps is None:
-        raise wrong("incident", name, "one whose file has [helps]")
+        raise invalid_value("incident", name, "one whose file has [helps]")
     steps = story_from_dict(raw).steps
     at_us = max(SETTLED_US, steps[0].at_us if steps else 0)
     lengths = [duration_us(length, "outages") for length in helps.outages]
-    return [_run(one, at_us, lengths) for one in all_tried(raw, helps)]
+    return [_run(one, at_us, lengths) for one in list_mitigations(raw, helps)]
 
 
-def _run(tried: Tried, at_us: int, lengths: Sequence[int]) -> Run:
+def _run(tried: Mitigation, at_us: int, lengths: Sequence[int]) -> MitigationResult:
     story = story_from_dict(tried.raw)
-    record = run_here(story.scenario(), story.seed)
-    seen = Seen(record, measure(record), story.node_names())
-    told = tell(story, record, seen.measurement)
+    record = simulate_in_process(story.scenario(), story.seed)
+    seen = MeasuredRecord(record, measure(record), story.node_names())
+    told = narrate_story(story, record, seen.measurement)
     setup, leads = json.dumps(_setup(story, tried.raw), sort_keys=True), record.roles is not None
-    return Run(
+    return MitigationResult(
         name=tried.name,
-        came=came_of(tried.watch, told, seen),
+        came=describe_watched_outcome(tried.watch, told, seen),
         wrong=told.wrong or ("both were told yes" if NOBODY_ASKED in told.verdict else ""),
         outages=[_cut(setup, at_us, length) for length in lengths],
         leads=leads,
@@ -84,33 +84,35 @@ def _run(tried: Tried, at_us: int, lengths: Sequence[int]) -> Run:
     )
 
 
-def came_of(watch: str, told: Told, seen: Seen) -> str:
+def describe_watched_outcome(watch: str, told: NarratedStory, seen: MeasuredRecord) -> str:
     """What came of a story's request at a time (`12s`), of a measure, or what a node holds in the
     end (`C holds x`). Raises InputError."""
     if watch[0].isdecimal():
         at_us = duration_us(watch, "watch")
         lines = [line for line in told.lines if (line.kind, line.at_us) == ("request", at_us)]
         if not lines:
-            raise wrong("watch", watch, "the time of a request, a measure, or NODE holds KEY")
-        return answer_of(lines[-1])
+            raise invalid_value(
+                "watch", watch, "the time of a request, a measure, or NODE holds KEY"
+            )
+        return summarize_response(lines[-1])
     if " holds " in watch:
         return judge(f"{watch} = 0", seen).found
     column = watch if watch in seen.measurement else f"{watch}_us"
     if column not in seen.measurement:
-        raise wrong("watch", watch, "a measure of `capray run --all`")
+        raise invalid_value("watch", watch, "a measure of `capray run --all`")
     value = seen.measurement[column]
     if column.endswith("_us"):
-        return "never" if value is None else took(value) if value else "0 s"
+        return "never" if value is None else format_duration(value) if value else "0 s"
     return percent(value) if "availability" in column or "share" in column else f"{value or 0:,}"
 
 
-def answer_of(line: Line) -> str:
+def summarize_response(line: StoryLine) -> str:
     """What a request was told, in the few words of a cell."""
     answer = line.answer.partition(" (")[0]
     if line.wrong:
         return f"{answer}, {'and ' * (answer == 'ok')}{line.wrong}"
     is_late = line.took_us is not None and line.took_us > SLOW_US and answer == "ok"
-    return f"ok after {took(line.took_us or 0)}" if is_late else answer
+    return f"ok after {format_duration(line.took_us or 0)}" if is_late else answer
 
 
 def _setup(story: Story, raw: Mapping[str, Any]) -> dict[str, Any]:
@@ -131,11 +133,11 @@ def _trials(setup: str, fault: dict[str, Any], more: dict[str, Any]) -> list[Rec
     plain = json.loads(setup)
     plain["workload"] |= more.pop("workload", {})
     scenario = from_dict({**plain, "faults": [fault], **more})
-    return [run_here(scenario, seed) for seed in range(SEEDS)]
+    return [simulate_in_process(scenario, seed) for seed in range(SEEDS)]
 
 
 @cache  # many incidents share a set-up
-def _cut(setup: str, at_us: int, for_us: int) -> Outage:
+def _cut(setup: str, at_us: int, for_us: int) -> PartitionImpact:
     fault = {"kind": "partition", "shape": "isolate-leader", "at_us": at_us, "for_us": for_us}
     rows = [measure(record) for record in _trials(setup, fault, {})]
 
@@ -144,7 +146,7 @@ def _cut(setup: str, at_us: int, for_us: int) -> Outage:
 
     unanswered = round(1 - mean("availability_during"), 4)
     stale = mean("stale_share_ordered_during")
-    return Outage(mean("lost_writes"), stale, unanswered, conflicts=mean("conflicts") > 0)
+    return PartitionImpact(mean("lost_writes"), stale, unanswered, conflicts=mean("conflicts") > 0)
 
 
 def _death(setup: str, at_us: int, for_us: int, workload: dict[str, Any]) -> list[Record]:
@@ -174,7 +176,7 @@ def _others_answer(setup: str, at_us: int) -> float:
     return round(fmean(map(is_ok, asked)), 4)
 
 
-def as_kept(runs: Sequence[Run]) -> str:
+def serialize_runs(runs: Sequence[MitigationResult]) -> str:
     """The text of the file: a line for each run."""
     return "[\n" + ",\n".join(msgspec.json.encode(run).decode() for run in runs) + "\n]\n"
 
@@ -188,8 +190,11 @@ def main(words: Sequence[str] | None = None) -> int:
     try:
         for name in given.names or incidents():
             if name not in incidents():
-                raise wrong("incident", name, "a name that docs/incidents.md has")
-            text, kept = as_kept(runs_of(name)), kept_file(file_of(name))
+                raise invalid_value("incident", name, "a name that docs/incidents.md has")
+            text, kept = (
+                serialize_runs(run_all_mitigations(name)),
+                mitigation_results_path(file_of(name)),
+            )
             if not kept.exists() or kept.read_text(encoding="utf-8") != text:
                 differ = True
                 print(f"{kept.name}: {'differs' if given.check else 'written'}", flush=True)

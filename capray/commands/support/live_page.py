@@ -1,7 +1,7 @@
 """A sweep's page while it runs, from the sweep's side: a process of its own draws it.
 
 Decides: when that process starts, and what it is told.
-May not know: how a page looks, how trials are run (early_page.py draws).
+May not know: how a page looks, how trials are run (live_page_process.py draws).
 """
 
 from __future__ import annotations

@@ -27,18 +27,18 @@ from pathlib import Path
 from select import select
 from typing import Any
 
-from capray.commands.report import chosen_trials, distance, draw, keep_lesson
+from capray.commands.report import distance_from_featured, draw, keep_lesson, replay_featured_trials
 from capray.commands.support.live_page import PAGE, show_page
 from capray.errors import duration_us
-from capray.measures.measure import as_named_today
+from capray.measures.measure import upgrade_column_names
 from capray.report.pages.html import Status
 from capray.report.pages.sweep_page import DRAWN_FROM, write_early_report
-from capray.report.pages.trial_section import single_section
-from capray.report.partition_summary import opens_with
-from capray.report.plot_series import narrow
+from capray.report.pages.trial_section import trial_section
+from capray.report.partition_summary import default_size_and_duration
+from capray.report.plot_series import project_columns
 from capray.scenario.faults import FIELD_DURATIONS
 from capray.sweep.grid import Point, key_of, points, sweep_of
-from capray.sweep.results import Results, parsed
+from capray.sweep.results import Results, parse_json_line
 from capray.sweep.run import run_one
 
 ALONE_S = 10.0  # a trial that takes longer is left to the sweep
@@ -49,7 +49,7 @@ MOST_ROWS = 20_000  # the early pages of a larger sweep are drawn from its first
 OFTEN_S, SELDOM_S = 4.0, 60.0  # between two pages
 
 
-class Drawer:
+class LivePageRenderer:
     """Reads the trials as they come and draws them."""
 
     def __init__(self, directory: Path) -> None:
@@ -67,14 +67,17 @@ class Drawer:
         """Run the trial of each variant that the page shows, unless it is there. One that fails, or
         takes long, is the sweep's to tell. `meanwhile`: is called once where that takes FIRST_S."""
         sweep, due = self.sweep, time.monotonic() + FIRST_S
-        opened = opens_with(self.manifest, ())
+        opened = default_size_and_duration(self.manifest, ())
         by_label: dict[str, list[Point]] = {}
         for point in points(sweep):
             if point.duration not in FIELD_DURATIONS:
                 by_label.setdefault(point.variant.label, []).append(point)
         for own in by_label.values() if len(by_label) <= MOST_AHEAD else ():
             point = min(
-                own, key=lambda p: distance(p.nodes, p.duration, duration_us(p.duration), opened)
+                own,
+                key=lambda p: distance_from_featured(
+                    p.nodes, p.duration, duration_us(p.duration), opened
+                ),
             )
             if self.rows and time.monotonic() >= due:
                 due = math.inf
@@ -89,7 +92,7 @@ class Drawer:
 
     def keep(self, row: dict[str, Any]) -> None:
         """Keep what is drawn of a row."""
-        [self.rows[row["key"]]] = narrow([row], DRAWN_FROM)
+        [self.rows[row["key"]]] = project_columns([row], DRAWN_FROM)
         self.missing.discard((row["label"], row["nodes"], row["duration"]))
 
     def look(self) -> None:
@@ -101,12 +104,12 @@ class Drawer:
             for line in file:
                 if line.endswith(b"\n") and len(self.rows) < MOST_ROWS:
                     self.read_to += len(line)
-                    self.keep(as_named_today(parsed(line)))
+                    self.keep(upgrade_column_names(parse_json_line(line)))
 
     def draw(self, where: dict[str, Any], running: bool) -> None:
         """Write the page."""
         rows = list(self.rows.values())
-        trials = chosen_trials(self.manifest, rows, self.records)
+        trials = replay_featured_trials(self.manifest, rows, self.records)
         began = time.process_time()
         where = {**where, "done": len(rows), "missing": len(self.missing)}
         said = status_words(where, running, self.manifest)
@@ -117,7 +120,7 @@ class Drawer:
     def draw_ahead(self) -> None:
         """Draw what the whole page will have of single trials, and the lesson beside it: most of it
         is known from the start, and there is less to do at the end."""
-        single_section(chosen_trials(self.manifest, self.rows.values(), self.records))
+        trial_section(replay_featured_trials(self.manifest, self.rows.values(), self.records))
         keep_lesson(self.page.parent)
 
     def pause(self) -> float:
@@ -145,9 +148,9 @@ def status_words(where: dict[str, Any], running: bool, manifest: dict[str, Any])
     )
 
 
-def watch(directory: Path, show: bool) -> None:
+def render_until_done(directory: Path, show: bool) -> None:
     """Draw until the sweep is over, or its process has ended."""
-    drawer, lines = Drawer(directory), Lines()
+    drawer, lines = LivePageRenderer(directory), SweepStatusReader()
     drawer.look()
 
     def first() -> None:
@@ -183,7 +186,7 @@ def watch(directory: Path, show: bool) -> None:
     drawer.draw(lines.where, running=False)
 
 
-class Lines:
+class SweepStatusReader:
     """What the sweep's process says on standard input."""
 
     def __init__(self) -> None:
@@ -219,4 +222,4 @@ def _too_long(*_: object) -> None:
 if __name__ == "__main__":
     signal.signal(signal.SIGINT, signal.SIG_IGN)
     signal.signal(signal.SIGALRM, _too_long)
-    watch(Path(sys.argv[1]), "--show" in sys.argv)
+    render_until_done(Path(sys.argv[1]), "--show" in sys.argv)

@@ -13,24 +13,31 @@ import msgspec
 
 from capray.commands.terminal.transaction_lines import with_transactions
 from capray.engines.trial_jobs import run_local
-from capray.errors import Failed
+from capray.errors import TrialsFailed
 from capray.measures.consistency.wrong_answers import LOST, OLD
-from capray.measures.inputs.leadership_spans import leading, reigns_of
-from capray.measures.inputs.phases import due, is_ok, kind_of
-from capray.measures.inputs.replica_values import held_at
-from capray.measures.inputs.transaction_ledger import as_asked
+from capray.measures.inputs.leadership_spans import leaders_at, leadership_spans
+from capray.measures.inputs.phases import intended_start_us, is_ok, kind_of
+from capray.measures.inputs.replica_values import replica_values_at
+from capray.measures.inputs.transaction_ledger import original_request
 from capray.measures.inputs.trial_data import LOCKS
-from capray.measures.story_expectations import READS, Seen, answered, judge, judge_answer, show_held
+from capray.measures.story_expectations import (
+    READS,
+    MeasuredRecord,
+    classify_response,
+    format_stored_value,
+    judge,
+    judge_answer,
+)
 from capray.play.films import anomalies as judging
-from capray.play.films.remote_clients import without_news
+from capray.play.films.remote_clients import without_lock_notifications
 from capray.play.films.verdict import verdict_of
 from capray.record.record import FaultWindow, Operation, Record
-from capray.report.prose.story import Line, Told, cut_words, seconds
+from capray.report.prose.story import NarratedStory, StoryLine, format_partition, format_story_time
 from capray.scenario.membership_changes import CHANGES
 from capray.scenario.partition_shapes import SHAPES
 from capray.scenario.scenario import Scenario
-from capray.scenario.stories.steps import ASKS, Step, step_words
-from capray.scenario.stories.story import Story, asked_by
+from capray.scenario.stories.steps import ASKS, Step, format_step_action
+from capray.scenario.stories.story import Story, step_request
 
 BEGUN = {
     "link": "worse links:",
@@ -49,16 +56,16 @@ ORDER = {"fault": 0, "leader": 1, "clients": 2, "request": 3, "instant": 3}  # a
 MOST_LEADERS = 12  # that are told one by one
 
 
-def tell(story: Story, record: Record, measurement: Mapping[str, Any]) -> Told:
+def narrate_story(story: Story, record: Record, measurement: Mapping[str, Any]) -> NarratedStory:
     """What happened in a story's trial, and whether it was expected.
 
     Raises InputError for a sentence that is none.
     """
-    seen = Seen(record, measurement, story.node_names())
+    seen = MeasuredRecord(record, measurement, story.node_names())
     machines = (*seen.names, *story.people())
     operations = operations_of(story, record)
-    asked = without_news(record)
-    found = judging.judge(asked)
+    asked = without_lock_notifications(record)
+    found = judging.find_trial_anomalies(asked)
     wrong = {id(asked.history[i]): OLD for i in found.stale}
     wrong |= {id(asked.history[i]): LOST for i in found.lost}
     marks = [step.at_us for step, _ in operations]
@@ -80,19 +87,19 @@ def tell(story: Story, record: Record, measurement: Mapping[str, Any]) -> Told:
     verdict = verdict_of(record, found, seen.names)
     expect = [judge(one, seen) for one in story.expect]
     if story.claim:
-        from capray.searching.counterexample import claimed
+        from capray.searching.counterexample import judge_story_claim
 
-        expect.append(claimed(story, record.seed))
-    return Told(
+        expect.append(judge_story_claim(story, record.seed))
+    return NarratedStory(
         lines=lines, expect=expect, truth=verdict.truth, wrong=verdict.wrong, verdict=verdict.line
     )
 
 
-def run_here(scenario: Scenario, seed: int) -> Record:
-    """The record of a trial in this process. Raises Failed where its policy did."""
+def simulate_in_process(scenario: Scenario, seed: int) -> Record:
+    """The record of a trial in this process. Raises TrialsFailed where its policy did."""
     [(_, outcome, _)] = run_local([(0, scenario, seed)])
     if not isinstance(outcome, Record):
-        raise Failed(str(outcome))
+        raise TrialsFailed(str(outcome))
     return outcome
 
 
@@ -100,12 +107,12 @@ def operations_of(story: Story, record: Record) -> list[tuple[Step, Operation]]:
     """Each request of a story's steps, with what became of it."""
     asked: dict[tuple[Any, ...], list[Operation]] = {}
     for op in record.history:
-        asked.setdefault((op.invoke, *as_asked(op), op.session), []).append(op)
+        asked.setdefault((op.invoke, *original_request(op), op.session), []).append(op)
     people = story.people()
     out = []
     for step in story.steps:
         if step.do in ASKS:
-            f, value = asked_by(step)
+            f, value = step_request(step)
             who = people.index(step.who) if step.who else None
             there = asked[step.at_us, f, step.key, value, who]
             node = None if step.who or step.on == "leader" else story.node(step.on)
@@ -114,18 +121,18 @@ def operations_of(story: Story, record: Record) -> list[tuple[Step, Operation]]:
     return out
 
 
-def _request(step: Step, operation: Operation, seen: Seen, wrong: str) -> Line:
-    word = answered(operation)
+def _request(step: Step, operation: Operation, seen: MeasuredRecord, wrong: str) -> StoryLine:
+    word = classify_response(operation)
     if word == "ok":
         reads = READS.get(operation.f)
-        answer = "ok" if reads is None else show_held(reads(operation.result))
+        answer = "ok" if reads is None else format_stored_value(reads(operation.result))
     else:
         answer = word if operation.error in (None, "timeout") else f"{word} ({operation.error})"
     node = seen.names[operation.node or 0]
-    return Line(
+    return StoryLine(
         at_us=step.at_us,
         kind="request",
-        said=step_words(step) + (f" ({node})" if step.on == "leader" else ""),
+        said=format_step_action(step) + (f" ({node})" if step.on == "leader" else ""),
         node=node,
         key="" if step.do in ("lock", "unlock") else step.key,
         answer=answer,
@@ -135,53 +142,57 @@ def _request(step: Step, operation: Operation, seen: Seen, wrong: str) -> Line:
     )
 
 
-def _instant(step: Step, seen: Seen) -> Line:
+def _instant(step: Step, seen: MeasuredRecord) -> StoryLine:
     judged = judge(step.expect, seen, step.at_us)
-    return Line(at_us=step.at_us, kind="instant", said=step_words(step), judged=judged)
+    return StoryLine(at_us=step.at_us, kind="instant", said=format_step_action(step), judged=judged)
 
 
-def _fault(fault: FaultWindow, names: Sequence[str]) -> Iterator[Line]:
+def _fault(fault: FaultWindow, names: Sequence[str]) -> Iterator[StoryLine]:
     """What a fault does when it begins and when it ends, with the nodes that it met."""
-    where = ",".join(names[node] for node in fault.nodes) or cut_words(fault, names)
+    where = ",".join(names[node] for node in fault.nodes) or format_partition(fault, names)
     if fault.shape == "unplug":
-        yield Line(at_us=fault.at, kind="fault", said=f"unplugged: {where}")
+        yield StoryLine(at_us=fault.at, kind="fault", said=f"unplugged: {where}")
         if fault.until is not None:
-            yield Line(at_us=fault.until, kind="fault", said=f"plugged in again: {where}")
+            yield StoryLine(at_us=fault.until, kind="fault", said=f"plugged in again: {where}")
         return
     if fault.shape in SHAPES:
         where = f"{fault.shape}: {where}"
     if fault.kind in CHANGES and fault.until == fault.at:
         came = f", refused: {fault.note}" if fault.note else ""
         said = f"{fault.kind} {where.replace(',', ' by ')}{came}"
-        yield Line(at_us=fault.at, kind="fault", said=said)
+        yield StoryLine(at_us=fault.at, kind="fault", said=said)
         return
-    yield Line(at_us=fault.at, kind="fault", said=f"{BEGUN.get(fault.kind, fault.kind)} {where}")
+    yield StoryLine(
+        at_us=fault.at, kind="fault", said=f"{BEGUN.get(fault.kind, fault.kind)} {where}"
+    )
     if fault.until is not None:
         said = (
             "healed" if fault.groups else f"{ENDED.get(fault.kind, f'{fault.kind} ends:')} {where}"
         )
-        yield Line(at_us=fault.until, kind="fault", said=said)
+        yield StoryLine(at_us=fault.until, kind="fault", said=said)
 
 
-def _exits(record: Record, names: Sequence[str]) -> Iterator[Line]:
+def _exits(record: Record, names: Sequence[str]) -> Iterator[StoryLine]:
     """Each process that ended by itself, and why."""
     for event in record.members:
         if event.what == "exits":
             said = f"{names[event.node]} exits: {event.why}"
-            yield Line(at_us=event.at, kind="fault", said=said)
+            yield StoryLine(at_us=event.at, kind="fault", said=said)
 
 
-def _leaders(record: Record, names: Sequence[str]) -> Iterator[Line]:
+def _leaders(record: Record, names: Sequence[str]) -> Iterator[StoryLine]:
     """Each time that a node takes the lead, or takes itself to have it; and where its server stops
     though the machine runs on."""
-    reigns = sorted(reigns_of(record))
+    reigns = sorted(leadership_spans(record))
     for begins, _, node in reigns[:MOST_LEADERS]:
-        yield Line(at_us=begins, kind="leader", said=f"{names[node]} leads")
+        yield StoryLine(at_us=begins, kind="leader", said=f"{names[node]} leads")
     for _, ends, node in reigns[:MOST_LEADERS]:
         if (ends, node, "down") in (record.roles or ()):
-            yield Line(at_us=ends, kind="leader", said=f"the server on {names[node]} stops")
+            yield StoryLine(at_us=ends, kind="leader", said=f"the server on {names[node]} stops")
     if more := reigns[MOST_LEADERS:]:
-        yield Line(at_us=more[0][0], kind="leader", said=f"the lead changes {len(more)} times more")
+        yield StoryLine(
+            at_us=more[0][0], kind="leader", said=f"the lead changes {len(more)} times more"
+        )
 
 
 def _of_others(story: Story, record: Record, told: set[int]) -> list[Operation]:
@@ -198,22 +209,24 @@ def _of_others(story: Story, record: Record, told: set[int]) -> list[Operation]:
     ]
 
 
-def _clients(others: Sequence[Operation], record: Record) -> Iterator[Line]:
+def _clients(others: Sequence[Operation], record: Record) -> Iterator[StoryLine]:
     """What the clients that no step names got, from one fault's beginning or end to the next."""
     turned = {t for fault in record.faults for t in (fault.at, fault.until) if t is not None}
     turns = sorted({0, *turned, record.end})
     for start, end in pairwise(turns):
-        asked = [op for op in others if start <= due(op) < end]
+        asked = [op for op in others if start <= intended_start_us(op) < end]
         counts = []
         for kind in ("read", "write"):
             ok = [is_ok(op) for op in asked if kind_of(op) == kind]
             counts += [f"{sum(ok)} of {len(ok)} {kind}s"] if ok else []
         if counts:
-            said = f"until {seconds(end)} all other clients: {', '.join(counts)} answered in time"
-            yield Line(at_us=start, kind="clients", said=said)
+            said = f"until {format_story_time(end)} all other clients: {', '.join(counts)} answered in time"
+            yield StoryLine(at_us=start, kind="clients", said=said)
 
 
-def _with_held(line: Line, op: Operation, seen: Seen, marks: Sequence[int]) -> Line:
+def _with_held(
+    line: StoryLine, op: Operation, seen: MeasuredRecord, marks: Sequence[int]
+) -> StoryLine:
     """A request's line with what the nodes hold then, and who leads. `marks`: when requests are
     made, and faults begin or end."""
     if not line.key:
@@ -221,18 +234,20 @@ def _with_held(line: Line, op: Operation, seen: Seen, marks: Sequence[int]) -> L
     record, names = seen.record, seen.names
     before = min((at for at in marks if at > line.at_us), default=record.end)
     answered_at = op.complete if op.type == "ok" else None
-    at = judging.looked_at(op.f, op.value, op.invoke, answered_at, before)
-    held = held_at(record, line.key, at)
+    at = judging.snapshot_time_us(op.f, op.value, op.invoke, answered_at, before)
+    held = replica_values_at(record, line.key, at)
     return msgspec.structs.replace(
         line,
-        leaders=[names[node] for node in leading(record, at)],
+        leaders=[names[node] for node in leaders_at(record, at)],
         held=None
         if held is None
-        else {names[node]: show_held(held[node]) for node in sorted(held)},
+        else {names[node]: format_stored_value(held[node]) for node in sorted(held)},
     )
 
 
-def told_in_the_end(record: Record, measurement: Mapping[str, Any]) -> str:
+def format_story_verdict(record: Record, measurement: Mapping[str, Any]) -> str:
     """The last line of a story whose nodes have no names of their own."""
     names = Story(setup={"nodes": record.nodes}).node_names()
-    return verdict_of(record, judging.judge(without_news(record)), names).line
+    return verdict_of(
+        record, judging.find_trial_anomalies(without_lock_notifications(record)), names
+    ).line

@@ -17,13 +17,13 @@ from typing import Any, NoReturn, get_args, get_type_hints
 import msgspec
 
 from capray.commands.support.options import command_line
-from capray.commands.sweep import run_shown, sweep_and_report
+from capray.commands.sweep import run_sweep_with_progress, sweep_and_report
 from capray.commands.terminal.exit_status import run_to_end
-from capray.engines.engine import ENGINES, Where, parse_fleets
+from capray.engines.engine import ENGINES, EngineConfig, parse_fleets
 from capray.engines.trial_jobs import DEFAULT_IN_FLIGHT
 from capray.errors import InputError
-from capray.sweep.grid import Sweep, with_interval, without_news
-from capray.sweep.results import Rows
+from capray.sweep.grid import Sweep, apply_until_interval, backward_compatible_spec
+from capray.sweep.results import LazyRows
 
 SCALES = ("ci", "default", "full")
 CHOICES = {"engine": ENGINES, "scale": SCALES}
@@ -84,16 +84,16 @@ def parser(text: str, engine: str = "mixed") -> argparse.ArgumentParser:
     return added
 
 
-def where_of(
+def engine_config_from_options(
     engine: str,
     address: str | None,
     in_flight: int | None,
     nodes_per_actor: int,
     fleets: str,
     placement: str,
-) -> Where:
+) -> EngineConfig:
     """Where the options of a sweep say that trials are run.  Raises InputError."""
-    return Where(
+    return EngineConfig(
         engine=engine,
         address=address,
         in_flight=DEFAULT_IN_FLIGHT if in_flight is None else in_flight,
@@ -103,9 +103,9 @@ def where_of(
     )
 
 
-def where(given: argparse.Namespace) -> Where:
+def engine_config_from_args(given: argparse.Namespace) -> EngineConfig:
     """Where a script's options say that trials are run.  Raises InputError."""
-    return where_of(**{name: getattr(given, name) for name in PLACE})
+    return engine_config_from_options(**{name: getattr(given, name) for name in PLACE})
 
 
 def name_for(name: str, request: Any, own_question: bool) -> str:
@@ -116,33 +116,37 @@ def name_for(name: str, request: Any, own_question: bool) -> str:
     return f"{name}-{hashlib.blake2b(msgspec.msgpack.encode(request), digest_size=4).hexdigest()}"
 
 
-def place_of(wanted: Sweep, own_question: bool, out: Path | None) -> tuple[Sweep, Path]:
+def resolve_name_and_directory(
+    wanted: Sweep, own_question: bool, out: Path | None
+) -> tuple[Sweep, Path]:
     """A sweep by the name of its request, and the directory of its results."""
-    request = without_news(msgspec.structs.replace(wanted, name=""))
+    request = backward_compatible_spec(msgspec.structs.replace(wanted, name=""))
     name = name_for(wanted.name, request, own_question or out is not None)
     return msgspec.structs.replace(wanted, name=name), out or Path("results") / name
 
 
-def with_directory(sweep: Sweep, given: argparse.Namespace) -> tuple[Sweep, Path]:
+def apply_script_options(sweep: Sweep, given: argparse.Namespace) -> tuple[Sweep, Path]:
     """A script's sweep as its options ask, and its directory. Raises InputError."""
     if given.scale == "full" and "full" not in sweep.name:
         sweep = msgspec.structs.replace(sweep, name=f"full-{sweep.name}")
-    wanted = with_interval(sweep, given.until_interval, given.max_seeds)
-    return place_of(wanted, given.own_question, given.out)
+    wanted = apply_until_interval(sweep, given.until_interval, given.max_seeds)
+    return resolve_name_and_directory(wanted, given.own_question, given.out)
 
 
-def run_script(sweep: Sweep, given: argparse.Namespace) -> tuple[str, Rows, Path]:
+def run_script(sweep: Sweep, given: argparse.Namespace) -> tuple[str, LazyRows, Path]:
     """Run a script's sweep with its options and progress. Returns (digest, rows in the order of
     keys, results directory). Raises InputError."""
-    wanted, directory = with_directory(sweep, given)
-    digest, rows = run_shown(wanted, directory, where(given), command_line(), fresh=given.fresh)
+    wanted, directory = apply_script_options(sweep, given)
+    digest, rows = run_sweep_with_progress(
+        wanted, directory, engine_config_from_args(given), command_line(), fresh=given.fresh
+    )
     return digest, rows, directory
 
 
 def run(sweep: Sweep, given: argparse.Namespace) -> None:
     """Run a script's sweep with its options and draw the report."""
-    wanted, directory = with_directory(sweep, given)
-    how = where(given), given.json, command_line()
+    wanted, directory = apply_script_options(sweep, given)
+    how = engine_config_from_args(given), given.json, command_line()
     sweep_and_report(wanted, directory, *how, fresh=given.fresh, every=True)
 
 

@@ -11,18 +11,18 @@ from typing import Any
 
 import msgspec
 
-from capray.choose.fault_profiles import feared, parse_fear
+from capray.choose.fault_profiles import apply_fault_profiles, parse_fault_profile
 from capray.commands.support.options import AT, FOR
-from capray.errors import duration_us, note, wrong
+from capray.errors import duration_us, invalid_value, warn_input
 from capray.play.site.incidents import story_file
 from capray.scenario.faults import FIELD_DURATIONS, draw_duration
 from capray.scenario.scenario import Scenario, from_dict
-from capray.scenario.stories.story import Story, is_story, story_from_dict, varied
+from capray.scenario.stories.story import Story, apply_variant, is_story, story_from_dict
 from capray.scenario.toml_format import read_toml
-from capray.scenario.transactions import with_settings
+from capray.scenario.transactions import apply_setting_overrides
 
 
-class Cut(msgspec.Struct, frozen=True):
+class FaultOptions(msgspec.Struct, frozen=True):
     """What --partition and the options that belong to it say, or --fear."""
 
     shape: str | None = None
@@ -50,30 +50,30 @@ class NamedTrial(msgspec.Struct, frozen=True, kw_only=True):
         )
 
 
-def named_trial(
+def trial_from_options(
     file: Path | None,
     variant: str,
     seed: int | None,
-    cut: Cut,
+    cut: FaultOptions,
     rate: float | None,
     settings: list[str],
     **fields: object,
 ) -> NamedTrial:
     """The trial of a scenario's or a story's file, over which the options go; `fields` are those of
     the scenario itself. Raises InputError."""
-    need("--partition SHAPE", cut.shape, at=cut.at, for_=cut.lasts, on=cut.on)
+    require_parent_option("--partition SHAPE", cut.shape, at=cut.at, for_=cut.lasts, on=cut.on)
     raw = _read_scenario(file, variant)
     seed = _checked_seed(raw.get("seed", 0) if seed is None else seed)
-    raw |= given(**fields)
+    raw |= drop_unset_options(**fields)
     if rate is not None:
         raw["workload"] = {**_table(raw, "workload"), "rate": rate}
-    raw = with_settings(raw, parse_settings(settings))
+    raw = apply_setting_overrides(raw, parse_settings(settings))
     if cut.shape is not None:
         raw["faults"] = _faults(cut.shape, cut, seed)
     if cut.fears:
         if cut.shape is not None:
-            raise wrong("fear", " ".join(cut.fears), "no --partition beside it")
-        raw = feared(raw, [parse_fear(one) for one in cut.fears])
+            raise invalid_value("fear", " ".join(cut.fears), "no --partition beside it")
+        raw = apply_fault_profiles(raw, [parse_fault_profile(one) for one in cut.fears])
     story = story_from_dict(raw) if is_story(raw) else None
     return NamedTrial(
         scenario=story.scenario() if story else from_dict(raw),
@@ -91,13 +91,13 @@ def _read_scenario(path: Path | None, variant: str) -> dict[str, Any]:
     raw: dict[str, Any] = read_toml(path) if path else {}
     raw.pop("choose", None)  # what `capray choose` reads of the same file
     if path and not raw:
-        note(f"{path} is empty: the defaults are run")
-    return varied(raw, variant) if variant else raw
+        warn_input(f"{path} is empty: the defaults are run")
+    return apply_variant(raw, variant) if variant else raw
 
 
 def _checked_seed(seed: object) -> int:
     if not isinstance(seed, int) or not 0 <= seed < 1 << 63:
-        raise wrong("seed", seed, "a whole number from 0 to 2^63 - 1")
+        raise invalid_value("seed", seed, "a whole number from 0 to 2^63 - 1")
     return seed
 
 
@@ -107,37 +107,37 @@ def parse_settings(pairs: list[str]) -> dict[str, Any]:
     for pair in pairs:
         name, equals, value = pair.partition("=")
         if not equals or not name:
-            raise wrong("--set", pair, "KEY=VALUE")
+            raise invalid_value("--set", pair, "KEY=VALUE")
         out[name.replace("-", "_")] = value
     return out
 
 
-def given(**fields: object) -> dict[str, Any]:
+def drop_unset_options(**fields: object) -> dict[str, Any]:
     """What was given on the command line."""
     return {name: value for name, value in fields.items() if value is not None}
 
 
-def need(option: str, given: object, **idle: str | None) -> None:
+def require_parent_option(option: str, given: object, **idle: str | None) -> None:
     """Refuse options that would be ignored, since what they belong to was not given."""
     for name, value in idle.items():
         if value is not None and given is None:
-            raise wrong(name.strip("_"), value, f"{option} beside it, which it belongs to")
+            raise invalid_value(name.strip("_"), value, f"{option} beside it, which it belongs to")
 
 
 def _table(raw: dict[str, Any], name: str) -> dict[str, Any]:
     found = raw.get(name, {})
     if not isinstance(found, dict):
-        raise wrong(name, found, f"a table: [{name}]")
+        raise invalid_value(name, found, f"a table: [{name}]")
     return found
 
 
-def _faults(shape: str, cut: Cut, seed: int) -> list[dict[str, Any]]:
+def _faults(shape: str, cut: FaultOptions, seed: int) -> list[dict[str, Any]]:
     """The faults that --partition means."""
     if shape == "none":
         return []
     at, length = AT if cut.at is None else cut.at, FOR if cut.lasts is None else cut.lasts
     us = draw_duration(length, seed) if length in FIELD_DURATIONS else duration_us(length, "for")
     if us == 0:
-        raise wrong("for", length, "a duration above 0, or --partition none")
+        raise invalid_value("for", length, "a duration above 0, or --partition none")
     when = {"at_us": duration_us(at, "at"), "for_us": us, "on": cut.on or ""}
     return [{"kind": "partition", "shape": shape, **when}]

@@ -17,12 +17,12 @@ from rich.text import Text
 
 from capray.checkers.append_only_logs import ONE_LOG
 from capray.checkers.linearizability.check import DEFAULT_BUDGET
-from capray.checkers.linearizability.evidence import text
+from capray.checkers.linearizability.evidence import format_evidence
 from capray.checkers.transactions.micro_ops import steps_of
 from capray.checkers.verdict import Evidence
 from capray.record.record import Operation
-from capray.report.prose.violation import Told
-from capray.theme import TERMINAL, encodes, took
+from capray.report.prose.violation import NarratedRequest
+from capray.theme import TERMINAL, can_encode, format_duration
 
 GUILTY = "\u25b6"
 _VALID = {
@@ -35,7 +35,7 @@ _GAVE_UP = "Nothing wrong was found, but the search gave up."
 
 def print_answer(
     checked: Any,
-    told: Told | None,
+    told: NarratedRequest | None,
     proof: str,
     is_one: bool,
     out: TextIO | None = None,
@@ -45,7 +45,7 @@ def print_answer(
     where it was asked for; `is_one`: no other file is checked; `is_drawn`: a figure was asked
     for."""
     console = Console(file=out or sys.stdout, highlight=False, soft_wrap=True, markup=False)
-    ascii = not encodes(console.encoding, GUILTY)
+    ascii = not can_encode(console.encoding, GUILTY)
     for line in _lines(checked, told, proof, ascii):
         console.print(line)
     if is_one or told is not None:
@@ -54,7 +54,7 @@ def print_answer(
         console.print(Text(_size(checked) + see, TERMINAL["faint"]))
 
 
-def _lines(checked: Any, told: Told | None, proof: str, ascii: bool) -> list[Text]:
+def _lines(checked: Any, told: NarratedRequest | None, proof: str, ascii: bool) -> list[Text]:
     lines = [Text(line, TERMINAL["answer"]) for line in _answer(checked, told)]
     if checked.note and (told is None or not checked.note.startswith("key ")):
         lines.append(Text(checked.note))
@@ -75,7 +75,7 @@ def _lines(checked: Any, told: Told | None, proof: str, ascii: bool) -> list[Tex
     return lines
 
 
-def _answer(checked: Any, told: Told | None) -> list[str]:
+def _answer(checked: Any, told: NarratedRequest | None) -> list[str]:
     """`h.jsonl: valid`, which scripts look for, and what that means."""
     level = "linearizable" if checked.consistency == "ladder" else checked.consistency
     if checked.verdict == "valid":
@@ -95,7 +95,7 @@ def _answer(checked: Any, told: Told | None) -> list[str]:
     ]
 
 
-def _table(told: Told, ascii: bool) -> list[Text]:
+def _table(told: NarratedRequest, ascii: bool) -> list[Text]:
     """A line for each request, the guilty one marked."""
     clocks = max(len(one.when) for one in told.requests)
     wide = max(len(one.asked) for one in told.requests)
@@ -116,10 +116,10 @@ def _size(checked: Any) -> str:
     size = f"{_count(checked.ops, 'request')}, {keys} ({checked.model}{at_first})"
     if checked.anomalies is not None:
         size = f"{_count(checked.ops, 'transaction')}, {keys}{at_first}"
-    return f"{size}, in {took(1000 * checked.check_ms)}."
+    return f"{size}, in {format_duration(1000 * checked.check_ms)}."
 
 
-def formal(checked: Any, ops: Sequence[Operation], names: Mapping[int, str]) -> str:
+def format_proof(checked: Any, ops: Sequence[Operation], names: Mapping[int, str]) -> str:
     """The evidence as the checker has it: with which model, from which value, the smallest window
     that fails."""
     held = {"model": repr(checked.model), "initial": json.dumps(checked.initial)}
@@ -129,7 +129,9 @@ def formal(checked: Any, ops: Sequence[Operation], names: Mapping[int, str]) -> 
     if checked.evidence is not None and checked.evidence.anomaly:
         lines += _whole(checked.evidence, ops)
     elif checked.evidence is not None:
-        lines += ["  " + row for row in text(ops, checked.evidence, names=names).splitlines()]
+        lines += [
+            "  " + row for row in format_evidence(ops, checked.evidence, names=names).splitlines()
+        ]
     return "\n".join(lines)
 
 

@@ -13,10 +13,10 @@ from rich.console import Console
 from rich.text import Text
 
 from capray.commands.terminal.trial_table import NO_PAGE
-from capray.commands.terminal.wrap_and_progress import columns, wrapped
-from capray.report.partition_summary import Served, Store
-from capray.report.prose.comparison import DASH, MINUS, Versus
-from capray.theme import TERMINAL, dots, encodes, mark, percent
+from capray.commands.terminal.wrap_and_progress import columns, wrap_line
+from capray.report.partition_summary import DatabaseSummary, OutcomeShares
+from capray.report.prose.comparison import DASH, MINUS, NarratedComparison
+from capray.theme import TERMINAL, allocate_dots, can_encode, percent, terminal_symbol
 
 KINDS = ("writes", "reads")
 DOTS = 10
@@ -24,18 +24,21 @@ SURE = "(95% sure)"
 _WITHOUT = str.maketrans({MINUS: "-", DASH: "-"})  # in a terminal that has only ASCII
 
 
-def print_versus(told: Versus, page: Path | None = None) -> None:
+def print_versus(told: NarratedComparison, page: Path | None = None) -> None:
     """Print what changed. `page`: where it was drawn."""
     console = Console(file=sys.stdout, highlight=False, soft_wrap=True, markup=False)
-    ascii, width = not encodes(console.encoding, mark("stale")), columns()
-    lines = [Text(line, TERMINAL["answer"]) for line in wrapped(told.said, width)]
+    ascii, width = not can_encode(console.encoding, terminal_symbol("stale")), columns()
+    lines = [Text(line, TERMINAL["answer"]) for line in wrap_line(told.said, width)]
     if told.cut is not None:
         table = _stores(told.cut.stores, ascii, KINDS)
         lines += [Text(), *(table if len(table[0]) <= width else _stores(told.cut.stores, ascii))]
     if told.changes:
         lines += [Text(), *_changes(told, width)]
     unchanged = f" Unchanged: {told.same}." if told.same else ""
-    ends = [*wrapped(told.ran + unchanged, width), NO_PAGE if page is None else f"Open it: {page}"]
+    ends = [
+        *wrap_line(told.ran + unchanged, width),
+        NO_PAGE if page is None else f"Open it: {page}",
+    ]
     lines += [Text(), *(Text(line, TERMINAL["faint"]) for line in ends)]
     for line in lines:
         if ascii:
@@ -43,7 +46,9 @@ def print_versus(told: Versus, page: Path | None = None) -> None:
         console.print(line)
 
 
-def _stores(stores: tuple[Store, ...], ascii: bool, kinds: tuple[str, ...] = ()) -> list[Text]:
+def _stores(
+    stores: tuple[DatabaseSummary, ...], ascii: bool, kinds: tuple[str, ...] = ()
+) -> list[Text]:
     """How many were answered, ten requests of each kind, and what was wrong, of each."""
     wide = max(len(store.name) for store in stores) + 2
     is_lost = any(store.lost for store in stores)
@@ -63,7 +68,7 @@ def _stores(stores: tuple[Store, ...], ascii: bool, kinds: tuple[str, ...] = ())
     return lines
 
 
-def _ten(sides: list[tuple[int, Served]], ascii: bool) -> Text:
+def _ten(sides: list[tuple[int, OutcomeShares]], ascii: bool) -> Text:
     """Ten requests of one kind, of all sides together; blank where nobody asked."""
     if not any(served.asked for _, served in sides):
         return Text(" " * DOTS)
@@ -72,13 +77,13 @@ def _ten(sides: list[tuple[int, Served]], ascii: bool) -> Text:
         sum(count * getattr(served, name) for count, served in sides) / machines
         for name in ("answered", "wrong")
     )
-    counts = dots(DOTS, answered, wrong)
-    line = Text(mark("answered", ascii) * counts.answered)
-    line.append(mark("stale", ascii) * counts.stale, TERMINAL["stale"])
-    return line.append(mark("missing", ascii) * counts.missing)
+    counts = allocate_dots(DOTS, answered, wrong)
+    line = Text(terminal_symbol("answered", ascii) * counts.answered)
+    line.append(terminal_symbol("stale", ascii) * counts.stale, TERMINAL["stale"])
+    return line.append(terminal_symbol("missing", ascii) * counts.missing)
 
 
-def _changes(told: Versus, width: int) -> list[Text]:
+def _changes(told: NarratedComparison, width: int) -> list[Text]:
     """The changes, each with the range that holds it: beside it, or in a line of its own."""
     one, other = (name if len(name) <= 18 else name[:17] + "." for name in told.names)
     wide = max(len(change.name) for change in told.changes)

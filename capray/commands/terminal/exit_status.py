@@ -13,9 +13,9 @@ import sys
 from collections.abc import Callable
 from typing import NoReturn
 
-from capray.commands.terminal.stdout import Answers
-from capray.commands.terminal.wrap_and_progress import fitted
-from capray.errors import Failed, InputError, say_notes, unwritable
+from capray.commands.terminal.stdout import MainThreadStdout
+from capray.commands.terminal.wrap_and_progress import fit_output_to_terminal
+from capray.errors import InputError, TrialsFailed, describe_write_error, install_warning_printer
 
 INTERRUPTED = 130
 EXTRAS = {"simpy": "bench", "kaleido": "png"}  # module -> the extra that installs it
@@ -23,16 +23,16 @@ EXTRAS = {"simpy": "bench", "kaleido": "png"}  # module -> the extra that instal
 
 def run_to_end(name: str, work: Callable[[], int | None]) -> NoReturn:
     """Do a command's work and leave with its status. What the user asked wrongly is one line."""
-    say_notes()
+    install_warning_printer()
     if isinstance(sys.stdout, io.TextIOWrapper):  # what the terminal's locale lacks is spelt out
         sys.stdout.reconfigure(errors="backslashreplace")
-    with fitted(), contextlib.redirect_stdout(Answers()):
+    with fit_output_to_terminal(), contextlib.redirect_stdout(MainThreadStdout()):
         try:
             status = work() or 0
             said = "interrupted; what was finished is kept" if status == INTERRUPTED else ""
         except InputError as error:
             said, status = str(error), 2
-        except Failed as error:
+        except TrialsFailed as error:
             said, status = str(error), 1
         except KeyboardInterrupt:
             said, status = "interrupted; what was finished is kept", INTERRUPTED
@@ -44,9 +44,9 @@ def run_to_end(name: str, work: Callable[[], int | None]) -> NoReturn:
             said = f"{error.name} is missing; it takes the extra `{extra}`: "
             said, status = said + f"pip install 'capray[{extra}]'", 2
         except OSError as error:
-            if not unwritable(error):
+            if not describe_write_error(error):
                 raise
-            said, status = unwritable(error), 2
+            said, status = describe_write_error(error), 2
         if said:
             with contextlib.suppress(BrokenPipeError):
                 print(f"{name}: {said}", file=sys.stderr, flush=True)

@@ -12,12 +12,12 @@ from collections.abc import Iterator
 
 from capray.errors import show_us
 from capray.record.record import FaultWindow, Record
-from capray.report.prose.trial_faults import Asked
+from capray.report.prose.trial_faults import FaultDetails
 from capray.scenario.fault_triggers import ROLE
 from capray.scenario.faults import Fault, describe, placed_by_leader
 from capray.scenario.partition_shapes import NOBODY_LED, WHO_LEADS
 from capray.scenario.scenario import Scenario
-from capray.theme import percent, took
+from capray.theme import format_duration, percent
 
 
 def note_of(window: FaultWindow, record: Record) -> str:
@@ -28,7 +28,7 @@ def note_of(window: FaultWindow, record: Record) -> str:
     return "" if led else NOBODY_LED
 
 
-def never_begun(scenario: Scenario, record: Record) -> Iterator[str]:
+def describe_untriggered_faults(scenario: Scenario, record: Record) -> Iterator[str]:
     """A sentence for each fault that waited for its event to the end of the trial."""
     timed = {fault.at_us for fault in scenario.faults if not fault.event}
     for fault in scenario.faults:
@@ -61,18 +61,22 @@ def _came(fault: Fault, lookahead_us: int, record: Record, timed: set[int]) -> b
     )
 
 
-def asked_of(scenario: Scenario, record: Record) -> Asked:
+def extract_fault_details(scenario: Scenario, record: Record) -> FaultDetails:
     """What the scenario says of the trial's only fault; nothing where there were several."""
     kinds = [window.kind for window in record.faults]
     cause = next((fault for fault in scenario.faults if [fault.kind] == kinds), None)
     if cause is None or cause.kind not in ("link", "skew"):
-        return Asked()
+        return FaultDetails()
     if cause.kind == "skew":
-        return Asked(f"{took(abs(cause.offset_us))} {'fast' if cause.offset_us > 0 else 'slow'}")
-    ways = [f"took {took(cause.delay_us)} longer"] * bool(cause.delay_us)
+        return FaultDetails(
+            f"{format_duration(abs(cause.offset_us))} {'fast' if cause.offset_us > 0 else 'slow'}"
+        )
+    ways = [f"took {format_duration(cause.delay_us)} longer"] * bool(cause.delay_us)
     ways += [f"lost {percent(cause.loss)} of their messages"] * bool(cause.loss)
     ways += ["were narrow"] * bool(cause.bandwidth)
-    return Asked(" and ".join(ways), tuple(node for node in cause.nodes if isinstance(node, int)))
+    return FaultDetails(
+        " and ".join(ways), tuple(node for node in cause.nodes if isinstance(node, int))
+    )
 
 
 def fault_notes(scenario: Scenario, record: Record) -> list[str]:
@@ -82,4 +86,4 @@ def fault_notes(scenario: Scenario, record: Record) -> list[str]:
         for window in record.faults
         if (note := note_of(window, record))
     ]
-    return [*noted, *never_begun(scenario, record)]
+    return [*noted, *describe_untriggered_faults(scenario, record)]

@@ -18,7 +18,7 @@ from collections.abc import Sequence
 JUDGES = {"check", "compare", "reproduce"}
 
 
-class Answers(io.TextIOBase):
+class MainThreadStdout(io.TextIOBase):
     """Standard output for this thread's answers alone. Ray prints what its machines report (a node
     that died) from threads of its own, to standard output: that goes to standard error."""
 
@@ -31,14 +31,14 @@ class Answers(io.TextIOBase):
         try:
             return self.out.write(text)
         except BrokenPipeError:
-            unread()
+            handle_closed_stdout()
             return len(text)
 
     def flush(self) -> None:
         try:
             self.out.flush()
         except BrokenPipeError:
-            unread()
+            handle_closed_stdout()
 
     def isatty(self) -> bool:
         return self.out.isatty()
@@ -58,7 +58,7 @@ def print_table(lines: Sequence[Sequence[str]]) -> None:
         print("  ".join(cell.ljust(width) for cell, width in zip(line, widths)).rstrip())
 
 
-def unread() -> None:
+def handle_closed_stdout() -> None:
     """Go on, or end, now that the reader of standard output has closed it."""
     if len(sys.argv) < 2 or sys.argv[1] not in JUDGES:
         os._exit(0)

@@ -14,18 +14,23 @@ from typing import Any, NamedTuple
 
 import msgspec
 
-from capray.commands.maintenance.run_mitigations import answer_of, came_of
-from capray.commands.support.narrate_story import run_here, tell
+from capray.commands.maintenance.run_mitigations import describe_watched_outcome, summarize_response
+from capray.commands.support.narrate_story import narrate_story, simulate_in_process
 from capray.commands.terminal.wrap_and_progress import columns
-from capray.errors import Failed, duration_us
+from capray.errors import TrialsFailed, duration_us
 from capray.measures.measure import measure
-from capray.measures.story_expectations import Seen
+from capray.measures.story_expectations import MeasuredRecord
 from capray.play.site.incidents import file_of, incidents
-from capray.play.site.mitigations import Table, changed_settings, helps_of, table_of
-from capray.report.prose.story import Line, Told, print_story
-from capray.scenario.stories.story import story_from_dict, variants_of, varied
+from capray.play.site.mitigations import (
+    MitigationTable,
+    build_mitigation_table,
+    changed_settings,
+    parse_mitigation_spec,
+)
+from capray.report.prose.story import NarratedStory, StoryLine, print_story
+from capray.scenario.stories.story import apply_variant, story_from_dict, variants_of
 from capray.scenario.toml_format import read_toml
-from capray.theme import listed, took
+from capray.theme import format_duration, join_names
 
 UNANSWERED = {"refused": "is refused", "no answer": "gets no answer"}
 MOST_NAMED = 3  # requests that fared otherwise
@@ -52,7 +57,7 @@ def incident_of(raw: Raw, given: Path) -> Incident | None:
         return None
     whole = read_toml(file)
     stories = [whole] if "variants" in raw or "variants" not in whole else []
-    stories = stories or [varied(whole, name) for name in variants_of(whole)]
+    stories = stories or [apply_variant(whole, name) for name in variants_of(whole)]
     same = [one for one in stories if all(one.get(f) == raw.get(f) for f in ("steps", "expect"))]
     found = [Incident(file, one, raw, _changes(one, raw)) for one in same]
     return min(found, key=lambda one: len(one.changes), default=None)
@@ -69,7 +74,9 @@ def _changes(was: Raw, now: Raw) -> list[str]:
     return [f"{name} {value}" for name, value in changed.items()]
 
 
-def print_end(title: str, told: Told, heading: str, seen: Seen, incident: Incident | None) -> None:
+def print_story_summary(
+    title: str, told: NarratedStory, heading: str, seen: MeasuredRecord, incident: Incident | None
+) -> None:
     """Print a story, its verdict, and what there is to say of an incident."""
     is_changed = incident is not None and bool(incident.changes)
     print_story(title, _unexpecting(told) if is_changed else told, heading, columns())
@@ -79,22 +86,22 @@ def print_end(title: str, told: Told, heading: str, seen: Seen, incident: Incide
     if is_changed:
         print("", *_compared(incident, told, seen), sep="\n")
     elif "variants" in incident.was or not read_toml(incident.file).get("variants"):
-        table = table_of(incident.file, incident.was)
+        table = build_mitigation_table(incident.file, incident.was)
         print(*(_what_helps(table, columns()) if table else ()), sep="\n", end="\n" * bool(table))
 
 
-def refuse_unexpected(told: Told, incident: Incident | None) -> None:
-    """Raises Failed where a story did not come as it expects; where an incident was changed, only
+def raise_if_unexpected(told: NarratedStory, incident: Incident | None) -> None:
+    """Raises TrialsFailed where a story did not come as it expects; where an incident was changed, only
     if something is still wrong."""
     if not told.failed():
         return
     if incident is None or not incident.changes:
-        raise Failed(told.complaint())
+        raise TrialsFailed(told.complaint())
     if told.wrong:
-        raise Failed(f"with {listed(incident.changes)}: {told.wrong}")
+        raise TrialsFailed(f"with {join_names(incident.changes)}: {told.wrong}")
 
 
-def _unexpecting(told: Told) -> Told:
+def _unexpecting(told: NarratedStory) -> NarratedStory:
     lines = [
         msgspec.structs.replace(one, judged=None) for one in told.lines if one.kind != "instant"
     ]
@@ -102,12 +109,12 @@ def _unexpecting(told: Told) -> Told:
 
 
 # ---- beside the incident as it was ---------------------------------------------------------------
-def _compared(incident: Incident, told: Told, seen: Seen) -> Iterator[str]:
+def _compared(incident: Incident, told: NarratedStory, seen: MeasuredRecord) -> Iterator[str]:
     story = story_from_dict(incident.was)
-    record = run_here(story.scenario(), incident.now.get("seed", story.seed))
-    then = Seen(record, measure(record), story.node_names())
-    was, helps = tell(story, record, then.measurement), helps_of(incident.was)
-    changes = f"With {listed(incident.changes)}"
+    record = simulate_in_process(story.scenario(), incident.now.get("seed", story.seed))
+    then = MeasuredRecord(record, measure(record), story.node_names())
+    was, helps = narrate_story(story, record, then.measurement), parse_mitigation_spec(incident.was)
+    changes = f"With {join_names(incident.changes)}"
     pairs = list(zip(_requests(was), _requests(told)))
     gained = [now for old, now in pairs if _unanswered(old) and not _unanswered(now)]
     price = [now for old, now in pairs if _unanswered(now) and not _unanswered(old)]
@@ -116,39 +123,44 @@ def _compared(incident: Incident, told: Told, seen: Seen) -> Iterator[str]:
         now, old = told.wrong or cured, was.wrong or "nothing was wrong"
         yield f"{changes}: {now}. (As it happened: {old}.)"
     elif helps is not None and _is_watched(helps.watch, was):
-        now, old = came_of(helps.watch, told, seen), came_of(helps.watch, was, then)
+        now, old = (
+            describe_watched_outcome(helps.watch, told, seen),
+            describe_watched_outcome(helps.watch, was, then),
+        )
         yield f"{changes}, {helps.about}: {now}. (As it happened: {old}.)"
     else:
         yield f"{changes}: {len(gained)} more requests are answered, and {len(price)} fewer."
     if price:
-        named = [f"{_called(one)} {UNANSWERED[answer_of(one)]}" for one in price[:MOST_NAMED]]
+        named = [
+            f"{_called(one)} {UNANSWERED[summarize_response(one)]}" for one in price[:MOST_NAMED]
+        ]
         more = [f"{len(price) - MOST_NAMED} more fail"] * (len(price) > MOST_NAMED)
-        yield f"{'In return' if was.wrong and not told.wrong else 'Now'} {listed(named + more)}."
+        yield f"{'In return' if was.wrong and not told.wrong else 'Now'} {join_names(named + more)}."
 
 
-def _requests(told: Told) -> list[Line]:
+def _requests(told: NarratedStory) -> list[StoryLine]:
     return [line for line in told.lines if line.kind == "request"]
 
 
-def _unanswered(line: Line) -> bool:
-    return answer_of(line) in UNANSWERED
+def _unanswered(line: StoryLine) -> bool:
+    return summarize_response(line) in UNANSWERED
 
 
-def _is_watched(watch: str, told: Told) -> bool:
+def _is_watched(watch: str, told: NarratedStory) -> bool:
     """Whether a story has what is watched: a variant may have other steps."""
     return not watch[0].isdecimal() or any(
         line.at_us == duration_us(watch, "watch") for line in _requests(told)
     )
 
 
-def _called(line: Line) -> str:
+def _called(line: StoryLine) -> str:
     """`the write at 12 s`."""
     kind = next((word for word in ("write", "read") if word in line.said.split(" =")[0]), "request")
-    return f"the {kind} at {took(line.at_us)}"
+    return f"the {kind} at {format_duration(line.at_us)}"
 
 
 # ---- what helps ----------------------------------------------------------------------------------
-def _what_helps(table: Table, width: int) -> Iterator[str]:
+def _what_helps(table: MitigationTable, width: int) -> Iterator[str]:
     """The sentence, the lines to copy, and a few lines for each thing tried."""
     best = table.best
     yield f"\nWhat helps: {table.says}"
@@ -158,7 +170,7 @@ def _what_helps(table: Table, width: int) -> Iterator[str]:
     yield from table.alike
 
 
-def _tried(table: Table, width: int) -> Iterator[str]:
+def _tried(table: MitigationTable, width: int) -> Iterator[str]:
     """A row for each. Where that is too wide its name has a line of its own, or even each cell."""
     rows = [[cell.said for cell in row] for row in table.rows]
     heads = [_two_lines(head) for head in table.heads]

@@ -12,29 +12,40 @@ from collections.abc import Iterator, Sequence
 from rich.console import Console
 from rich.text import Text
 
-from capray.commands.terminal.wrap_and_progress import columns, wrapped
-from capray.report.partition_summary import BOTH, GROUPS, NONE_DID, THEOREM, Cut, Store
+from capray.commands.terminal.wrap_and_progress import columns, wrap_line
+from capray.report.partition_summary import (
+    BOTH,
+    GROUPS,
+    NONE_DID,
+    THEOREM,
+    DatabaseSummary,
+    PartitionSummary,
+)
 from capray.report.prose.headline import headline
-from capray.theme import TERMINAL, encodes, mark, percent
+from capray.theme import TERMINAL, can_encode, percent, terminal_symbol
 
 SIDE = 5  # columns of a side's share
 MOST = 12  # rows below one heading
 
 
-def print_answer(cut: Cut, sizes: Sequence[Cut] = ()) -> None:
+def print_answer(cut: PartitionSummary, sizes: Sequence[PartitionSummary] = ()) -> None:
     """`sizes`: the same cut in clusters of each size."""
     console = Console(file=sys.stdout, highlight=False, soft_wrap=True, markup=False)
-    between = " " + mark("cut", ascii=not encodes(console.encoding, mark("cut")))
-    for line in lines_of(cut, sizes, columns(), between):
+    between = " " + terminal_symbol(
+        "cut", ascii=not can_encode(console.encoding, terminal_symbol("cut"))
+    )
+    for line in format_sweep_table(cut, sizes, columns(), between):
         console.print(line)
 
 
-def lines_of(cut: Cut, sizes: Sequence[Cut], width: int, between: str) -> Iterator[Text]:
+def format_sweep_table(
+    cut: PartitionSummary, sizes: Sequence[PartitionSummary], width: int, between: str
+) -> Iterator[Text]:
     """The lines. `between`: what stands between two sides."""
     bold, proof = headline(cut, sizes)
-    yield from (Text(line, TERMINAL["answer"]) for line in wrapped(bold, width))
+    yield from (Text(line, TERMINAL["answer"]) for line in wrap_line(bold, width))
     if len(cut.stores) == 1:
-        yield from (Text(line) for said in proof.splitlines() for line in wrapped(said, width))
+        yield from (Text(line) for said in proof.splitlines() for line in wrap_line(said, width))
         return
     yield Text()
     yield from _table(cut, width, between)
@@ -43,7 +54,7 @@ def lines_of(cut: Cut, sizes: Sequence[Cut], width: int, between: str) -> Iterat
         yield Text(THEOREM, TERMINAL["cut"])
 
 
-def _table(cut: Cut, width: int, between: str) -> Iterator[Text]:
+def _table(cut: PartitionSummary, width: int, between: str) -> Iterator[Text]:
     """A line a database; a name for which there is no room stands above its numbers."""
     shares = {one.label: _shares(one, between) for one in cut.stores}
     numbers = max(map(len, shares.values()))
@@ -63,7 +74,7 @@ def _table(cut: Cut, width: int, between: str) -> Iterator[Text]:
         for one in own[:MOST]:
             name = f"  {one.name}"
             if len(name) > named:
-                yield from map(Text, wrapped(name, width))
+                yield from map(Text, wrap_line(name, width))
                 name = ""
             line = Text(f"{name:{named}}{shares[one.label]:{numbers if wrong[one.label] else 0}}")
             yield line.append(wrong[one.label], TERMINAL["stale"])
@@ -71,7 +82,7 @@ def _table(cut: Cut, width: int, between: str) -> Iterator[Text]:
             yield Text(f"  and {len(own) - MOST:,} more", TERMINAL["faint"])
 
 
-def _heads(cut: Cut) -> list[str]:
+def _heads(cut: PartitionSummary) -> list[str]:
     """What stands above each side."""
     if len(cut.sides) == 1:
         return ["answered"]
@@ -83,11 +94,11 @@ def _heads(cut: Cut) -> list[str]:
     return [f"answered at{first}", *others]
 
 
-def _shares(store: Store, between: str) -> str:
+def _shares(store: DatabaseSummary, between: str) -> str:
     return between.join(f"{percent(side.answered):>{SIDE}}" for side in store.sides)
 
 
-def _wrong(store: Store, brief: bool) -> str:
+def _wrong(store: DatabaseSummary, brief: bool) -> str:
     """The last column: the worst that it did. `brief`: the heading says the rest."""
     if not store.wrongs:
         return "  two truths" * (store.truth is False)

@@ -9,21 +9,21 @@ from collections.abc import Sequence
 
 from msgspec.structs import replace
 
-from capray.measures.inputs.replica_values import held_at
-from capray.measures.inputs.transaction_ledger import is_try
-from capray.play.prose.transaction_outcomes import OK, WRONG, orders
+from capray.measures.inputs.replica_values import replica_values_at
+from capray.measures.inputs.transaction_ledger import is_transaction_attempt
+from capray.play.prose.transaction_outcomes import OK, WRONG, outcomes_by_transaction
 from capray.record.record import Operation, Record
-from capray.report.prose.story import Line
+from capray.report.prose.story import StoryLine
 
 
 def with_transactions(
-    lines: Sequence[Line], asked: Sequence[Operation], record: Record, names: Sequence[str]
-) -> list[Line]:
+    lines: Sequence[StoryLine], asked: Sequence[Operation], record: Record, names: Sequence[str]
+) -> list[StoryLine]:
     """The lines of a story's requests, which `asked` are; those of transactions in their words."""
-    fates, told = orders(record), list(lines)
-    ended = {one.value["first_try"]: one for one in record.history if is_try(one)}
+    fates, told = outcomes_by_transaction(record), list(lines)
+    ended = {one.value["first_try"]: one for one in record.history if is_transaction_attempt(one)}
     for i, first in enumerate(asked):
-        if is_try(first):
+        if is_transaction_attempt(first):
             fate, last = fates[first.value["id"]], ended[first.value["id"]]
             is_wrong, at = fate.kind == WRONG, last.value["ended_us"]
             more = f" ({fate.more})" if fate.more and not is_wrong else ""
@@ -43,6 +43,6 @@ def _held(
     """Of the rows that anybody ever wrote or read."""
     said: dict[str, list[str]] = {}
     for row in rows:
-        for node, [value] in (held_at(record, row, at_us) or {}).items():
+        for node, [value] in (replica_values_at(record, row, at_us) or {}).items():
             said.setdefault(names[node], []).append(f"{row} {value}")
     return {name: ", ".join(some) for name, some in said.items()} or None

@@ -14,19 +14,24 @@ from typing import TYPE_CHECKING, Any
 
 import msgspec
 
-from capray.commands.terminal.fault_notes import asked_of, fault_notes, never_begun, note_of
-from capray.commands.terminal.trial_table import NO_PAGE, page_of
+from capray.commands.terminal.fault_notes import (
+    describe_untriggered_faults,
+    extract_fault_details,
+    fault_notes,
+    note_of,
+)
+from capray.commands.terminal.trial_table import NO_PAGE, format_trial_table
 from capray.commands.terminal.wrap_and_progress import columns
 from capray.errors import show_us
 from capray.measures.definition import Definition
-from capray.measures.inputs.phases import column
+from capray.measures.inputs.phases import metric_column_name
 from capray.measures.measure import DEFINED, DEFINITIONS
-from capray.play.prose.transaction_outcomes import remarks
+from capray.play.prose.transaction_outcomes import summarize_transactions
 from capray.record.record import Record
-from capray.report.prose.trial import in_words, trial_of
-from capray.report.prose.trial_faults import Asked
+from capray.report.prose.trial import describe_trial, summarize_trial
+from capray.report.prose.trial_faults import FaultDetails
 from capray.scenario.scenario import Scenario
-from capray.theme import database_name, encodes, mark
+from capray.theme import can_encode, database_name, terminal_symbol
 
 if TYPE_CHECKING:
     from rich.console import Console
@@ -49,7 +54,7 @@ VERDICTS_FIRST = (
 )
 
 
-def describe(
+def print_trial_summary(
     answer: Mapping[str, Any],
     record: Record,
     every: bool = False,
@@ -65,16 +70,18 @@ def describe(
     if every or len(record.history) > MOST_TOLD:
         _whole(console, answer, record, scenario)
         return
-    trial = trial_of(record, Asked() if scenario is None else asked_of(scenario, record))
+    trial = summarize_trial(
+        record, FaultDetails() if scenario is None else extract_fault_details(scenario, record)
+    )
     settings = {} if scenario is None else msgspec.structs.asdict(scenario.policy_settings)
     policy = record.policy.rpartition(":")[2]  # of one's own it is the class
     name = database_name(policy, settings, record.nodes)
     notes = [] if scenario is None else fault_notes(scenario, record)
-    ascii = not encodes(console.encoding, mark("stale"))
+    ascii = not can_encode(console.encoding, terminal_symbol("stale"))
     measurement = answer["measurement"]
-    notes += remarks(measurement)
+    notes += summarize_transactions(measurement)
     page = NO_PAGE if out is None else f"Open it: {out / 'report.html'}"
-    for line in page_of(trial, name, record, measurement, notes, columns(), ascii, page):
+    for line in format_trial_table(trial, name, record, measurement, notes, columns(), ascii, page):
         console.print(line)
 
 
@@ -86,17 +93,20 @@ def _whole(
 
     run_as = ", ".join(f"{name} {answer[name]}" for name in ("seed", "engine", "digest"))
     console.print(f"[bold]{answer['policy']}[/bold] on {answer['nodes']} nodes, {run_as}")
-    for line in (*faults(record), *(never_begun(scenario, record) if scenario else ())):
+    for line in (
+        *describe_fault_windows(record),
+        *(describe_untriggered_faults(scenario, record) if scenario else ()),
+    ):
         console.print("  " + line)
     if len(record.history) <= MOST_TOLD:
-        asked = Asked() if scenario is None else asked_of(scenario, record)
-        console.print(in_words(trial_of(record, asked)), style="bold")
+        asked = FaultDetails() if scenario is None else extract_fault_details(scenario, record)
+        console.print(describe_trial(summarize_trial(record, asked)), style="bold")
     measurement: Measurement = answer["measurement"]
     _by_heading(console, measurement, record)
     table = Table("measure", "value")
     for name, value in measurement.items():
         if value is not None:
-            table.add_row(name, shown(name, value))
+            table.add_row(name, format_measure_value(name, value))
     console.print(table)
 
 
@@ -110,7 +120,9 @@ def _by_heading(console: Console, measurement: Measurement, record: Record) -> N
     if record.regions:
         regions = by_region(measurement, record.regions)
         parts.append((["latency of clients in", *LATENCIES], regions))
-    parts.append((["", ""], ((said, [cell]) for said, cell in once(measurement))))
+    parts.append(
+        (["", ""], ((said, [cell]) for said, cell in format_whole_trial_rows(measurement)))
+    )
     for heads, lines in parts:
         table = Table(*heads, box=None, pad_edge=False, show_header=any(heads))
         for said, cells in lines:
@@ -119,7 +131,7 @@ def _by_heading(console: Console, measurement: Measurement, record: Record) -> N
         console.print()
 
 
-def faults(record: Record) -> list[str]:
+def describe_fault_windows(record: Record) -> list[str]:
     """Each fault as it happened, and what it touched."""
     out = []
     for window in record.faults:
@@ -141,26 +153,29 @@ def by_phase(measurement: Measurement, phases: Sequence[str]) -> Iterator[tuple[
         majority = names[0].replace("_largest", "_majority")
         twice = name.endswith("_largest") and measurement.get(majority) is not None
         if "*" in name and not twice and any(measurement.get(one) is not None for one in names):
-            yield said, [shown(one, measurement.get(one)) for one in names]
+            yield said, [format_measure_value(one, measurement.get(one)) for one in names]
 
 
 def by_region(measurement: Measurement, regions: Sequence[str]) -> Iterator[tuple[str, list[str]]]:
     """Each region that has clients, with a cell for each of LATENCIES."""
     for region in regions:
         asked = LATENCIES.values()
-        names = [column(f"region_latency_{at}_us", side=region, kind=kind) for at, kind in asked]
+        names = [
+            metric_column_name(f"region_latency_{at}_us", side=region, kind=kind)
+            for at, kind in asked
+        ]
         if any(measurement.get(name) is not None for name in names):
-            yield region, [shown(name, measurement.get(name)) for name in names]
+            yield region, [format_measure_value(name, measurement.get(name)) for name in names]
 
 
-def once(measurement: Measurement) -> Iterator[tuple[str, str]]:
+def format_whole_trial_rows(measurement: Measurement) -> Iterator[tuple[str, str]]:
     """The other lines that say something, each with its value."""
     for heading in VERDICTS_FIRST:
         for said, name in _lines(DEFINED[heading], measurement):
             if "*" not in name and censored(measurement, name):
                 yield said, "not within the trial"
             elif "*" not in name and measurement.get(name) is not None:
-                yield said, shown(name, measurement[name])
+                yield said, format_measure_value(name, measurement[name])
 
 
 def _lines(
@@ -177,7 +192,7 @@ def censored(measurement: Measurement, name: str) -> bool:
     return bool(measurement.get(name.removesuffix("_us") + "_censored"))
 
 
-def shown(name: str, value: object) -> str:
+def format_measure_value(name: str, value: object) -> str:
     """A measure's value, as a person writes it; a dash for null."""
     if value is None:
         return "-"

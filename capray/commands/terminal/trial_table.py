@@ -11,12 +11,12 @@ from typing import Any
 
 from rich.text import Text
 
-from capray.commands.terminal.wrap_and_progress import wrapped
+from capray.commands.terminal.wrap_and_progress import wrap_line
 from capray.record.record import Record
-from capray.report.prose.outage import unserved
-from capray.report.prose.trial import Trial, in_words
-from capray.report.request_tallies import Row
-from capray.theme import TERMINAL, dots, mark, percent, took
+from capray.report.prose.outage import describe_outage
+from capray.report.prose.trial import TrialSummary, describe_trial
+from capray.report.request_tallies import OutcomeRow
+from capray.theme import TERMINAL, allocate_dots, format_duration, percent, terminal_symbol
 
 LINES, WIDTH = 12, 80
 DOTS = (10, 5, 0)  # for writes, and for reads: the first for which there is room
@@ -30,8 +30,8 @@ KINDS = ("write", "read")
 WITHOUT = str.maketrans({"–": "-"})  # in a terminal that has only ASCII
 
 
-def page_of(
-    trial: Trial,
+def format_trial_table(
+    trial: TrialSummary,
     name: str,
     record: Record,
     measurement: Mapping[str, Any],
@@ -42,19 +42,19 @@ def page_of(
 ) -> list[Text]:
     """The lines. `name`: the database's; `notes`: what must be known of the trial's faults; `page`:
     where more of it is. A narrow terminal has the same rows, in more lines."""
-    words = f"{name}. {in_words(trial)}"
+    words = f"{name}. {describe_trial(trial)}"
     rows = _rows(trial)
     ends = notes or list(filter(None, [_remark(trial, rows, record, measurement)]))
-    said = sum(len(wrapped(one, WIDTH)) for one in (words, *ends))
+    said = sum(len(wrap_line(one, WIDTH)) for one in (words, *ends))
     rows = _fitting(trial, rows, LINES - said - 4)  # an empty line, head, legend, the page
-    lines = [*(Text(line, TERMINAL["answer"]) for line in wrapped(words, width)), Text()]
+    lines = [*(Text(line, TERMINAL["answer"]) for line in wrap_line(words, width)), Text()]
     if rows:
         for count in DOTS:
             table = _table(rows, trial.rows.sides, ascii, count)
             if len(table[0]) <= width:
                 break
         lines += [*table, Text(_legend(rows, ascii) if count else "", TERMINAL["faint"])]
-    lines += [Text(line) for one in ends for line in wrapped(one, width)]
+    lines += [Text(line) for one in ends for line in wrap_line(one, width)]
     lines.append(Text(page, TERMINAL["faint"]))
     return [_in_ascii(line) for line in lines] if ascii else lines
 
@@ -66,7 +66,7 @@ def _in_ascii(line: Text) -> Text:
 
 
 # ---- rows ----------------------------------------------------------------------------------------
-def _rows(trial: Trial) -> list[Row]:
+def _rows(trial: TrialSummary) -> list[OutcomeRow]:
     """The rows of the table. *Before* stands there only where it was not well, or where waits are
     shown and grew."""
     before, *others = [trial.rows.before, trial.rows.main, *trial.rows.sides, trial.rows.after]
@@ -79,7 +79,7 @@ def _rows(trial: Trial) -> list[Row]:
     return there if well and (wrong or not _slower(there, before)) else [before, *there]
 
 
-def _slower(rows: Sequence[Row], before: Row) -> bool:
+def _slower(rows: Sequence[OutcomeRow], before: OutcomeRow) -> bool:
     return any(
         (row.waits_us[0] or 0) > SLOWER * (before.waits_us[0] or 0)
         or (row.waits_us[1] or 0) > MUCH_SLOWER * (before.waits_us[1] or 0)
@@ -87,7 +87,7 @@ def _slower(rows: Sequence[Row], before: Row) -> bool:
     )
 
 
-def _fitting(trial: Trial, rows: list[Row], room: int) -> list[Row]:
+def _fitting(trial: TrialSummary, rows: list[OutcomeRow], room: int) -> list[OutcomeRow]:
     """The rows for which there is room: the sides go first, then what was before."""
     if len(rows) > room:
         rows = [row for row in rows if row not in trial.rows.sides]
@@ -95,7 +95,9 @@ def _fitting(trial: Trial, rows: list[Row], room: int) -> list[Row]:
 
 
 # ---- the table -----------------------------------------------------------------------------------
-def _table(rows: Sequence[Row], sides: Sequence[Row], ascii: bool, count: int) -> list[Text]:
+def _table(
+    rows: Sequence[OutcomeRow], sides: Sequence[OutcomeRow], ascii: bool, count: int
+) -> list[Text]:
     """Answered; writes and reads as `count` dots; then what was wrong, or how long an answer
     took."""
     labels = [f"  {row.label}" if row in sides else row.label for row in rows]
@@ -124,7 +126,7 @@ WRONG = {
 }
 
 
-def _columns(rows: Sequence[Row]) -> dict[str, list[str]]:
+def _columns(rows: Sequence[OutcomeRow]) -> dict[str, list[str]]:
     """The last columns, with a cell for each row."""
     there = {
         "out of date": any(row.stale for row in rows),
@@ -142,20 +144,20 @@ def _columns(rows: Sequence[Row]) -> dict[str, list[str]]:
 def _wait(us: int | None) -> str:
     if us is None:
         return "–"
-    return took(us) if us >= AT_ONCE_US else "at once"
+    return format_duration(us) if us >= AT_ONCE_US else "at once"
 
 
-def _dots(row: Row, kind: str, ascii: bool, count: int) -> Text:
+def _dots(row: OutcomeRow, kind: str, ascii: bool, count: int) -> Text:
     asked, answered, wrong = row.by_kind[kind]
     if not asked:
         return Text()
-    counts = dots(count, answered / asked, wrong / asked)
-    text = Text(mark("answered", ascii) * counts.answered)
-    text.append(mark("stale", ascii) * counts.stale, TERMINAL["stale"])
-    return text.append(mark("missing", ascii) * counts.missing)
+    counts = allocate_dots(count, answered / asked, wrong / asked)
+    text = Text(terminal_symbol("answered", ascii) * counts.answered)
+    text.append(terminal_symbol("stale", ascii) * counts.stale, TERMINAL["stale"])
+    return text.append(terminal_symbol("missing", ascii) * counts.missing)
 
 
-def _legend(rows: Sequence[Row], ascii: bool) -> str:
+def _legend(rows: Sequence[OutcomeRow], ascii: bool) -> str:
     """What the marks mean that stand in the table; nothing where all are alike."""
     old = any(row.stale for row in rows)
     lost = any(row.lost or row.unread for row in rows)
@@ -163,9 +165,9 @@ def _legend(rows: Sequence[Row], ascii: bool) -> str:
     if not (old or lost or unanswered):
         return ""
     wrong = " or ".join(["out of date"] * old + ["lost"] * lost)
-    said = [f"{mark('answered', ascii)} answered"]
-    said += [f"{mark('stale', ascii)} {wrong}"] if wrong else []
-    said += [f"{mark('missing', ascii)} no answer"] if unanswered else []
+    said = [f"{terminal_symbol('answered', ascii)} answered"]
+    said += [f"{terminal_symbol('stale', ascii)} {wrong}"] if wrong else []
+    said += [f"{terminal_symbol('missing', ascii)} no answer"] if unanswered else []
     return "  " + "  ".join(said)
 
 
@@ -174,13 +176,13 @@ def _of_logs(record: Record, measurement: Mapping[str, Any]) -> str:
     """How long no write to a log lasted, and how late readers were; "" where neither was long."""
     gap_us, late_us = (measurement.get(name) or 0 for name in ("lasting_gap_us", "reader_lag_us"))
     to = " to one partition" if len({operation.key for operation in record.history}) > 1 else ""
-    said = [f"for {took(gap_us)} no write{to} lasted"] * (gap_us >= LONG_US)
-    said += [f"a reader was up to {took(late_us)} late"] * (late_us >= LONG_US)
+    said = [f"for {format_duration(gap_us)} no write{to} lasted"] * (gap_us >= LONG_US)
+    said += [f"a reader was up to {format_duration(late_us)} late"] * (late_us >= LONG_US)
     return f"{', and '.join(said)}.".capitalize() if said else ""
 
 
 def _remark(
-    trial: Trial, rows: Sequence[Row], record: Record, measurement: Mapping[str, Any]
+    trial: TrialSummary, rows: Sequence[OutcomeRow], record: Record, measurement: Mapping[str, Any]
 ) -> str:
     """The first that fits: how long nothing was written to a log that lasted, how long nobody was
     served, how updates were lost, where a request took much longer, when all copies were alike
@@ -193,7 +195,7 @@ def _remark(
     gaps = {kind: measurement.get(f"gap_{kind}_us") or 0 for kind in KINDS if kind in waited}
     kind = next((kind for kind, gap in gaps.items() if gap >= LONG_US), "")
     if kind:
-        return unserved(record, kind, gaps[kind])
+        return describe_outage(record, kind, gaps[kind])
     unread = sum(request.unread for request in trial.requests)
     if unread:
         return f"Of all updates {unread:,} were written over by clients that had not read them."
@@ -202,12 +204,12 @@ def _remark(
     slowest = max(rows, key=lambda row: row.waits_us[0] or 0, default=None)
     if slowest and before and not wrong and (slowest.waits_us[0] or 0) > SLOWER * before:
         where = f"At {slowest.label}" if slowest in trial.rows.sides else slowest.label.capitalize()
-        return f"{where} a request took {took(slowest.waits_us[0] or 0)} instead of {took(before)}."
+        return f"{where} a request took {format_duration(slowest.waits_us[0] or 0)} instead of {format_duration(before)}."
     alike_us = measurement.get("convergence_us")
     if wrong and alike_us is not None:
         several, cut = len(record.faults) > 1, trial.fault and trial.fault.groups
         ended = "that" if several else "the cut" if cut else "it"
-        after = took(alike_us) if alike_us >= AT_ONCE_US else "right"
+        after = format_duration(alike_us) if alike_us >= AT_ONCE_US else "right"
         return f"All copies were alike {after} after {ended}."
     if wrong and measurement.get("convergence_censored"):
         return "At the end the copies still differed."

@@ -3,7 +3,7 @@
 Decides: where a line may be broken, and that progress is wiped before anything else is printed.
 May not know: what lines say.
 
-A command just prints. Within `fitted`, which every command runs in, what goes to a terminal is
+A command just prints. Within `fit_output_to_terminal`, which every command runs in, what goes to a terminal is
 broken at words. What goes to a file or a pipe stays as it is, and so does JSON.
 """
 
@@ -46,14 +46,14 @@ def columns(stream: Any = None) -> int:
     return int(said) if said.isdecimal() and int(said) else USUAL
 
 
-def wrapped(line: str, width: int) -> list[str]:
+def wrap_line(line: str, width: int) -> list[str]:
     """A line as lines of at most `width` columns, broken at blanks; a longer word stays whole.
     An indented line goes on as far in, a table's row below its last cell, and a line that is a
     command as a shell takes it.
 
-    >>> wrapped("  cut off for 20 s, no answer", 17)
+    >>> wrap_line("  cut off for 20 s, no answer", 17)
     ['  cut off for', '  20 s, no answer']
-    >>> wrapped("capray run --policy redis --for 60s", 30)
+    >>> wrap_line("capray run --policy redis --for 60s", 30)
     ['capray run --policy redis \\\\', '  --for 60s']
     """
     if _wide(line) <= width:
@@ -99,14 +99,14 @@ def _wide(text: str) -> int:
     return cell_len(plain)
 
 
-def show_line(text: str) -> bool:
+def show_progress_line(text: str) -> bool:
     """Say how far a command is, in place of what it said before; "" wipes it, and so does all that
     is printed next. Returns whether there is a terminal: elsewhere nothing is written."""
     if not sys.stderr.isatty():
         return False
     out = sys.stderr.out if isinstance(sys.stderr, Terminal) else sys.stderr
     width = columns(out) - 1  # of a line that wraps only the last part can be written over
-    print(WIPE + wrapped(text, width)[0][:width], end="", file=out, flush=True)
+    print(WIPE + wrap_line(text, width)[0][:width], end="", file=out, flush=True)
     Terminal.shows_progress = bool(text)
     return True
 
@@ -124,7 +124,7 @@ class Terminal(io.TextIOBase):
         *lines, self.begun = (self.begun + text).split("\n")
         for line in lines:
             is_json = line.startswith(('{"', "[{"))
-            self._put("\n".join([line] if is_json else wrapped(line, columns(self.out))) + "\n")
+            self._put("\n".join([line] if is_json else wrap_line(line, columns(self.out))) + "\n")
         return len(text)
 
     def flush(self) -> None:
@@ -134,7 +134,7 @@ class Terminal(io.TextIOBase):
 
     def _put(self, text: str) -> None:
         if Terminal.shows_progress:
-            show_line("")
+            show_progress_line("")
         self.out.write(text)
         self.out.flush()
 
@@ -150,7 +150,7 @@ class Terminal(io.TextIOBase):
 
 
 @contextmanager
-def fitted() -> Iterator[None]:
+def fit_output_to_terminal() -> Iterator[None]:
     """Within it all that is printed to a terminal goes through a `Terminal`."""
     streams: list[Any] = [
         Terminal(one) if one.isatty() else one for one in (sys.stdout, sys.stderr)
@@ -160,7 +160,7 @@ def fitted() -> Iterator[None]:
             yield
         finally:
             if Terminal.shows_progress:
-                show_line("")
+                show_progress_line("")
             for stream in streams:
                 if isinstance(stream, Terminal):
                     stream.flush()

@@ -48,15 +48,15 @@ def _noticing_deaths() -> Iterator[None]:
         raise HostsDied from error
 
 
-def carrier_over(hosts: list[Any]) -> Carrier:
+def open_channel(hosts: list[Any]) -> Carrier:
     """What carries orders to these node actors.  Raises HostsDied."""
     with _noticing_deaths():
         machines = set(ray.get([host.machine.remote() for host in hosts], timeout=PATIENCE_S))
     together = machines == {str(ray.get_runtime_context().get_node_id())}
-    return UnixSockets(hosts) if together and hasattr(socket, "AF_UNIX") else Calls(hosts)
+    return UnixSockets(hosts) if together and hasattr(socket, "AF_UNIX") else RayCallChannel(hosts)
 
 
-class Calls:
+class RayCallChannel:
     """Plain calls of node actors, wherever they are."""
 
     def __init__(self, hosts: list[Any]) -> None:
@@ -77,7 +77,7 @@ class Calls:
         """Afterwards the actors answer plain calls again."""
 
 
-class Line:
+class FramedSocket:
     """One end of a Unix socket, which carries whole messages."""
 
     def __init__(self, end: socket.socket) -> None:
@@ -111,15 +111,15 @@ def _wake_without_pushing() -> None:
             os.sched_setscheduler(0, os.SCHED_BATCH, os.sched_param(0))
 
 
-def line_to(path: str) -> Line:
+def connect_framed_socket(path: str) -> FramedSocket:
     """A line to who listens at `path`."""
     _wake_without_pushing()
     with socket.socket(socket.AF_UNIX) as end:
         end.connect(path)
-        return Line(end.dup())
+        return FramedSocket(end.dup())
 
 
-class UnixSockets(Calls):
+class UnixSockets(RayCallChannel):
     """A Unix socket to each of some node actors, all on this machine. While they stand, the actors
     answer nothing else."""
 
@@ -129,7 +129,7 @@ class UnixSockets(Calls):
         _wake_without_pushing()
         self.at_once = AT_ONCE
         self.serving: list[Any] = []
-        self.lines: list[Line] = []
+        self.lines: list[FramedSocket] = []
         folder = _private_folder()
         try:
             with socket.socket(socket.AF_UNIX) as door:
@@ -142,7 +142,7 @@ class UnixSockets(Calls):
         finally:
             shutil.rmtree(folder, ignore_errors=True)
 
-    def _join(self, door: socket.socket) -> Line:
+    def _join(self, door: socket.socket) -> FramedSocket:
         """The line to the actor that was asked to come."""
         while True:
             try:
@@ -151,7 +151,7 @@ class UnixSockets(Calls):
                 self._raise_if_dead()
                 continue
             end.settimeout(None)
-            return Line(end)
+            return FramedSocket(end)
 
     def _raise_if_dead(self, wait_s: float = 0.0) -> None:
         """No actor stops attending by itself: what ended one is an error of ours, or its death."""
@@ -184,7 +184,7 @@ class UnixSockets(Calls):
             line.close()
 
 
-Carrier = Calls | UnixSockets
+Carrier = RayCallChannel | UnixSockets
 
 
 def _private_folder() -> Path:
@@ -196,7 +196,7 @@ def _private_folder() -> Path:
     return Path(tempfile.mkdtemp(prefix="capray-", dir="/tmp"))
 
 
-def living(hosts: list[Any]) -> list[bool]:
+def probe_actors(hosts: list[Any]) -> list[bool]:
     """Which of these actors still answer (no socket may stand to them)."""
     out = []
     for call in [host.process_id.remote() for host in hosts]:

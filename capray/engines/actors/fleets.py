@@ -26,17 +26,17 @@ from ray.exceptions import RayError, RayTaskError
 
 from capray.engines.actors.network_actor import PLACED, SUSPECT, NetworkActor
 from capray.engines.ray_cluster import machines
-from capray.engines.tasks import TaskRun, endings, first_line
+from capray.engines.tasks import TaskRun, first_line, iter_finished_jobs
 from capray.engines.trial_jobs import (
     DEFAULT_IN_FLIGHT,
     Ending,
     Job,
     Outcome,
     Then,
-    apply_then,
-    cost,
+    apply_postprocess,
+    estimate_trial_cost,
 )
-from capray.errors import Failure, InputError
+from capray.errors import InputError, TrialFailure
 from capray.record.record import Record
 from capray.scenario.scenario import Scenario
 
@@ -82,7 +82,7 @@ class Fleet:
 
     def load(self) -> float:
         """What it still has to do."""
-        return sum(cost(scenario) for _, scenario, _ in self.given.values())
+        return sum(estimate_trial_cost(scenario) for _, scenario, _ in self.given.values())
 
     def take(self, job: Job) -> None:
         """It is this fleet's to run."""
@@ -108,7 +108,7 @@ class Fleet:
 
     def run(self, jobs: Iterable[Job], in_flight: int = DEFAULT_IN_FLIGHT) -> Iterator[Ending]:
         """Run every job on this fleet alone."""
-        return endings(FleetRun([self], jobs, in_flight))
+        return iter_finished_jobs(FleetRun([self], jobs, in_flight))
 
     def close(self) -> None:
         """End the actors."""
@@ -130,7 +130,7 @@ class Fleets:
     def fleets(self) -> list[Fleet]:
         """Its fleets, whose actors start when they are first asked for."""
         number, nodes_per_actor, placement, title = self.asked
-        places, turn = plan(number), next(_opened)
+        places, turn = place_fleets(number), next(_opened)
         if title:
             # the names of an earlier sweep of this process may not be free yet
             title += " {}" + (f" sweep {turn}" if turn > 1 else "")
@@ -145,7 +145,7 @@ class Fleets:
     ) -> Iterator[Ending]:
         """Run every job; yield (key, outcome, rounds) as each ends, in no fixed order. Raises
         InputError where the actors do not stay alive."""
-        return endings(FleetRun(self.fleets, jobs, in_flight, then))
+        return iter_finished_jobs(FleetRun(self.fleets, jobs, in_flight, then))
 
     def close(self) -> None:
         """End the actors."""
@@ -153,7 +153,7 @@ class Fleets:
             fleet.close()
 
 
-def plan(number: int = 0) -> list[str]:
+def place_fleets(number: int = 0) -> list[str]:
     """The machine (its Ray id) of each fleet: one for each CPUS_A_FLEET processors of a machine, at
     least one in all; or so many as asked, each where most processors are left for it."""
     processors = {
@@ -185,7 +185,7 @@ class FleetRun:
         """At most `in_flight` at once, over all fleets; `then` is applied to each record here."""
         self.fleets = fleets
         # clusters of one size together, the largest first, of each size the costliest
-        first = lambda job: (-job[1].hosts, -cost(job[1]), job[0])
+        first = lambda job: (-job[1].hosts, -estimate_trial_cost(job[1]), job[0])
         self.waiting = deque(sorted(jobs, key=first))
         self.share = max(1, in_flight // len(fleets))
         self.then = then
@@ -230,8 +230,8 @@ class FleetRun:
 
     def _outcome(self, scenario: Scenario, record: bytes, failure: str) -> Outcome:
         if failure:
-            return Failure(failure)
-        return apply_then(scenario, _record_decoder.decode(record), self.then)
+            return TrialFailure(failure)
+        return apply_postprocess(scenario, _record_decoder.decode(record), self.then)
 
     def _replace(self, fleet: Fleet, error: RayError) -> None:
         """A fleet is dead: start it anew, and run again what it had been given."""

@@ -19,18 +19,18 @@ from typing import Any, NamedTuple
 
 import ray
 
-from capray.engines.actors.channels import Carrier, HostsDied, carrier_over, living
+from capray.engines.actors.channels import Carrier, HostsDied, open_channel, probe_actors
 from capray.engines.actors.node_actor import NodeActor
-from capray.engines.interactive_cluster import Hand
-from capray.engines.ray_cluster import machine_for
-from capray.engines.trial_jobs import Job, tune
+from capray.engines.interactive_cluster import InteractiveTrial
+from capray.engines.ray_cluster import node_actor_scheduling
+from capray.engines.trial_jobs import Job, relax_gc
 from capray.errors import InputError
 from capray.record.record import Record
 from capray.scenario.faults import Fault
 from capray.scenario.scenario import Scenario
 from capray.simulation.net.network import Network
 from capray.simulation.windowed import WindowedTrial, decode_reports, encode
-from capray.simulation.windowed_batch import Flight, Over
+from capray.simulation.windowed_batch import Over, TrialBatch
 
 # a byte: Ray pays no heed to where an actor should be that asks for nothing at all
 PLACED: dict[str, Any] = {"num_cpus": 0, "memory": 1}
@@ -39,7 +39,7 @@ PLACED: dict[str, Any] = {"num_cpus": 0, "memory": 1}
 SUSPECT = 3
 
 
-class Ended(NamedTuple):
+class TrialResult(NamedTuple):
     """A trial that is over: its record as MessagePack, or the text of its error; or it is given
     back, since node actors died under it."""
 
@@ -50,7 +50,7 @@ class Ended(NamedTuple):
     given_back: bool = False
 
 
-def _fly(flight: Flight, carrier: Carrier) -> list[Over]:
+def _fly(flight: TrialBatch, carrier: Carrier) -> list[Over]:
     """Have the node actors take turns until trials are over. Not a method: every call of an actor
     class's own passes Ray's tracing."""
     over: list[Over] = []
@@ -65,7 +65,7 @@ def _fly(flight: Flight, carrier: Carrier) -> list[Over]:
         over = flight.absorb(carrier.answer(flight.busy[0]))
 
 
-class NetworkActor(Hand):
+class NetworkActor(InteractiveTrial):
     """Carries every message between node actors; judges cuts, latencies and connections of all
     trials in flight. A plain class, made an actor by `ray.remote`. Interactive use: `open`,
     `advance`, `call`, `partition`, `heal`, `close`."""
@@ -74,7 +74,7 @@ class NetworkActor(Hand):
         """`placement`: node actors on this actor's machine (`pack`) or over all (`spread`).
         `title`: what they are called in Ray's dashboard, {} for the node; empty: they have no
         names."""
-        tune()
+        relax_gc()
         self.nodes_per_actor = nodes_per_actor
         self.placement = placement
         self.title = title
@@ -82,7 +82,7 @@ class NetworkActor(Hand):
         self.starts: Counter[int] = Counter()  # of each of them
         self.carrier: Carrier | None = None
         self.waiting: deque[Job] = deque()
-        self.flight = Flight(0, nodes_per_actor)
+        self.flight = TrialBatch(0, nodes_per_actor)
         # by key: how often a node actor died while the trial was in flight
         self.deaths: Counter[int] = Counter()
         self.trial: WindowedTrial | None = None  # the one that is driven by hand
@@ -98,7 +98,7 @@ class NetworkActor(Hand):
 
     def _take_down(self) -> None:
         """Have the node actors answer plain calls. Trials in flight wait to begin again."""
-        trials, self.flight = self.flight.trials.values(), Flight(0, self.nodes_per_actor)
+        trials, self.flight = self.flight.trials.values(), TrialBatch(0, self.nodes_per_actor)
         self.waiting.extendleft((trial.slot, trial.scenario, trial.seed) for trial in trials)
         if self.carrier is not None:
             self.carrier.close()
@@ -115,7 +115,9 @@ class NetworkActor(Hand):
         options: dict[str, Any] = {"name": name} if self.title else {}
         return (
             ray.remote(NodeActor)
-            .options(**PLACED, scheduling_strategy=machine_for(self.placement, host), **options)
+            .options(
+                **PLACED, scheduling_strategy=node_actor_scheduling(self.placement, host), **options
+            )
             .remote(name)
         )
 
@@ -136,16 +138,16 @@ class NetworkActor(Hand):
         return {"hosts": len(self.hosts), "replaced": self.starts.total() - len(self.hosts)}
 
     # ---- many trials -----------------------------------------------------------------------------
-    def work(self, jobs: list[Job], in_flight: int) -> list[Ended]:
+    def work(self, jobs: list[Job], in_flight: int) -> list[TrialResult]:
         """Take on jobs; run them, at most `in_flight` trials at once, until at least one has
         ended: those that have. The others stay in flight for the next call; the answer is empty
         once there are none."""
         self.waiting.extend(jobs)
-        ended: list[Ended] = []
+        ended: list[TrialResult] = []
         while not ended and (self.waiting or self.flight.trials):
             try:
                 self._take_on(in_flight)
-                self.carrier = self.carrier or carrier_over(self.hosts)
+                self.carrier = self.carrier or open_channel(self.hosts)
                 ended = [self._end(*one) for one in _fly(self.flight, self.carrier)]
             except HostsDied:
                 ended = self._mend()
@@ -156,19 +158,19 @@ class NetworkActor(Hand):
         come once none is."""
         if not self.flight.trials:
             hosts = self.prepare(max(scenario.hosts for _, scenario, _ in self.waiting))
-            self.flight = Flight(hosts, self.nodes_per_actor)
+            self.flight = TrialBatch(hosts, self.nodes_per_actor)
         flight, waiting = self.flight, self.waiting
         while waiting and len(flight.trials) < in_flight:
             if waiting[0][1].hosts > len(flight.by_node):
                 break
             flight.begin(*waiting.popleft())
 
-    def _end(self, trial: WindowedTrial, left: list[bytes]) -> Ended:
+    def _end(self, trial: WindowedTrial, left: list[bytes]) -> TrialResult:
         del self.deaths[trial.slot]
         record = b"" if trial.failure else encode(trial.record(left))
-        return Ended(trial.slot, record, trial.failure, trial.rounds)
+        return TrialResult(trial.slot, record, trial.failure, trial.rounds)
 
-    def _mend(self) -> list[Ended]:
+    def _mend(self) -> list[TrialResult]:
         """A node actor is dead: start it anew, and begin again every trial in flight (the others'
         last turn is lost with it), but for those that have seen so many deaths that one of them
         may be the cause: they are given back."""
@@ -177,11 +179,11 @@ class NetworkActor(Hand):
         for key in suspects:
             del self.deaths[key], self.flight.trials[key]
         self._take_down()
-        for host, alive in enumerate(living(self.hosts)):
+        for host, alive in enumerate(probe_actors(self.hosts)):
             if not alive:
                 ray.kill(self.hosts[host])
                 self.hosts[host] = self._start(host)
-        return [Ended(key, b"", "", 0, given_back=True) for key in suspects]
+        return [TrialResult(key, b"", "", 0, given_back=True) for key in suspects]
 
     # ---- one trial by hand: the interactive cluster on actors ------------------------------------
     def open(self, scenario: Scenario, seed: int) -> None:

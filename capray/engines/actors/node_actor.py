@@ -1,7 +1,7 @@
 """A node of the simulated cluster as a Ray actor.
 
-Decides: that a policy which never ends is stopped. What a turn holds is in simulation/flight.py.
-May not know: how orders travel (carriers.py), links, other nodes.
+Decides: that a policy which never ends is stopped. What a turn holds is in simulation/windowed_batch.py.
+May not know: how orders travel (channels.py), links, other nodes.
 """
 
 from __future__ import annotations
@@ -11,11 +11,11 @@ from contextlib import closing, suppress
 
 import ray
 
-from capray.engines.actors.channels import line_to
-from capray.engines.trial_jobs import tune
+from capray.engines.actors.channels import connect_framed_socket
+from capray.engines.trial_jobs import relax_gc
 from capray.engines.watchdog import Watchdog
 from capray.simulation.windowed import NodeHost
-from capray.simulation.windowed_batch import answer
+from capray.simulation.windowed_batch import run_turn
 
 
 class NodeActor(NodeHost):
@@ -24,7 +24,7 @@ class NodeActor(NodeHost):
 
     def __init__(self, title: str = "node") -> None:
         """`title`: what it is called in Ray's dashboard and logs."""
-        tune()
+        relax_gc()
         super().__init__()
         self.title = title
         # Turns go to a plain host of the same nodes: every call of an actor class's method passes
@@ -47,17 +47,21 @@ class NodeActor(NodeHost):
 
     def attend(self, path: str) -> None:
         """Serve the orders that come over the Unix socket at `path`, until it is closed."""
-        with suppress(ConnectionError, EOFError), closing(line_to(path)) as line, self.watchdog:
+        with (
+            suppress(ConnectionError, EOFError),
+            closing(connect_framed_socket(path)) as line,
+            self.watchdog,
+        ):
             while True:
-                line.send(served(self, line.receive()))
+                line.send(serve_turn(self, line.receive()))
 
     def serve(self, order: bytes) -> bytes:
         """One turn, as a plain call."""
         with self.watchdog:
-            return served(self, order)
+            return serve_turn(self, order)
 
 
-def served(actor: NodeActor, order: bytes) -> bytes:
+def serve_turn(actor: NodeActor, order: bytes) -> bytes:
     """An actor's answer to its orders of one turn."""
     actor.turns += 1
-    return answer(actor.host, order)
+    return run_turn(actor.host, order)

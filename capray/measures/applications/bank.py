@@ -1,6 +1,6 @@
 """What became of money, of doctors on call, and of those who asked, where there are transactions.
 
-Decides: which of the store's books (books.py) and of its clients' history each is read from.
+Decides: which of the store's books (measures/inputs/transaction_ledger.py) and of its clients' history each is read from.
 May not know: policies.
 
 money_created: by how much the accounts together hold more in the end than at first
@@ -25,14 +25,14 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from capray.checkers.transactions import isolation
-from capray.measures.applications import bank_anomalies as harms
-from capray.measures.definition import Definition, defined
-from capray.measures.inputs.transaction_ledger import BUSY, tries_in
-from capray.measures.inputs.trial_data import Observed
+from capray.measures.applications import bank_anomalies
+from capray.measures.definition import Definition, definitions_from_docstring
+from capray.measures.inputs.transaction_ledger import BUSY, transaction_attempts
+from capray.measures.inputs.trial_data import TrialData
 from capray.measures.service.availability import Row, share
 from capray.record.record import Operation, Record
 
-DEFINITIONS = defined(
+DEFINITIONS = definitions_from_docstring(
     __doc__,
     Definition("money_created", "V", how="count", line="money from nothing"),
     Definition("money_lost", "V", how="count", line="money that vanished"),
@@ -59,32 +59,32 @@ DEFINITIONS = defined(
 )
 # column -> its harm, and who can do that ("": anybody)
 HARMS = {
-    "money_created": (harms.CREATED, "pay"),
-    "money_lost": (harms.VANISHED, "pay"),
-    "overdrawn": (harms.OVERDRAWN, "pay"),
-    "transfers_lost": (harms.LOST, ""),
-    "paid_twice": (harms.TWICE, "pay"),
-    "nobody_on_call": (harms.NOBODY, "leave"),
+    "money_created": (bank_anomalies.CREATED, "pay"),
+    "money_lost": (bank_anomalies.VANISHED, "pay"),
+    "overdrawn": (bank_anomalies.OVERDRAWN, "pay"),
+    "transfers_lost": (bank_anomalies.LOST, ""),
+    "paid_twice": (bank_anomalies.TWICE, "pay"),
+    "nobody_on_call": (bank_anomalies.NOBODY, "leave"),
 }
 NAMED = ("lost update", "write skew", "read skew", "long fork", "stale read")
 
 
-def measure(seen: Observed) -> Row:
+def measure(seen: TrialData) -> Row:
     """The columns of transactions; none where there are none."""
-    tries = tries_in(seen.history) if "txn" in seen.history.functions else []
+    tries = transaction_attempts(seen.history) if "txn" in seen.history.functions else []
     if not tries:
         return {}
     held = isolation(tries, guess=False)
     return {
-        **of_the_books(seen.record, tries),
-        **of_the_tries(tries),
+        **ledger_columns(seen.record, tries),
+        **attempt_columns(tries),
         "isolation": held.strongest,
         "anomalies": sum(held.anomalies.values()),
         **{f"anomalies_{name.replace(' ', '_')}": held.anomalies.get(name, 0) for name in NAMED},
     }
 
 
-def of_the_tries(tries: Sequence[Operation]) -> Row:
+def attempt_columns(tries: Sequence[Operation]) -> Row:
     """What clients met."""
     errors = [one.error or "" for one in tries]
     waits = [one.value["waited_us"] for one in tries]
@@ -97,9 +97,9 @@ def of_the_tries(tries: Sequence[Operation]) -> Row:
     }
 
 
-def of_the_books(record: Record, tries: Sequence[Operation]) -> Row:
+def ledger_columns(record: Record, tries: Sequence[Operation]) -> Row:
     """What is wrong in the store; null for what nobody has tried to do."""
-    found = harms.in_the_books(record, tries)
+    found = bank_anomalies.find_ledger_anomalies(record, tries)
     sizes, done = {one.what: one.size for one in found}, {"", *(one.value["do"] for one in tries)}
     return {
         **{name: sizes.get(harm, 0) if by in done else None for name, (harm, by) in HARMS.items()},

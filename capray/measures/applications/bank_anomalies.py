@@ -13,7 +13,12 @@ from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
 from capray.checkers.transactions import isolation
-from capray.measures.inputs.transaction_ledger import Books, has_written, last_books, tries_in
+from capray.measures.inputs.transaction_ledger import (
+    ServerLedger,
+    final_ledger,
+    has_written,
+    transaction_attempts,
+)
 from capray.record.record import Operation, Record
 
 LOST, TWICE, CREATED, VANISHED = "lost", "twice", "created", "vanished"
@@ -33,7 +38,7 @@ SAID = {
 }
 
 
-class Harm(NamedTuple):
+class BankAnomaly(NamedTuple):
     """One of SAID: how much of it, and the tries that did it, or met it."""
 
     what: str
@@ -51,18 +56,18 @@ class Harm(NamedTuple):
         return min((int(one.value["ended_us"]) for one in self.tries), default=0)
 
 
-def harms(record: Record) -> list[Harm]:
+def find_bank_anomalies(record: Record) -> list[BankAnomaly]:
     """All of a trial, the worst first; none where it has no transactions."""
-    tries = tries_in(record.history)
-    return [*in_the_books(record, tries), *_of_readers(tries)] if tries else []
+    tries = transaction_attempts(record.history)
+    return [*find_ledger_anomalies(record, tries), *_of_readers(tries)] if tries else []
 
 
-def in_the_books(record: Record, tries: Sequence[Operation]) -> list[Harm]:
+def find_ledger_anomalies(record: Record, tries: Sequence[Operation]) -> list[BankAnomaly]:
     """Those that the store shows in the end, or has shown."""
-    books = last_books(record)
+    books = final_ledger(record)
     kept = [one for one in tries if one.value["id"] in books.transactions]
     pays = [one for one in kept if one.value["do"] == "pay"]
-    lost = lost_among(tries, books.transactions)
+    lost = find_lost_transactions(tries, books.transactions)
     again = _repeated(pays)
     blind = _overwriting(record, pays)
     accounts = {row for one in pays for row in one.value["rows"]}
@@ -72,18 +77,18 @@ def in_the_books(record: Record, tries: Sequence[Operation]) -> list[Harm]:
     ]
     last = _last_to_leave(kept, books)
     found = (
-        Harm(LOST, len(lost), lost),
-        Harm(TWICE, len({one.value["first_try"] for one in again}), again),
-        Harm(CREATED, grown, blind),
-        Harm(VANISHED, -grown, blind),
-        Harm(OVERWRITTEN, 0 if grown else len(blind), blind),
-        Harm(OVERDRAWN, len({row for _, row in below}), [one for one, _ in below]),
-        Harm(NOBODY, len(last), last),
+        BankAnomaly(LOST, len(lost), lost),
+        BankAnomaly(TWICE, len({one.value["first_try"] for one in again}), again),
+        BankAnomaly(CREATED, grown, blind),
+        BankAnomaly(VANISHED, -grown, blind),
+        BankAnomaly(OVERWRITTEN, 0 if grown else len(blind), blind),
+        BankAnomaly(OVERDRAWN, len({row for _, row in below}), [one for one, _ in below]),
+        BankAnomaly(NOBODY, len(last), last),
     )
     return [harm for harm in found if harm.size > 0]
 
 
-def lost_among(tries: Sequence[Operation], kept: set[int]) -> list[Operation]:
+def find_lost_transactions(tries: Sequence[Operation], kept: set[int]) -> list[Operation]:
     """The tries that were confirmed, and are not among these transactions."""
     confirmed = (one for one in tries if one.type == "ok" and has_written(one))
     return [one for one in confirmed if one.value["id"] not in kept]
@@ -114,18 +119,18 @@ def _overwriting(record: Record, pays: Sequence[Operation]) -> list[Operation]:
     ]
 
 
-def _last_to_leave(kept: Sequence[Operation], books: Books) -> list[Operation]:
+def _last_to_leave(kept: Sequence[Operation], books: ServerLedger) -> list[Operation]:
     """Of each two doctors who have both left, the later."""
     leaves = [one for one in kept if one.value["do"] == "leave"]
     by_pair = {frozenset(one.value["rows"]): one for one in leaves}
     return [one for pair, one in by_pair.items() if all(books.now.get(row) == 0 for row in pair)]
 
 
-def _of_readers(tries: Sequence[Operation]) -> Iterator[Harm]:
+def _of_readers(tries: Sequence[Operation]) -> Iterator[BankAnomaly]:
     """What those saw who only check, as far as the checker's shortest evidence is about them."""
     if any(one.value["do"] == "check" for one in tries):
         shown = [one.evidence for one in isolation(tries, guess=False).levels if one.evidence]
         for what in (FORK, STALE):
             told = [tries[i] for one in shown if one.anomaly == what for i in one.operations]
             if checks := [one for one in told if one.value["do"] == "check"]:
-                yield Harm(what, 1, checks)
+                yield BankAnomaly(what, 1, checks)

@@ -22,12 +22,12 @@ from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
-from capray.measures.definition import Definition, defined
-from capray.measures.inputs.trial_data import LOCKS, Observed
+from capray.measures.definition import Definition, definitions_from_docstring
+from capray.measures.inputs.trial_data import LOCKS, TrialData
 from capray.measures.service.availability import Row
 from capray.record.record import Operation
 
-DEFINITIONS = defined(
+DEFINITIONS = definitions_from_docstring(
     __doc__,
     Definition("lock_two_holders", "H", how="us", line="two held one lock for"),
     Definition("lock_unfenced", "H", how="count", line="of these not stopped by a token"),
@@ -37,7 +37,7 @@ DEFINITIONS = defined(
 )
 
 
-class Hold(NamedTuple):
+class LockHold(NamedTuple):
     """A client takes a lock for its own."""
 
     since: int
@@ -46,25 +46,25 @@ class Hold(NamedTuple):
     token: int
 
 
-def holds(history: Sequence[Operation], end: int) -> dict[str, list[Hold]]:
+def find_lock_holds(history: Sequence[Operation], end: int) -> dict[str, list[LockHold]]:
     """The holders of each lock, by their own belief, in the order of beginning."""
     events: dict[tuple[str, int], list[Operation]] = defaultdict(list)
     for operation in history:
         if operation.f in LOCKS and operation.key is not None:
             who = operation.process if operation.session is None else operation.session
             events[operation.key, who].append(operation)
-    by_lock: dict[str, list[Hold]] = defaultdict(list)
+    by_lock: dict[str, list[LockHold]] = defaultdict(list)
     for (key, who), asked in events.items():
         ends = sorted(operation.invoke for operation in asked if operation.f != "acquire")
         for got in asked:
             if got.f == "acquire" and got.type == "ok" and got.complete is not None:
                 until = next((at for at in ends if at >= got.complete), end)
                 token = got.result if isinstance(got.result, int) else 0
-                by_lock[key].append(Hold(got.complete, until, who, token))
+                by_lock[key].append(LockHold(got.complete, until, who, token))
     return {key: sorted(held) for key, held in by_lock.items()}
 
 
-def at_once(held: Sequence[Hold]) -> Iterator[tuple[Hold, Hold, int]]:
+def overlapping_holds(held: Sequence[LockHold]) -> Iterator[tuple[LockHold, LockHold, int]]:
     """Each two that held a lock at once, the earlier first, and for how long."""
     for i, later in enumerate(held):
         for earlier in held[:i]:
@@ -73,15 +73,15 @@ def at_once(held: Sequence[Hold]) -> Iterator[tuple[Hold, Hold, int]]:
                 yield earlier, later, together
 
 
-def measure(seen: Observed) -> Row:
+def measure(seen: TrialData) -> Row:
     """The columns of locks; none where nobody asked for one."""
     history = seen.whole
     if "acquire" not in history.functions:
         return {}
     last = max(op.complete or op.invoke for op in history)
     end = seen.record.end if seen.from_boot else last
-    by_lock = holds(history, end)
-    pairs = [pair for held in by_lock.values() for pair in at_once(held)]
+    by_lock = find_lock_holds(history, end)
+    pairs = [pair for held in by_lock.values() for pair in overlapping_holds(held)]
     return {
         "lock_two_holders_us": sum(together for _, _, together in pairs),
         "lock_unfenced": sum(later.token <= earlier.token for earlier, later, _ in pairs),
@@ -90,7 +90,7 @@ def measure(seen: Observed) -> Row:
     }
 
 
-def _next_after(by_lock: dict[str, list[Hold]], begins: int | None) -> int | None:
+def _next_after(by_lock: dict[str, list[LockHold]], begins: int | None) -> int | None:
     """How long after the first fault's begin another one has a lock; null where none was taken
     over."""
     if begins is None:
@@ -103,7 +103,7 @@ def _next_after(by_lock: dict[str, list[Hold]], begins: int | None) -> int | Non
     return max(waits, default=None)
 
 
-def _nobody(key: str, held: Sequence[Hold], history: Sequence[Operation]) -> int:
+def _nobody(key: str, held: Sequence[LockHold], history: Sequence[Operation]) -> int:
     """How long somebody stood in line while nobody held the lock, between its first and last
     holder."""
     waits = [

@@ -27,13 +27,13 @@ from itertools import accumulate, pairwise
 from capray.checkers.append_only_logs import LOST, TWICE, Partition
 from capray.checkers.verdict import NEVER_US, end_of
 from capray.measures.consistency.lost_writes import lost_by_side
-from capray.measures.consistency.stale_by_version import ordered_columns
-from capray.measures.definition import Definition, defined
-from capray.measures.inputs.trial_data import Observed
+from capray.measures.consistency.stale_by_version import stale_by_version_columns
+from capray.measures.definition import Definition, definitions_from_docstring
+from capray.measures.inputs.trial_data import TrialData
 from capray.measures.service.availability import Row
 from capray.record.record import Operation
 
-DEFINITIONS = defined(
+DEFINITIONS = definitions_from_docstring(
     __doc__,
     Definition("lost_writes_seen", "H", how="count", line="of these seen by a reader"),
     Definition("written_twice", "H", how="count", line="written twice"),
@@ -43,7 +43,7 @@ DEFINITIONS = defined(
 )
 
 
-def measure(seen: Observed) -> Row:
+def measure(seen: TrialData) -> Row:
     """The columns of logs; none where keys are none."""
     if seen.logs is None:
         return {}
@@ -52,7 +52,7 @@ def measure(seen: Observed) -> Row:
     return {
         "lost_writes": len(lost),
         **lost_by_side(seen, lost),
-        **ordered_columns(seen, late, "order"),
+        **stale_by_version_columns(seen, late, "order"),
         "lost_writes_seen": sum(log.was_read(i) for log in logs for i in log.appends if i in gone),
         "written_twice": sum(fault.how == TWICE for log in logs for fault in log.faults),
         "lasting_gap_us": _longest(_lasting_gap(log, gone, since) for log in logs),
@@ -60,7 +60,7 @@ def measure(seen: Observed) -> Row:
     }
 
 
-def lost_records(seen: Observed) -> list[int]:
+def lost_records(seen: TrialData) -> list[int]:
     """The positions, in the history, of the acknowledged appends that are lost."""
     logs = (seen.logs or {}).values()
     return sorted(fault.at for log in logs for fault in log.faults if fault.how == LOST)
@@ -85,7 +85,7 @@ def _lasting_gap(log: Partition, lost: set[int], since: int) -> int | None:
     return max(b - a for a, b in pairwise([since, *later, max([last, *later])]))
 
 
-def late_polls(seen: Observed) -> dict[int, int]:
+def late_polls(seen: TrialData) -> dict[int, int]:
     """The polls that were out of date, by their positions in the history, and how late each was."""
     lost, late = set(lost_records(seen)), dict[int, int]()
     for log in (seen.logs or {}).values():

@@ -20,14 +20,18 @@ from typing import Any
 from capray.checkers.linearizability.counters import is_update
 from capray.checkers.value_equality import canonical
 from capray.checkers.verdict import Verdict
-from capray.checkers.weak.commuting import merged_levels, merged_linearizable, what_was_seen
+from capray.checkers.weak.commuting import (
+    check_commuting_levels,
+    check_commuting_linearizable,
+    visible_updates_by_read,
+)
 from capray.checkers.weak.sessions import GUARANTEES
-from capray.measures.consistency.inconsistency import staleness_of
-from capray.measures.consistency.stale_by_version import ordered_columns
+from capray.measures.consistency.inconsistency import staleness_columns
+from capray.measures.consistency.stale_by_version import stale_by_version_columns
 from capray.measures.consistency.staleness import StaleRead
-from capray.measures.inputs.phases import Calendar
-from capray.measures.inputs.trial_data import Observed
-from capray.measures.inputs.version_intervals import KeyHoldings, restarts_of
+from capray.measures.inputs.phases import FaultTimeline
+from capray.measures.inputs.trial_data import TrialData
+from capray.measures.inputs.version_intervals import KeyVersions, restarts_of
 from capray.measures.service.availability import Row
 from capray.record.record import Operation, Record
 
@@ -35,22 +39,22 @@ BUDGET = 20_000
 DEFINITIONS = ()  # its columns are those of capray.measures.consistency.inconsistency
 
 
-def measure(seen: Observed) -> Row:
+def measure(seen: TrialData) -> Row:
     """The columns of capray.measures.consistency.inconsistency where updates commute; those of
     capray.measures.consistency.stale_by_version say the same there."""
-    if not merges(seen.keys):
+    if not has_commuting_updates(seen.keys):
         return {}
     row, stale = _measure(seen.record, seen.calendar, BUDGET)
     ages = None if stale is None else {one.position: one.age_us for one in stale}
-    return {**row, **ordered_columns(seen, ages, "replacement")}
+    return {**row, **stale_by_version_columns(seen, ages, "replacement")}
 
 
-def merges(keys: Mapping[str, KeyHoldings] | None) -> bool:
+def has_commuting_updates(keys: Mapping[str, KeyVersions] | None) -> bool:
     """Whether a trial's updates commute."""
     return keys is not None and any(holdings.merges for holdings in keys.values())
 
 
-def kind_of(history: list[Operation]) -> str:
+def infer_set_or_counter(history: list[Operation]) -> str:
     """`set` where reads answer lists, else `counter`."""
     return (
         "set"
@@ -91,7 +95,7 @@ class _Line:
         return None
 
 
-def seen_by_replicas(record: Record) -> dict[int, list[int]]:
+def build_visibility_witness(record: Record) -> dict[int, list[int]]:
     """For each ok read the updates that its node's replica had included when it answered. A witness
     for capray.checkers.weak.commuting, to be verified; reads that no state explains are left out."""
     asked = {
@@ -121,41 +125,50 @@ def seen_by_replicas(record: Record) -> dict[int, list[int]]:
     return states
 
 
-def verdicts(record: Record, budget: int) -> dict[str, Verdict]:
+def check_commuting_trial(record: Record, budget: int) -> dict[str, Verdict]:
     """The verdicts of capray.checkers.weak.commuting on a trial whose updates commute."""
-    return merged_levels(record.history, *witness_of(record), budget)
+    return check_commuting_levels(record.history, *kind_and_witness(record), budget)
 
 
-def measure_merged(record: Record, calendar: Calendar, budget: int = BUDGET) -> Row:
+def measure_merged(record: Record, calendar: FaultTimeline, budget: int = BUDGET) -> Row:
     """In place of the columns of registers: see the head of this file. For programs written for
     earlier versions."""
     return _measure(record, calendar, budget)[0]
 
 
-def _measure(record: Record, calendar: Calendar, budget: int) -> tuple[Row, list[StaleRead] | None]:
-    kind, witness = witness_of(record)
-    stale = stale_merged(record.history, what_was_seen(record.history, kind, witness))
+def _measure(
+    record: Record, calendar: FaultTimeline, budget: int
+) -> tuple[Row, list[StaleRead] | None]:
+    kind, witness = kind_and_witness(record)
+    stale = find_reads_missing_updates(
+        record.history, visible_updates_by_read(record.history, kind, witness)
+    )
     row: Row = {
-        "linearizable": merged_linearizable(record.history, kind, witness, budget).status,
-        **staleness_of(record.history, stale, calendar),
+        "linearizable": check_commuting_linearizable(record.history, kind, witness, budget).status,
+        **staleness_columns(record.history, stale, calendar),
         **dict.fromkeys(("gamma_us", "lost_writes_provable")),
         **dict.fromkeys([f"{name}_violations" for name in GUARANTEES]),
     }
     return row, stale
 
 
-def stale_in(record: Record) -> list[StaleRead]:
+def stale_reads_of_record(record: Record) -> list[StaleRead]:
     """The stale reads of a trial whose updates commute; none where what they saw is not known."""
-    return stale_merged(record.history, what_was_seen(record.history, *witness_of(record))) or []
+    return (
+        find_reads_missing_updates(
+            record.history, visible_updates_by_read(record.history, *kind_and_witness(record))
+        )
+        or []
+    )
 
 
-def witness_of(record: Record) -> tuple[str, dict[int, list[int]] | None]:
+def kind_and_witness(record: Record) -> tuple[str, dict[int, list[int]] | None]:
     """`set` or `counter`; and what the reads of a counter had seen."""
-    kind = kind_of(record.history)
-    return kind, seen_by_replicas(record) if kind == "counter" else None
+    kind = infer_set_or_counter(record.history)
+    return kind, build_visibility_witness(record) if kind == "counter" else None
 
 
-def stale_merged(
+def find_reads_missing_updates(
     history: list[Operation], seen: Mapping[int, Any] | None
 ) -> list[StaleRead] | None:
     """The reads that lack an update acknowledged before they were invoked; None where what they saw

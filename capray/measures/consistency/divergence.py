@@ -33,14 +33,14 @@ from typing import NamedTuple
 import numpy as np
 
 from capray.checkers.verdict import NEVER_US
-from capray.measures.definition import Definition, defined
+from capray.measures.definition import Definition, definitions_from_docstring
 from capray.measures.inputs.history_columns import Flags, Times
-from capray.measures.inputs.phases import Calendar
-from capray.measures.inputs.trial_data import Observed
-from capray.measures.inputs.version_intervals import Held, KeyHoldings
+from capray.measures.inputs.phases import FaultTimeline
+from capray.measures.inputs.trial_data import TrialData
+from capray.measures.inputs.version_intervals import Held, KeyVersions
 from capray.measures.service.availability import Row
 
-DEFINITIONS = defined(
+DEFINITIONS = definitions_from_docstring(
     __doc__,
     Definition("divergence_area", "V", how="count", line="divergence, share x seconds"),
     Definition("divergence_final", "V"),
@@ -53,12 +53,12 @@ SAMPLE_US = 100_000
 MOST_SAMPLES = 2_000
 
 
-def measure(seen: Observed) -> Row:
-    """`divergence` and `convergence`, of a trial."""
+def measure(seen: TrialData) -> Row:
+    """`divergence_columns` and `convergence_columns`, of a trial."""
     end = seen.record.end
     return {
-        **divergence(seen.keys, seen.calendar, end),
-        **convergence(seen.keys, seen.calendar, end, seen.kept),
+        **divergence_columns(seen.keys, seen.calendar, end),
+        **convergence_columns(seen.keys, seen.calendar, end, seen.kept),
     }
 
 
@@ -71,7 +71,7 @@ class Sample(NamedTuple):
     pairs: int
 
 
-def sampling(end: int) -> tuple[int, list[int]]:
+def sampling_times(end: int) -> tuple[int, list[int]]:
     """The curve's step, and its instants from 0 to `end`; the last is `end` itself."""
     step = _step(end)
     return step, [*range(0, end, step), end]
@@ -81,8 +81,8 @@ def _step(end: int) -> int:
     return SAMPLE_US * max(1, -(-end // (SAMPLE_US * MOST_SAMPLES)))
 
 
-def curve(
-    keys: dict[str, KeyHoldings], calendar: Calendar, end: int, grace_us: int = GRACE_US
+def sample_divergence(
+    keys: dict[str, KeyVersions], calendar: FaultTimeline, end: int, grace_us: int = GRACE_US
 ) -> list[Sample]:
     """The divergence curve from 0 to `end`."""
     points = _curve(keys, calendar, end, grace_us)
@@ -90,10 +90,10 @@ def curve(
 
 
 def _curve(
-    keys: dict[str, KeyHoldings], calendar: Calendar, end: int, grace_us: int = GRACE_US
+    keys: dict[str, KeyVersions], calendar: FaultTimeline, end: int, grace_us: int = GRACE_US
 ) -> tuple[Times, Times, Times]:
     """The same as three columns."""
-    at = np.append(np.arange(0, end, _step(end)), end)  # as `sampling` has it
+    at = np.append(np.arange(0, end, _step(end)), end)  # as `sampling_times` has it
     differing, pairs = np.zeros(len(at), np.int64), np.zeros(len(at), np.int64)
     live: dict[tuple[int, ...], tuple[Flags, Times]] = {}
     for holdings in keys.values():
@@ -115,7 +115,7 @@ def _curve(
     return at, differing, pairs
 
 
-def _up(replicas: tuple[int, ...], calendar: Calendar, at: Times) -> Flags:
+def _up(replicas: tuple[int, ...], calendar: FaultTimeline, at: Times) -> Flags:
     """Which of the replicas are not down at each instant: a row a replica."""
     up = np.ones((len(replicas), len(at)), bool)
     for row, node in zip(up, replicas):
@@ -129,7 +129,7 @@ def _lags(since: Times, old: Times) -> bool:
     return bool(((since > old[:, None]).any(axis=1) & (since < NEVER_US).any(axis=1)).any())
 
 
-def _highest(holdings: KeyHoldings, grid: Times, rank: Times, old: Times) -> Times:
+def _highest(holdings: KeyVersions, grid: Times, rank: Times, old: Times) -> Times:
     """The highest rank that each replica holds (a row) at each instant, among writes that are `old`
     by then; -1 for nothing."""
     if holdings.since is not None:  # what is held stays
@@ -155,7 +155,7 @@ def _highest(holdings: KeyHoldings, grid: Times, rank: Times, old: Times) -> Tim
 # ---- where the order is partial ------------------------------------------------------------------
 
 
-def covers(found: KeyHoldings) -> list[int]:
+def superseded_write_masks(found: KeyVersions) -> list[int]:
     """For each write, as bits: itself and all that it replaced, step by step."""
     cover = [1 << write for write in range(len(found.born))]
     steps = [step for replica in found.on.values() for step in replica.replaced.items()]
@@ -191,10 +191,10 @@ def _union(bits: Iterable[int]) -> int:
     return reduce(or_, bits, 0)
 
 
-def _by_cover(holdings: KeyHoldings, at: list[int], up: Flags, grace_us: int) -> Times:
+def _by_cover(holdings: KeyVersions, at: list[int], up: Flags, grace_us: int) -> Times:
     """Pairs of which one covers a write older than the grace that the other does not: all pairs but
     those in one class of equal covers."""
-    cover = covers(holdings)
+    cover = superseded_write_masks(holdings)
     lines = [_changes(holdings.held.get(node, []), cover) for node in holdings.replicas]
     births = sorted((born, write) for write, born in enumerate(holdings.born))
     place, bits = [0] * len(lines), [0] * len(lines)
@@ -218,7 +218,7 @@ def _by_cover(holdings: KeyHoldings, at: list[int], up: Flags, grace_us: int) ->
 # ---- convergence ---------------------------------------------------------------------------------
 
 
-def converged_at(found: KeyHoldings, kept: set[int], live: list[int], heal: int) -> int | None:
+def converged_at(found: KeyVersions, kept: set[int], live: list[int], heal: int) -> int | None:
     """When, from heal on, the last live replica of a key came to hold the newest write acknowledged
     before heal, or one that replaces it.
 
@@ -233,7 +233,7 @@ def converged_at(found: KeyHoldings, kept: set[int], live: list[int], heal: int)
     if not due:
         return heal
     if found.siblings or found.merges:
-        cover = covers(found)
+        cover = superseded_write_masks(found)
         wanted = _union(1 << write for write in due)
         steps = [
             [(at, wanted & ~bits == 0) for at, bits in _changes(found.held.get(node, []), cover)]
@@ -245,7 +245,7 @@ def converged_at(found: KeyHoldings, kept: set[int], live: list[int], heal: int)
     return _settled(steps, heal)
 
 
-def _reached(holdings: KeyHoldings, node: int, target: int) -> list[tuple[int, bool]]:
+def _reached(holdings: KeyVersions, node: int, target: int) -> list[tuple[int, bool]]:
     """(instant, does the replica hold the target or newer, or has forgotten it with a tombstone,
     from then on)."""
     deltas: dict[int, int] = {}
@@ -274,9 +274,9 @@ def _settled(steps: list[list[tuple[int, bool]]], heal: int) -> int | None:
     return latest
 
 
-def convergence(
-    keys: dict[str, KeyHoldings] | None,
-    calendar: Calendar,
+def convergence_columns(
+    keys: dict[str, KeyVersions] | None,
+    calendar: FaultTimeline,
     end: int,
     kept: Mapping[str, set[int]] | None = None,
 ) -> Row:
@@ -304,7 +304,9 @@ def convergence(
     }
 
 
-def divergence(keys: dict[str, KeyHoldings] | None, calendar: Calendar, end: int) -> Row:
+def divergence_columns(
+    keys: dict[str, KeyVersions] | None, calendar: FaultTimeline, end: int
+) -> Row:
     """divergence_area (share x seconds, over the whole trial) and divergence_final (the share at
     the end); null where versions are not known, or no key has two live replicas."""
     nothing: Row = {"divergence_area": None, "divergence_final": None}

@@ -31,7 +31,7 @@ from typing import Any
 
 import numpy as np
 
-from capray.checkers.linearizability.check import linearizable, linearizable_register
+from capray.checkers.linearizability.check import check_linearizable, linearizable_register
 from capray.checkers.specs.builtin import MODELS
 from capray.checkers.verdict import Verdict
 from capray.checkers.weak.sessions import GUARANTEES, session_violations
@@ -41,14 +41,14 @@ from capray.measures.consistency.staleness import (
     lost_writes_provable,
     stale_reads,
 )
-from capray.measures.definition import Definition, defined
-from capray.measures.inputs.history_columns import reads_by_place, with_columns
-from capray.measures.inputs.phases import Calendar, column
-from capray.measures.inputs.trial_data import Observed
+from capray.measures.definition import Definition, definitions_from_docstring
+from capray.measures.inputs.history_columns import tally_reads_by_phase_and_side, with_columns
+from capray.measures.inputs.phases import FaultTimeline, metric_column_name
+from capray.measures.inputs.trial_data import TrialData
 from capray.measures.service.availability import Row, share
 from capray.record.record import Operation
 
-DEFINITIONS = defined(
+DEFINITIONS = definitions_from_docstring(
     __doc__,
     Definition("linearizable", "H", line="linearizable"),
     Definition("stale_reads", "H", how="count"),
@@ -82,7 +82,7 @@ DEFINITIONS = defined(
 )
 
 
-def verdict(history: Sequence[Operation], initial: Any = None) -> str | None:
+def linearizability_status(history: Sequence[Operation], initial: Any = None) -> str | None:
     """`valid`, `invalid` or `unknown`: linearizability of the whole history as registers (with
     compare-and-set where it has those) or as counters that clients increment; null for other
     operations, whose model `capray check` must be told."""
@@ -95,13 +95,13 @@ def _judge(history: Sequence[Operation], initial: Any) -> Verdict | None:
     if names <= {"read", "write", "delete"}:
         return linearizable_register(history, initial)
     if names <= {"read", "write", "delete", "cas"}:
-        return linearizable(history, MODELS["cas-register"], initial)
+        return check_linearizable(history, MODELS["cas-register"], initial)
     if names <= {"read", "increment"}:
-        return linearizable(history, MODELS["counter"], initial or 0)
+        return check_linearizable(history, MODELS["counter"], initial or 0)
     return None
 
 
-def one_by_one(history: Sequence[Operation]) -> bool:
+def processes_are_sequential(history: Sequence[Operation]) -> bool:
     """Whether every process asked only after its last answer, so that the clock shows its order as
     well. At the instant of an answer only a read of another key may follow a read: their order
     makes no difference."""
@@ -128,29 +128,31 @@ def one_by_one(history: Sequence[Operation]) -> bool:
     return True
 
 
-def staleness(history: Sequence[Operation], calendar: Calendar, initial: Any = None) -> Row:
+def measure_staleness(
+    history: Sequence[Operation], calendar: FaultTimeline, initial: Any = None
+) -> Row:
     """stale_reads, stale_share, staleness_max_us, versions_behind_max, overall and by phase and
     side; stale_reads_final.
 
     All null where written values are not distinct, or where nobody meant to read. A maximum over no
     stale read is null, a count of none is 0; a share of no `ok` read is null.
     """
-    return staleness_of(history, stale_reads(history, initial), calendar)
+    return staleness_columns(history, stale_reads(history, initial), calendar)
 
 
-def staleness_of(
-    history: Sequence[Operation], found: Sequence[StaleRead] | None, calendar: Calendar
+def staleness_columns(
+    history: Sequence[Operation], found: Sequence[StaleRead] | None, calendar: FaultTimeline
 ) -> Row:
     """The same columns of stale reads that were found already (None: it is not known which are)."""
     row: Row = {}
     ops = with_columns(history)
     stale = None if found is None else {one.position: one for one in found}
-    for phase, side, meant, answered, those in reads_by_place(ops, calendar, stale):
+    for phase, side, meant, answered, those in tally_reads_by_phase_and_side(ops, calendar, stale):
         ages, behind = [one.age_us for one in those], [one.behind for one in those]
-        row[column("stale_reads", phase, side)] = len(those) if meant else None
-        row[column("stale_share", phase, side)] = share(len(those), answered)
-        row[column("staleness_max_us", phase, side)] = max(ages, default=None)
-        row[column("versions_behind_max", phase, side)] = max(behind, default=None)
+        row[metric_column_name("stale_reads", phase, side)] = len(those) if meant else None
+        row[metric_column_name("stale_share", phase, side)] = share(len(those), answered)
+        row[metric_column_name("staleness_max_us", phase, side)] = max(ages, default=None)
+        row[metric_column_name("versions_behind_max", phase, side)] = max(behind, default=None)
     finals = (ops.is_read & ops.said_ok & ops.final).any()
     row["stale_reads_final"] = (
         sum([ops[one.position].final for one in found]) if found is not None and finals else None
@@ -159,13 +161,13 @@ def staleness_of(
 
 
 def measure_inconsistency(
-    history: Sequence[Operation], calendar: Calendar, initial: Any = None
+    history: Sequence[Operation], calendar: FaultTimeline, initial: Any = None
 ) -> Row:
     """`measure`, of a history alone."""
-    return measure(Observed(history, calendar, initial))
+    return measure(TrialData(history, calendar, initial))
 
 
-def measure(seen: Observed) -> Row:
+def measure(seen: TrialData) -> Row:
     """All H columns of docs/measures.md, "Inconsistency".
 
     Where written values are distinct and the history is linearizable, nothing is stale or lost, and
@@ -176,10 +178,10 @@ def measure(seen: Observed) -> Row:
     ops, gamma, stale = seen.history, seen.gamma_us, seen.stale or []
     row: Row = {
         "linearizable": "valid" if gamma == 0 else "invalid",
-        **staleness_of(ops, stale, seen.calendar),
+        **staleness_columns(ops, stale, seen.calendar),
         "gamma_us": gamma,
     }
-    in_turn = one_by_one(ops)
+    in_turn = processes_are_sequential(ops)
     sound = gamma == 0 and in_turn
     row.update(dict.fromkeys([f"{name}_violations" for name in GUARANTEES], 0 if sound else None))
     if not sound:
@@ -192,13 +194,13 @@ def measure(seen: Observed) -> Row:
     return row
 
 
-def _by_search(seen: Observed) -> Row:
+def _by_search(seen: TrialData) -> Row:
     """The same where written values are not distinct, or there are other operations."""
     ops, initial = seen.history, seen.initial
     judged = _judge(ops, initial)
     return {
         "linearizable": None if judged is None else judged.status,
-        **staleness_of(ops, seen.stale, seen.calendar),
+        **staleness_columns(ops, seen.stale, seen.calendar),
         "gamma_us": seen.gamma_us,
         **dict.fromkeys([f"{name}_violations" for name in GUARANTEES]),
         **(session_violations(ops, initial) or {}),

@@ -22,13 +22,13 @@ from collections import defaultdict
 from collections.abc import Sequence
 
 from capray.checkers.value_equality import canonical
-from capray.measures.definition import Definition, defined
-from capray.measures.inputs.trial_data import Observed
-from capray.measures.inputs.version_intervals import KeyHoldings
+from capray.measures.definition import Definition, definitions_from_docstring
+from capray.measures.inputs.trial_data import TrialData
+from capray.measures.inputs.version_intervals import KeyVersions
 from capray.measures.service.availability import Row
 from capray.record.record import Operation
 
-DEFINITIONS = defined(
+DEFINITIONS = definitions_from_docstring(
     __doc__,
     Definition("lost_updates", "V", how="count", line="updates lost to others"),
     Definition("increments_twice", "H", how="count", line="increments that were added twice"),
@@ -38,7 +38,7 @@ DEFINITIONS = defined(
 )
 
 
-def measure(seen: Observed) -> Row:
+def measure(seen: TrialData) -> Row:
     """The columns of updates; none where clients neither update nor compare."""
     if "increment" in seen.history.functions:
         return _totals(seen.history) if seen.record.visitors else {}
@@ -76,7 +76,7 @@ def _totals(history: Sequence[Operation]) -> Row:
     }
 
 
-def _place(keys: dict[str, KeyHoldings], key: str | None, value: object) -> int | None:
+def _place(keys: dict[str, KeyVersions], key: str | None, value: object) -> int | None:
     """A value's place in the store's order; None where no replica ever held it."""
     held = keys.get(key or "")
     number = None if held is None else held.number.get(canonical(value))
@@ -93,7 +93,7 @@ def _based_on(operation: Operation) -> tuple[object, object]:
     return operation.result if operation.f == "write" else None, operation.value
 
 
-def lost_updates(seen: Observed) -> list[Operation]:
+def lost_updates(seen: TrialData) -> list[Operation]:
     """The acknowledged updates that stand between what another had read and what it wrote; none
     where versions are not known, or clients ask for increments."""
     spans: dict[str, list[tuple[int, int, Operation]]] = defaultdict(list)

@@ -32,15 +32,15 @@ import numpy as np
 
 from capray.checkers.value_equality import canonical
 from capray.checkers.verdict import NEVER_US
-from capray.measures.definition import Definition, defined
+from capray.measures.definition import Definition, definitions_from_docstring
 from capray.measures.inputs.history_columns import Flags, Times
-from capray.measures.inputs.phases import Calendar, column
-from capray.measures.inputs.trial_data import Observed
-from capray.measures.inputs.version_intervals import KeyHoldings
+from capray.measures.inputs.phases import FaultTimeline, metric_column_name
+from capray.measures.inputs.trial_data import TrialData
+from capray.measures.inputs.version_intervals import KeyVersions
 from capray.measures.service.availability import Row
 from capray.record.record import Record
 
-DEFINITIONS = defined(
+DEFINITIONS = definitions_from_docstring(
     __doc__,
     Definition("lost_writes", "V", how="count", line="acknowledged writes lost"),
     Definition("lost_writes_during", "V", how="count", since="2026-12-20"),
@@ -50,21 +50,23 @@ DEFINITIONS = defined(
 BLOCK = 512  # pairs are compared in blocks of so many writes, so that memory stays small
 
 
-def measure(seen: Observed) -> Row:
-    """`acknowledged`, of a trial, and by side what was lost of the writes due during its faults."""
+def measure(seen: TrialData) -> Row:
+    """`measure_acknowledged_writes`, of a trial, and by side what was lost of the writes due during its faults."""
     row = _acknowledged(seen)
     known = row["lost_writes"] is not None
     return {**row, **lost_by_side(seen, lost_operations(seen) if known else None)}
 
 
-def acknowledged(record: Record, keys: dict[str, KeyHoldings] | None, calendar: Calendar) -> Row:
+def measure_acknowledged_writes(
+    record: Record, keys: dict[str, KeyVersions] | None, calendar: FaultTimeline
+) -> Row:
     """lost_writes, never_visible_writes, conflicts; null where versions are not known."""
-    seen = Observed(record.history, calendar, record=record)
+    seen = TrialData(record.history, calendar, record=record)
     seen.keys = keys  # it need not work them out
     return _acknowledged(seen)
 
 
-def _acknowledged(seen: Observed) -> Row:
+def _acknowledged(seen: TrialData) -> Row:
     keys, versions = seen.keys, seen.record.versions
     if keys is None or versions is None:
         return {"lost_writes": None, "never_visible_writes": None, "conflicts": None}
@@ -79,7 +81,7 @@ def _acknowledged(seen: Observed) -> Row:
     return {"lost_writes": lost, "never_visible_writes": hidden, "conflicts": conflicts}
 
 
-def lost_by_side(seen: Observed, lost: Sequence[int] | None) -> Row:
+def lost_by_side(seen: TrialData, lost: Sequence[int] | None) -> Row:
     """lost_writes_during, and by side, of the `lost` operations by their positions; null where
     these are not known, or nobody there asked to write."""
     ops = seen.history
@@ -87,7 +89,7 @@ def lost_by_side(seen: Observed, lost: Sequence[int] | None) -> Row:
     meant = np.bincount(place[ops.of["write"]], minlength=len(places))
     count = np.bincount(place[lost] if lost else (), minlength=len(places))
     return {
-        column("lost_writes", phase, side): int(count[fitting].sum())
+        metric_column_name("lost_writes", phase, side): int(count[fitting].sum())
         if lost is not None and meant[fitting].any()
         else None
         for (phase, side), fitting in seen.calendar.places(places).items()
@@ -95,7 +97,7 @@ def lost_by_side(seen: Observed, lost: Sequence[int] | None) -> Row:
     }
 
 
-def lost_operations(seen: Observed) -> list[int]:
+def lost_operations(seen: TrialData) -> list[int]:
     """The positions, in the history, of the ok writes that are lost."""
     lost = {
         (key, write)
@@ -116,7 +118,7 @@ def lost_operations(seen: Observed) -> list[int]:
     ]
 
 
-def one_after_another(found: KeyHoldings) -> bool:
+def writes_are_serial(found: KeyVersions) -> bool:
     """Whether each write was first applied by a replica that had all earlier ones. Then no two are
     in conflict: the later one was accepted in sight of the other."""
     lines = [list(replica.turns) for replica in found.on.values()]
@@ -131,7 +133,7 @@ class _Lines:
     first application: in which turn each replica had them, and had them before their
     acknowledgement (-1: it had not), when the first and the last had them. A hint is no replica."""
 
-    def __init__(self, holdings: KeyHoldings, kept: set[int], at: Times) -> None:
+    def __init__(self, holdings: KeyVersions, kept: set[int], at: Times) -> None:
         turn, seen = holdings.turns, _with_what_they_replaced(holdings)
         when = np.append(at, NEVER_US)[np.minimum(turn, len(at))]
         acked = np.array([-1 if one is None else one for one in holdings.acked], np.int64)
@@ -149,7 +151,7 @@ class _Lines:
         self.kept = np.array([write in kept for write in self.place], bool)
 
 
-def _with_what_they_replaced(holdings: KeyHoldings) -> Times:
+def _with_what_they_replaced(holdings: KeyVersions) -> Times:
     """In which turn each replica had each write or something that descends from it: what that
     replaced where it was first applied, step by step. Later writes go first, so that a step is
     whole before it is taken on."""
@@ -173,10 +175,10 @@ def _with_what_they_replaced(holdings: KeyHoldings) -> Times:
     return seen
 
 
-def count_conflicts(found: KeyHoldings, kept: set[int], at: Times) -> int:
+def count_conflicts(found: KeyVersions, kept: set[int], at: Times) -> int:
     """Pairs of one key; `at` is when each version of the record was applied, by turn. Pairs in
     different blocks are skipped where every replica had the earlier before any had the later."""
-    if not found.siblings and one_after_another(found):
+    if not found.siblings and writes_are_serial(found):
         return 0
     lines = _Lines(found, kept, at)
     starts = range(0, len(lines.first), BLOCK)
@@ -197,7 +199,7 @@ def _chosen(one: Flags, other: Flags, merges: bool) -> Flags:
     return one ^ other if merges else one | other
 
 
-def _ordered_siblings(lines: _Lines, holdings: KeyHoldings, kept: set[int], a: int, b: int) -> bool:
+def _ordered_siblings(lines: _Lines, holdings: KeyVersions, kept: set[int], a: int, b: int) -> bool:
     """Are these siblings a conflict that is not counted already: two ok writes, one kept, of which
     one saw the other?"""
     if holdings.acked[a] is None or holdings.acked[b] is None or not (a in kept or b in kept):

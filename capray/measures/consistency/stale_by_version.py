@@ -42,22 +42,26 @@ import numpy as np
 
 from capray.checkers.value_equality import canonical
 from capray.checkers.verdict import NEVER_US
-from capray.measures.consistency.staleness import sibling_reads, stale_among
-from capray.measures.definition import Definition, defined
-from capray.measures.inputs.history_columns import HistoryColumns, reads_by_place, with_columns
-from capray.measures.inputs.phases import PHASES, Calendar, column
-from capray.measures.inputs.trial_data import Observed
-from capray.measures.inputs.version_intervals import KeyHoldings
+from capray.measures.consistency.staleness import filter_stale_reads, sibling_reads
+from capray.measures.definition import Definition, definitions_from_docstring
+from capray.measures.inputs.history_columns import (
+    HistoryColumns,
+    tally_reads_by_phase_and_side,
+    with_columns,
+)
+from capray.measures.inputs.phases import PHASES, FaultTimeline, metric_column_name
+from capray.measures.inputs.trial_data import TrialData
+from capray.measures.inputs.version_intervals import KeyVersions
 from capray.measures.service.availability import Row, share
 from capray.record.record import Operation
 
-DEFINITIONS = defined(
+DEFINITIONS = definitions_from_docstring(
     __doc__,
     Definition(
         "stale_share_ordered",
         "V",
         since="2026-12-20",
-        always=tuple(column("stale_share_ordered", phase) for phase in PHASES),
+        always=tuple(metric_column_name("stale_share_ordered", phase) for phase in PHASES),
         lines={
             "stale reads": "stale_share_ordered*",
             "  majority side": "stale_share_ordered*_majority",
@@ -73,7 +77,7 @@ DEFINITIONS = defined(
 )
 # null until 2026-12-20 where `stale_by` is `replacement`
 ONLY_BY_ORDER = tuple(
-    column(name, phase)
+    metric_column_name(name, phase)
     for name in ("stale_share_ordered", "stale_reads_ordered", "staleness_max_ordered_us")
     for phase in PHASES
 )
@@ -81,34 +85,34 @@ Order = tuple[int, ...]
 Orders = Mapping[tuple[str | None, Hashable], Order]
 
 
-def measure(seen: Observed) -> Row:
+def measure(seen: TrialData) -> Row:
     """The columns of DEFINITIONS, without final reads; null where versions are not known."""
     keys = seen.keys
     if keys is None:
-        return ordered_columns(seen, None)
+        return stale_by_version_columns(seen, None)
     if any(holdings.merges for holdings in keys.values()):
         return {}  # capray.measures.consistency.commuting has them
     in_order = not any(holdings.siblings for holdings in keys.values())
     by = "order" if in_order and "delete" not in seen.history.functions else "replacement"
-    return ordered_columns(seen, stale_ages(seen), by)
+    return stale_by_version_columns(seen, stale_ages(seen), by)
 
 
-def stale_ages(seen: Observed) -> dict[int, int]:
+def stale_ages(seen: TrialData) -> dict[int, int]:
     """Position -> age in microseconds of each stale ok read, final ones too, where versions are
     known and replace one another."""
     ages = _ages(seen.history, seen.keys or {}, seen.initial)
     provable = list(seen.stale or ())
     if seen.clusters is not None and seen.clusters.thin:
         siblings = sibling_reads(seen.history, seen.clusters)
-        provable += stale_among(seen.history, seen.clusters, siblings)
+        provable += filter_stale_reads(seen.history, seen.clusters, siblings)
     for read in provable:
         ages[read.position] = max(read.age_us, ages.get(read.position, 0))
     return ages
 
 
-def _ages(ops: HistoryColumns, keys: Mapping[str, KeyHoldings], initial: Any) -> dict[int, int]:
+def _ages(ops: HistoryColumns, keys: Mapping[str, KeyVersions], initial: Any) -> dict[int, int]:
     deletes = [op for op in ops if op.f == "delete"] if "delete" in ops.functions else []
-    timelines = {key: Timeline(holdings, deletes) for key, holdings in keys.items()}
+    timelines = {key: OverwriteTimes(holdings, deletes) for key, holdings in keys.items()}
     start, ages = canonical(initial), {}
     for i in np.flatnonzero(ops.is_read & ops.said_ok).tolist():
         op = ops[i]
@@ -130,7 +134,7 @@ def stale_by_order(
 ) -> dict[int, int]:
     """The same of a history from elsewhere, where the order of some writes is known by key and
     value. Other writes neither overwrite nor are overwritten; the initial value is before all."""
-    keys: dict[str, KeyHoldings] = defaultdict(lambda: KeyHoldings(()))
+    keys: dict[str, KeyVersions] = defaultdict(lambda: KeyVersions(()))
     for (key, value), order in orders.items():
         holdings = keys[key or ""]
         holdings.orders[holdings.write(value, 0)] = order
@@ -143,23 +147,27 @@ def stale_by_order(
     return _ages(with_columns(history), keys, initial)
 
 
-def ordered_columns(seen: Observed, ages: Mapping[int, int] | None, by: str | None = None) -> Row:
+def stale_by_version_columns(
+    seen: TrialData, ages: Mapping[int, int] | None, by: str | None = None
+) -> Row:
     """The columns of the stale reads with these positions and ages; null where they are not
     known."""
     row: Row = {"stale_by": by}
-    for phase, side, meant, answered, own_ages in reads_by_place(seen.history, seen.calendar, ages):
-        row[column("stale_share_ordered", phase, side)] = share(len(own_ages), answered)
+    for phase, side, meant, answered, own_ages in tally_reads_by_phase_and_side(
+        seen.history, seen.calendar, ages
+    ):
+        row[metric_column_name("stale_share_ordered", phase, side)] = share(len(own_ages), answered)
         if phase in PHASES and not side:
-            row[column("stale_reads_ordered", phase)] = len(own_ages) if meant else None
-            row[column("staleness_max_ordered_us", phase)] = max(own_ages, default=None)
+            row[metric_column_name("stale_reads_ordered", phase)] = len(own_ages) if meant else None
+            row[metric_column_name("staleness_max_ordered_us", phase)] = max(own_ages, default=None)
     return row
 
 
-class Timeline:
+class OverwriteTimes:
     """One key: when each of its writes was overtaken, which is when the first write that comes
     after it was acknowledged; NEVER_US for never."""
 
-    def __init__(self, found: KeyHoldings, deletes: Iterable[Operation] = ()) -> None:
+    def __init__(self, found: KeyVersions, deletes: Iterable[Operation] = ()) -> None:
         """`deletes`: the history's."""
         done = [NEVER_US if acked is None else acked for acked in found.acked]
         for write in found.deletes:
@@ -174,7 +182,7 @@ class Timeline:
         self.first = min([done[write] for write in applied], default=NEVER_US)
         self.deleted = [(found.born[write], self.overtaken[write]) for write in found.deletes]
 
-    def _by_replacement(self, holdings: KeyHoldings, writes: list[int], done: list[int]) -> None:
+    def _by_replacement(self, holdings: KeyVersions, writes: list[int], done: list[int]) -> None:
         """Go from each write, the first to be acknowledged first, down to all that it replaced."""
         steps = [replica.replaced for replica in holdings.on.values()]
         reached = set[int]()
@@ -229,7 +237,7 @@ def _acknowledged(applied: int, deletes: Iterable[Operation]) -> int:
     return max(under_way, default=NEVER_US)
 
 
-def orders_of(keys: Mapping[str, KeyHoldings]) -> dict[tuple[str | None, Hashable], Order]:
+def orders_of(keys: Mapping[str, KeyVersions]) -> dict[tuple[str | None, Hashable], Order]:
     """The store's order of every write that some replica applied, by key and value, as
     `stale_by_order` takes it. For programs written for earlier versions."""
     return {
@@ -242,11 +250,11 @@ def orders_of(keys: Mapping[str, KeyHoldings]) -> dict[tuple[str | None, Hashabl
 
 def ordered_staleness(
     history: Sequence[Operation],
-    keys: Mapping[str, KeyHoldings] | None,
-    calendar: Calendar,
+    keys: Mapping[str, KeyVersions] | None,
+    calendar: FaultTimeline,
     initial: Any = None,
 ) -> Row:
     """`measure`, for programs written for earlier versions."""
-    seen = Observed(history, calendar, initial)
+    seen = TrialData(history, calendar, initial)
     seen.keys = None if keys is None else dict(keys)
-    return measure(seen) or ordered_columns(seen, None)
+    return measure(seen) or stale_by_version_columns(seen, None)

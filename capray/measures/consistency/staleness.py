@@ -23,7 +23,13 @@ from typing import Any, NamedTuple
 
 import numpy as np
 
-from capray.checkers.linearizability.zones import FOREVER, Clusters, Columns, Times, conflict
+from capray.checkers.linearizability.zones import (
+    FOREVER,
+    ClusterArrays,
+    Times,
+    ValueClusters,
+    find_zone_conflict,
+)
 from capray.checkers.value_equality import canonical
 from capray.measures.inputs.history_columns import HistoryColumns, clusters_of, with_columns
 from capray.record.record import Operation
@@ -46,7 +52,7 @@ def gamma_us(ops: Sequence[Operation], initial: Any = None) -> int | None:
     return max(early, _overlap(clusters.columns))
 
 
-def _overlap(columns: Columns) -> int:
+def _overlap(columns: ClusterArrays) -> int:
     """The most by which two clusters of one key contradict each other, 0 for none.
 
     Of a and b each must come before the other by the lesser of last(b) - first(a) and last(a) -
@@ -87,7 +93,9 @@ def delta_us(ops: Sequence[Operation], initial: Any = None) -> int | None:
     if clusters is None or clusters.thin or clusters.early:
         return None
     first, last, begin, _, key, _, _ = clusters.columns
-    return _least(lambda d: conflict(first, np.maximum(begin, last - d), key) is None, ops)
+    return _least(
+        lambda d: find_zone_conflict(first, np.maximum(begin, last - d), key) is None, ops
+    )
 
 
 def _end(op: Operation) -> int:
@@ -152,8 +160,8 @@ def stale_reads(ops: Sequence[Operation], initial: Any = None) -> list[StaleRead
     return None if completed is None else _stale(ops, completed)
 
 
-def doubtful_reads(ops: HistoryColumns, found: Clusters) -> list[tuple[int, int]]:
-    """The reads, as in `Clusters.reads`, that may be stale or break a session's order: before each
+def possibly_stale_reads(ops: HistoryColumns, found: ValueClusters) -> list[tuple[int, int]]:
+    """The reads, as in `ValueClusters.reads`, that may be stale or break a session's order: before each
     began, something of its key was over that was written after something of its own cluster was.
 
     All others are neither stale nor, where processes ask one by one and no read came before its
@@ -163,16 +171,16 @@ def doubtful_reads(ops: HistoryColumns, found: Clusters) -> list[tuple[int, int]
     return [found.reads[i] for i in np.flatnonzero(newest > first[cluster]).tolist()]
 
 
-def stale_among(
-    ops: Sequence[Operation], found: Clusters, reads: list[tuple[int, int]]
+def filter_stale_reads(
+    ops: Sequence[Operation], found: ValueClusters, reads: list[tuple[int, int]]
 ) -> list[StaleRead]:
     """Which of some of the clusters' reads are stale."""
     return _stale(ops, _completions(ops, found, reads)) if reads else []
 
 
-def sibling_reads(ops: Sequence[Operation], found: Clusters) -> list[tuple[int, int]]:
+def sibling_reads(ops: Sequence[Operation], found: ValueClusters) -> list[tuple[int, int]]:
     """The reads that returned several written values at once, each with the cluster of that which
-    was completed last. So `stale_among` finds those that lack a write later than all of them."""
+    was completed last. So `filter_stale_reads` finds those that lack a write later than all of them."""
     reads = []
     for i in found.thin:
         op = ops[i]
@@ -229,13 +237,13 @@ def _completed(ops: Sequence[Operation], initial: Any) -> list[tuple[int, int]] 
 
 
 def _completions(
-    ops: Sequence[Operation], clusters: Clusters, reads: Sequence[tuple[int, int]]
+    ops: Sequence[Operation], clusters: ValueClusters, reads: Sequence[tuple[int, int]]
 ) -> list[tuple[int, int]]:
     """Some of the clusters' reads, each with when the write that it returned was completed."""
     return [(i, _completion(ops, clusters, cluster)) for i, cluster in reads]
 
 
-def _completion(ops: Sequence[Operation], clusters: Clusters, cluster: int) -> int:
+def _completion(ops: Sequence[Operation], clusters: ValueClusters, cluster: int) -> int:
     """When a cluster's write was completed; -FOREVER for an initial value."""
     source = clusters.write[cluster]
     return -FOREVER if source < 0 else _end(ops[source])

@@ -18,12 +18,12 @@ from itertools import accumulate
 from typing import NamedTuple
 
 from capray.checkers.value_equality import canonical
-from capray.measures.definition import Definition, defined
-from capray.measures.inputs.trial_data import Observed
+from capray.measures.definition import Definition, definitions_from_docstring
+from capray.measures.inputs.trial_data import TrialData
 from capray.measures.service.availability import Row
 from capray.record.record import Operation
 
-DEFINITIONS = defined(
+DEFINITIONS = definitions_from_docstring(
     __doc__,
     Definition("gone_early", "H", how="us", line="keys gone before their time, by"),
     Definition("there_late", "H", how="us", line="keys there after their time, by"),
@@ -31,7 +31,7 @@ DEFINITIONS = defined(
 )
 
 
-class Writes(NamedTuple):
+class TtlWrites(NamedTuple):
     """The acknowledged writes of a key, by their answers: when each came, and the latest invocation
     up to it; the shortest time that one was for; by value, when it must have ended."""
 
@@ -41,7 +41,7 @@ class Writes(NamedTuple):
     ends: dict[object, int]
 
 
-def measure(seen: Observed) -> Row:
+def measure(seen: TrialData) -> Row:
     """The columns of keys that end; none where nobody wrote any."""
     if "write-for" not in seen.history.functions:
         return {}
@@ -60,9 +60,9 @@ def measure(seen: Observed) -> Row:
     }
 
 
-def _in_order(writes: list[Operation]) -> Writes:
+def _in_order(writes: list[Operation]) -> TtlWrites:
     writes.sort(key=lambda op: op.complete or 0)
-    return Writes(
+    return TtlWrites(
         [op.complete or 0 for op in writes],
         list(accumulate((op.invoke for op in writes), max)),
         min(op.value[1] for op in writes),
@@ -70,7 +70,7 @@ def _in_order(writes: list[Operation]) -> Writes:
     )
 
 
-def _wrong_by(read: Operation, writes: Writes) -> int:
+def _wrong_by(read: Operation, writes: TtlWrites) -> int:
     """By how many microseconds an answer was too early, or too late; 0 or less: it was right."""
     if read.result is not None:
         return read.invoke - writes.ends.get(canonical(read.result), read.invoke)

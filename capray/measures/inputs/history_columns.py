@@ -13,15 +13,15 @@ from typing import Any, Generic, NamedTuple, TypeVar
 import numpy as np
 import numpy.typing as npt
 
-from capray.checkers.linearizability.zones import Clusters, clusters
+from capray.checkers.linearizability.zones import ValueClusters, build_value_clusters
 from capray.checkers.verdict import NEVER_US
-from capray.measures.inputs.phases import READS, Calendar, is_ok, kind_of, unanswered
+from capray.measures.inputs.phases import READS, FaultTimeline, is_ok, is_unanswered, kind_of
 from capray.record.record import Operation
 
 Flags = npt.NDArray[np.bool_]
 Times = npt.NDArray[np.int64]
 Found = TypeVar("Found")
-Place = tuple[int, int]  # a stretch of time (its number in Calendar.cells), and a node
+Place = tuple[int, int]  # a stretch of time (its number in FaultTimeline.cells), and a node
 
 
 class HistoryColumns(list[Operation]):
@@ -35,8 +35,8 @@ class HistoryColumns(list[Operation]):
 
     def __init__(self, history: Sequence[Operation]) -> None:
         super().__init__(history)
-        self._places: tuple[Calendar, list[Place], Times] | None = None
-        self._clusters: tuple[Any, Clusters | None] | None = None
+        self._places: tuple[FaultTimeline, list[Place], Times] | None = None
+        self._clusters: tuple[Any, ValueClusters | None] | None = None
         self.invoke = _times([op.invoke for op in self])
         self.complete = _times([NEVER_US if op.complete is None else op.complete for op in self])
         self.due = _times([op.invoke if op.intended is None else op.intended for op in self])
@@ -54,10 +54,10 @@ class HistoryColumns(list[Operation]):
         self.unanswered = np.zeros(len(self), bool)
         others = np.flatnonzero(~self.said_ok)
         self.ok[others] = [is_ok(self[i]) for i in others.tolist()]
-        self.unanswered[others] = [unanswered(self[i]) for i in others.tolist()]
+        self.unanswered[others] = [is_unanswered(self[i]) for i in others.tolist()]
         self.of = {"": ~self.final, "read": reads & ~self.final, "write": ~(reads | self.final)}
 
-    def places(self, calendar: Calendar) -> tuple[list[Place], Times]:
+    def places(self, calendar: FaultTimeline) -> tuple[list[Place], Times]:
         """The places at which something was due; and by operation the number of its place."""
         if self._places is None or self._places[0] is not calendar:
             nodes = sorted(set(self.node.tolist()))
@@ -67,10 +67,10 @@ class HistoryColumns(list[Operation]):
             self._places = calendar, found, cell * len(nodes) + node
         return self._places[1:]
 
-    def clusters(self, initial: Any) -> Clusters | None:
+    def clusters(self, initial: Any) -> ValueClusters | None:
         """The clusters of capray.checkers.linearizability.zones."""
         if self._clusters is None or self._clusters[0] is not initial:
-            self._clusters = initial, clusters(self, initial)
+            self._clusters = initial, build_value_clusters(self, initial)
         return self._clusters[1]
 
     def only(self, chosen: Flags) -> HistoryColumns:
@@ -91,7 +91,7 @@ def with_columns(history: Sequence[Operation]) -> HistoryColumns:
     return history if isinstance(history, HistoryColumns) else HistoryColumns(history)
 
 
-class Reads(NamedTuple, Generic[Found]):
+class ReadTally(NamedTuple, Generic[Found]):
     """The reads of a phase and side, without final ones: how many were meant and answered, and what
     was found of the stale ones."""
 
@@ -102,9 +102,9 @@ class Reads(NamedTuple, Generic[Found]):
     stale: list[Found]
 
 
-def reads_by_place(
-    ops: HistoryColumns, calendar: Calendar, stale: Mapping[int, Found] | None
-) -> Iterator[Reads[Found]]:
+def tally_reads_by_phase_and_side(
+    ops: HistoryColumns, calendar: FaultTimeline, stale: Mapping[int, Found] | None
+) -> Iterator[ReadTally[Found]]:
     """The reads of each phase and side. `stale`: findings by position; null: not known which are
     stale, and then no read is counted."""
     places, place = ops.places(calendar)
@@ -117,7 +117,7 @@ def reads_by_place(
             by_place.setdefault(int(place[position]), []).append(finding)
     for (phase, side), fitting in calendar.places(places).items():
         chosen = [] if stale is None else fitting
-        yield Reads(
+        yield ReadTally(
             phase,
             side,
             sum([meant[i] for i in chosen]),
@@ -126,11 +126,11 @@ def reads_by_place(
         )
 
 
-def clusters_of(history: Sequence[Operation], initial: Any) -> Clusters | None:
+def clusters_of(history: Sequence[Operation], initial: Any) -> ValueClusters | None:
     """The clusters of a history, made where it has none."""
     if isinstance(history, HistoryColumns):
         return history.clusters(initial)
-    return clusters(history, initial)
+    return build_value_clusters(history, initial)
 
 
 def _times(column: list[int]) -> Times:

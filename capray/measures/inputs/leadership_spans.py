@@ -8,21 +8,21 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from capray.measures.inputs.phases import CRASHES, nodes_with
+from capray.measures.inputs.phases import CRASHES, fault_spans_by_node
 from capray.record.record import Record
 
 LEADER = "leader"
 
 
-def reigns_of(record: Record, node: int | None = None) -> Iterator[tuple[int, int, int]]:
+def leadership_spans(record: Record, node: int | None = None) -> Iterator[tuple[int, int, int]]:
     """When a node took itself for the leader: from, until, the node. Null: all nodes, one after
     another."""
     if node is None:
         for each in range(record.nodes):
-            yield from reigns_of(record, each)
+            yield from leadership_spans(record, each)
         return
     told = [(at, role) for at, who, role in record.roles or () if who == node]
-    told += [(at, "") for at, _ in nodes_with(record.faults, CRASHES).get(node, ())]
+    told += [(at, "") for at, _ in fault_spans_by_node(record.faults, CRASHES).get(node, ())]
     since = -1
     for at, role in sorted(told, key=lambda each: each[0]):
         if role == LEADER and since < 0:
@@ -34,6 +34,6 @@ def reigns_of(record: Record, node: int | None = None) -> Iterator[tuple[int, in
         yield since, record.end, node
 
 
-def leading(record: Record, at_us: int) -> list[int]:
+def leaders_at(record: Record, at_us: int) -> list[int]:
     """The nodes that take themselves for the leader: several where a cut has left each side one."""
-    return [node for begins, ends, node in reigns_of(record) if begins <= at_us < ends]
+    return [node for begins, ends, node in leadership_spans(record) if begins <= at_us < ends]

@@ -47,7 +47,7 @@ Groups = tuple[tuple[int, ...], ...]
 Span = tuple[int, int]  # from, until
 
 
-def due(op: Operation) -> int:
+def intended_start_us(op: Operation) -> int:
     """When an operation was meant to be asked, microseconds."""
     return op.invoke if op.intended is None else op.intended
 
@@ -57,7 +57,7 @@ def kind_of(op: Operation) -> str:
     return "read" if op.f in READS else "write"
 
 
-def said_no(op: Operation) -> bool:
+def is_negative_response(op: Operation) -> bool:
     """Did the store answer that a condition does not hold, or that there is no such key? Jepsen's
     clients tell that as a `fail`, without an error or with one that names it."""
     if op.type != "fail" or op.f not in CONDITIONAL:
@@ -67,12 +67,12 @@ def said_no(op: Operation) -> bool:
 
 def is_ok(op: Operation) -> bool:
     """Answered, by `ok` or by a no, and before its deadline where it has one."""
-    return (op.type == "ok" or said_no(op)) and (
+    return (op.type == "ok" or is_negative_response(op)) and (
         op.deadline is None or op.complete is None or op.complete <= op.deadline
     )
 
 
-def unanswered(op: Operation) -> bool:
+def is_unanswered(op: Operation) -> bool:
     """Was it given up without an answer? `info`, or a read that its client (not the store) ended:
     at its deadline, or told so by `error`."""
     if op.type != "fail":
@@ -103,7 +103,9 @@ def span_of(fault: FaultWindow) -> Span:
     return fault.at, NEVER_US if fault.until is None else fault.until
 
 
-def nodes_with(faults: Iterable[FaultWindow], kinds: Container[str]) -> dict[int, list[Span]]:
+def fault_spans_by_node(
+    faults: Iterable[FaultWindow], kinds: Container[str]
+) -> dict[int, list[Span]]:
     """By node when it had a fault of these kinds."""
     spans: dict[int, list[Span]] = {}
     for fault in faults:
@@ -119,7 +121,7 @@ def with_latest_ends(spans: Iterable[Span]) -> list[Span]:
     return list(zip([since for since, _ in ordered], accumulate((b for _, b in ordered), max)))
 
 
-def covering(spans: Sequence[Span], edges: Iterable[int]) -> Iterator[tuple[int, ...]]:
+def active_spans_at(spans: Sequence[Span], edges: Iterable[int]) -> Iterator[tuple[int, ...]]:
     """For each instant of `edges`, which ascend and have all limits of the spans among them, the
     numbers of the spans [from, until) that it lies in."""
     begins: dict[int, list[int]] = {}
@@ -135,14 +137,14 @@ def covering(spans: Sequence[Span], edges: Iterable[int]) -> Iterator[tuple[int,
         yield tuple(sorted(open_now))
 
 
-class Cell(NamedTuple):
+class PhaseSegment(NamedTuple):
     """One stretch of time in which neither phase nor sides change."""
 
     phases: frozenset[str]
     sides: dict[str, frozenset[int]]
 
 
-class Calendar:
+class FaultTimeline:
     """A trial's fault windows, as the measures need them."""
 
     def __init__(self, faults: Sequence[FaultWindow], nodes: int) -> None:
@@ -151,12 +153,12 @@ class Calendar:
         self.cuts = sorted((f for f in faults if f.groups), key=lambda f: f.at)
         edges = {f.at for f in faults} | {f.until for f in faults if f.until is not None}
         self.edges = sorted(edges)
-        inside = [(), *covering([span_of(fault) for fault in self.faults], self.edges)]
+        inside = [(), *active_spans_at([span_of(fault) for fault in self.faults], self.edges)]
         self.cells = [self._cell(at, own) for at, own in zip([-1, *self.edges], inside)]
-        down = nodes_with(self.faults, FAILED_KINDS)
+        down = fault_spans_by_node(self.faults, FAILED_KINDS)
         self.down = {node: with_latest_ends(spans) for node, spans in down.items()}
 
-    def _cell(self, at: int, inside: tuple[int, ...]) -> Cell:
+    def _cell(self, at: int, inside: tuple[int, ...]) -> PhaseSegment:
         """The stretch that begins at an instant; `inside`: the numbers of the faults there."""
         phases = set()
         if self.faults:
@@ -165,7 +167,7 @@ class Calendar:
             phases.update(f"during_{i + 1}" for i in inside)
         begun = bisect_right(self.cuts, at, key=lambda cut: cut.at)
         cut = self.cuts[max(0, begun - 1)] if self.cuts else None
-        return Cell(frozenset(phases), sides_of(cut.groups, self.nodes) if cut else {})
+        return PhaseSegment(frozenset(phases), sides_of(cut.groups, self.nodes) if cut else {})
 
     @property
     def begins(self) -> int | None:
@@ -234,7 +236,7 @@ class Calendar:
 
 
 @lru_cache(maxsize=4096)
-def column(measure: str, phase: str = "", side: str = "", kind: str = "") -> str:
+def metric_column_name(measure: str, phase: str = "", side: str = "", kind: str = "") -> str:
     """A column's name: the measure, then phase, side and kind as far as narrowed; a unit stays
     last."""
     stem, unit = (measure[:-3], "_us") if measure.endswith("_us") else (measure, "")

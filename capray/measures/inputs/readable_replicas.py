@@ -19,19 +19,22 @@ from collections.abc import Hashable, Mapping
 from capray.checkers.value_equality import canonical
 from capray.measures.consistency.staleness import last_reads
 from capray.measures.inputs.history_columns import HistoryColumns
-from capray.measures.inputs.leadership_spans import leading
-from capray.measures.inputs.phases import Calendar
-from capray.measures.inputs.version_intervals import KeyHoldings
+from capray.measures.inputs.leadership_spans import leaders_at
+from capray.measures.inputs.phases import FaultTimeline
+from capray.measures.inputs.version_intervals import KeyVersions
 from capray.record.record import Record
 
 
-def kept_writes(
-    record: Record, history: HistoryColumns, keys: Mapping[str, KeyHoldings], calendar: Calendar
+def surviving_writes(
+    record: Record,
+    history: HistoryColumns,
+    keys: Mapping[str, KeyVersions],
+    calendar: FaultTimeline,
 ) -> dict[str, set[int]]:
     """By key the writes that those who serve at the end hold, or have replaced, by their
     numbers."""
     up = calendar.up_at(record.end)
-    leaders = up.intersection(leading(record, record.end - 1))
+    leaders = up.intersection(leaders_at(record, record.end - 1))
     if not leaders:
         return {key: holdings.kept(up) for key, holdings in keys.items()}
     answers = _last_answers(history)
@@ -52,7 +55,7 @@ def _last_answers(history: HistoryColumns) -> dict[str | None, set[Hashable]]:
 
 
 def _shown_by(
-    holdings: KeyHoldings, replicas: frozenset[int], answers: set[Hashable]
+    holdings: KeyVersions, replicas: frozenset[int], answers: set[Hashable]
 ) -> frozenset[int]:
     """The replicas, of these, whose newest writes some client has read."""
     shown = {holdings.number[value] for value in answers if value in holdings.number}

@@ -15,7 +15,7 @@ from capray.checkers.check import infer_initial
 from capray.checkers.specs.builtin import MODELS
 from capray.checkers.specs.infer import infer_model
 from capray.errors import InputError
-from capray.record.importers.operation_aliases import usual_words
+from capray.record.importers.operation_aliases import normalize_operation_names
 from capray.record.record import Operation
 
 REGISTERS = ("register", "cas-register")
@@ -29,8 +29,10 @@ def as_registers(history: Sequence[Operation]) -> list[Operation]:
         model = infer_model(history)
     except InputError:
         model = ""
-    if not model and {op.f for op in usual_words(history)} <= {*MODELS["log"].functions}:
-        return usual_words(history)
+    if not model and {op.f for op in normalize_operation_names(history)} <= {
+        *MODELS["log"].functions
+    }:
+        return normalize_operation_names(history)
     if model == "versioned-register":
         return [_without_version(op) for op in history]
     if model in REGISTERS or not {op.f for op in history} <= {"read", "write"}:

@@ -10,30 +10,30 @@ from typing import Any
 
 import msgspec
 
-from capray.measures.inputs.leadership_spans import leading
-from capray.measures.inputs.phases import CRASHES, nodes_with
-from capray.measures.inputs.transaction_ledger import books_of, is_try
-from capray.measures.inputs.version_intervals import Tombstone, holdings
+from capray.measures.inputs.leadership_spans import leaders_at
+from capray.measures.inputs.phases import CRASHES, fault_spans_by_node
+from capray.measures.inputs.transaction_ledger import is_transaction_attempt, ledger_at
+from capray.measures.inputs.version_intervals import Tombstone, build_key_versions
 from capray.record.record import Record
 
 DOWN = CRASHES
-__all__ = ["held_at", "is_down", "leading"]
+__all__ = ["is_down", "leaders_at", "replica_values_at"]
 
 
-def held_at(record: Record, key: str, at_us: int) -> dict[int, list[Any]] | None:
+def replica_values_at(record: Record, key: str, at_us: int) -> dict[int, list[Any]] | None:
     """The newest values of `key` on each replica at `at_us`: none, one, or siblings.
 
     A replica whose process is down holds nothing to anyone, and is left out.
     Null where the policy does not tell its versions.
     """
-    if any(is_try(op) and key in op.value["rows"] for op in record.history):
+    if any(is_transaction_attempt(op) and key in op.value["rows"] for op in record.history):
         return _row_at(record, key, at_us)
     if not record.versions:
         return None
     known = [one for one in record.versions if one.at <= at_us and one.key in (key, "")]
     asked = [op for op in record.history if op.key == key and op.invoke <= at_us]
     part = msgspec.structs.replace(record, versions=known, history=asked)
-    of_key = (holdings(part) or {}).get(key)
+    of_key = (build_key_versions(part) or {}).get(key)
     replicas = record.placement.get(key, range(record.nodes))
     up = [node for node in replicas if not is_down(record, node, at_us)]
     held = {node: [] if of_key is None else _plain(of_key.newest(node)) for node in up}
@@ -47,12 +47,12 @@ def held_at(record: Record, key: str, at_us: int) -> dict[int, list[Any]] | None
 
 def _row_at(record: Record, row: str, at_us: int) -> dict[int, list[Any]] | None:
     """The same of a row of transactions; null where nobody ever wrote or read it."""
-    steps = (step for op in record.history if is_try(op) for step in op.result)
+    steps = (step for op in record.history if is_transaction_attempt(op) for step in op.result)
     read = (step[2] for step in steps if step[1] == row and step[3] is None)
     written = (one.superseded[0] for one in record.versions or () if one.key == row)
     first = next(chain(read, written), None)
     up = [node for node in record.placement["k0"] if not is_down(record, node, at_us)]
-    held = {node: [books_of(record, node, at_us).now.get(row, first)] for node in up}
+    held = {node: [ledger_at(record, node, at_us).now.get(row, first)] for node in up}
     return None if first is None else held
 
 
@@ -91,4 +91,4 @@ def _plain(values: list[Any]) -> list[Any]:
 
 def is_down(record: Record, node: int, at_us: int) -> bool:
     """Whether a node's process is down at an instant."""
-    return any(a <= at_us < b for a, b in nodes_with(record.faults, CRASHES).get(node, ()))
+    return any(a <= at_us < b for a, b in fault_spans_by_node(record.faults, CRASHES).get(node, ()))

@@ -9,21 +9,21 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any, NamedTuple
 
-from capray.measures.inputs.leadership_spans import leading, reigns_of
+from capray.measures.inputs.leadership_spans import leaders_at, leadership_spans
 from capray.measures.inputs.version_intervals import restarts_of
 from capray.record.record import Operation, Record, Version
 
 BUSY = ("40001", "40P01", "55P03")  # SQLSTATEs that say: try again
 
 
-def is_try(operation: Operation) -> bool:
+def is_transaction_attempt(operation: Operation) -> bool:
     """Whether it is a transaction of one of capray's applications."""
     return operation.f == "txn" and isinstance(operation.value, dict) and "do" in operation.value
 
 
-def tries_in(history: Sequence[Operation]) -> list[Operation]:
+def transaction_attempts(history: Sequence[Operation]) -> list[Operation]:
     """Those transactions."""
-    return [operation for operation in history if is_try(operation)]
+    return [operation for operation in history if is_transaction_attempt(operation)]
 
 
 def has_written(operation: Operation) -> bool:
@@ -31,15 +31,15 @@ def has_written(operation: Operation) -> bool:
     return any(step[0] == "w" for step in operation.result)
 
 
-def as_asked(operation: Operation) -> tuple[str, str | None, Any]:
+def original_request(operation: Operation) -> tuple[str, str | None, Any]:
     """What a client was asked: `f`, `key` and `value` of its request."""
     value = operation.value
-    if is_try(operation):
+    if is_transaction_attempt(operation):
         return value["do"], ",".join(value["rows"]), value["amount"] or None
     return operation.f, operation.key, tuple(value) if isinstance(value, list) else value
 
 
-class Books(NamedTuple):
+class ServerLedger(NamedTuple):
     """What one server shows: its `transactions`; and of each row that they have written what it
     held at `first`, and holds `now`."""
 
@@ -48,7 +48,7 @@ class Books(NamedTuple):
     now: dict[str, int]
 
 
-def books_of(record: Record, node: int, at_us: int) -> Books:
+def ledger_at(record: Record, node: int, at_us: int) -> ServerLedger:
     """A server's books at an instant; of one that is down, its last."""
     restarts = [at for at in restarts_of(record).get(node, ()) if at <= at_us]
     since, shown = max(restarts, default=0), dict[tuple[str, int], Version]()
@@ -58,7 +58,7 @@ def books_of(record: Record, node: int, at_us: int) -> Books:
                 shown.pop((one.key, one.order[2]), None)
             else:
                 shown[one.key, one.order[2]] = one
-    return Books(
+    return ServerLedger(
         {number for _, number in shown},
         {one.key: one.superseded[0] for one in reversed(shown.values())},
         {one.key: one.value for one in shown.values()},
@@ -68,11 +68,11 @@ def books_of(record: Record, node: int, at_us: int) -> Books:
 def primary_at(record: Record, at_us: int) -> int:
     """The server whose books count: of those that lead the one that first did so last; where none
     does, the last that did."""
-    led = [node for begins, _, node in sorted(reigns_of(record)) if begins <= at_us]
-    now = leading(record, min(at_us, record.end - 1))
+    led = [node for begins, _, node in sorted(leadership_spans(record)) if begins <= at_us]
+    now = leaders_at(record, min(at_us, record.end - 1))
     return max(now, key=led.index) if now else led[-1] if led else 0
 
 
-def last_books(record: Record) -> Books:
+def final_ledger(record: Record) -> ServerLedger:
     """The books that count at the end of a trial."""
-    return books_of(record, primary_at(record, record.end), record.end)
+    return ledger_at(record, primary_at(record, record.end), record.end)

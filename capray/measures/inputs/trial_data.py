@@ -12,19 +12,19 @@ from typing import Any
 import numpy as np
 
 from capray.checkers.append_only_logs import Partition, partitions
-from capray.checkers.linearizability.zones import Clusters
+from capray.checkers.linearizability.zones import ValueClusters
 from capray.measures.consistency.staleness import (
     StaleRead,
-    doubtful_reads,
+    filter_stale_reads,
     gamma_us,
-    stale_among,
+    possibly_stale_reads,
     stale_reads,
 )
 from capray.measures.inputs.history_columns import HistoryColumns, with_columns
-from capray.measures.inputs.phases import Calendar
-from capray.measures.inputs.readable_replicas import kept_writes
+from capray.measures.inputs.phases import FaultTimeline
+from capray.measures.inputs.readable_replicas import surviving_writes
 from capray.measures.inputs.replica_values import logs_at_end
-from capray.measures.inputs.version_intervals import KeyHoldings, holdings
+from capray.measures.inputs.version_intervals import KeyVersions, build_key_versions
 from capray.record.record import Operation, Record
 
 LOCKS = frozenset(("acquire", "release", "lost"))
@@ -35,7 +35,7 @@ LOG = frozenset(("append", "poll"))
 Needs = tuple[int | str, int | str]  # of replicas, by a read and a write: a number or a level
 
 
-class Observed:
+class TrialData:
     """A history, its faults, and what every key held at first; with a record also what replicas
     held and what was counted.
 
@@ -45,7 +45,7 @@ class Observed:
     def __init__(
         self,
         history: Sequence[Operation],
-        calendar: Calendar,
+        calendar: FaultTimeline,
         initial: Any = None,
         record: Record | None = None,
         needs: Needs | None = None,
@@ -84,24 +84,24 @@ class Observed:
         return partitions(self.history, logs_at_end(self.record) if known else {})
 
     @cached_property
-    def keys(self) -> dict[str, KeyHoldings] | None:
+    def keys(self) -> dict[str, KeyVersions] | None:
         """What each replica held of every key; null where versions are not known, or hold more than
         what was written, and of logs, whose values do not replace one another."""
         if self.logs is not None:
             return None
         if self.record.visitors and self.whole.functions & UNWRITTEN:
             return None
-        return holdings(self.record)
+        return build_key_versions(self.record)
 
     @cached_property
     def kept(self) -> dict[str, set[int]]:
         """By key the writes that are not lost, by their numbers; none where versions are not
         known."""
-        return kept_writes(self.record, self.history, self.keys or {}, self.calendar)
+        return surviving_writes(self.record, self.history, self.keys or {}, self.calendar)
 
     # ---- what the history alone proves -----------------------------------------------------------
     @cached_property
-    def clusters(self) -> Clusters | None:
+    def clusters(self) -> ValueClusters | None:
         """The history's operations by the value that they wrote or read; null where those are not
         distinct, or no register's."""
         ops = self.history
@@ -114,10 +114,12 @@ class Observed:
 
     @cached_property
     def doubtful(self) -> list[tuple[int, int]]:
-        """`staleness.doubtful_reads`; none where the history is linearizable."""
+        """`staleness.possibly_stale_reads`; none where the history is linearizable."""
         clusters = self.clusters
         return (
-            [] if clusters is None or self.gamma_us == 0 else doubtful_reads(self.history, clusters)
+            []
+            if clusters is None or self.gamma_us == 0
+            else possibly_stale_reads(self.history, clusters)
         )
 
     @cached_property
@@ -125,4 +127,4 @@ class Observed:
         """`staleness.stale_reads` of the history."""
         if self.clusters is None:
             return stale_reads(self.history, self.initial)
-        return stale_among(self.history, self.clusters, self.doubtful)
+        return filter_stale_reads(self.history, self.clusters, self.doubtful)

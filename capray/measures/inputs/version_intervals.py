@@ -32,7 +32,7 @@ import numpy as np
 from capray.checkers.value_equality import canonical
 from capray.checkers.verdict import NEVER_US
 from capray.measures.inputs.history_columns import Times
-from capray.measures.inputs.phases import CRASHES, nodes_with
+from capray.measures.inputs.phases import CRASHES, fault_spans_by_node
 from capray.record.record import Operation, Record, Version
 
 
@@ -48,7 +48,7 @@ WORDS = frozenset((int, str))  # the types of most values: they stand for themse
 Held = tuple[int, int, int]
 
 
-class ReplicaHoldings(msgspec.Struct, eq=False):
+class ReplicaVersions(msgspec.Struct, eq=False):
     """One key on one replica: since when it holds each write, which of them are its newest, and
     what it has discarded."""
 
@@ -66,7 +66,7 @@ class ReplicaHoldings(msgspec.Struct, eq=False):
     before: dict[int, int] = {}  # what it held then
 
 
-class KeyHoldings:
+class KeyVersions:
     """One key's versions. Writes are numbered as they were first met; `rank` is the place of each
     in the store's order."""
 
@@ -84,7 +84,7 @@ class KeyHoldings:
         self.siblings: set[tuple[int, int]] = set()
         self.deletes: set[int] = set()  # those of the writes that are tombstones
         self.purged: dict[int, set[int]] = {}  # node -> the writes that it forgot with a tombstone
-        self.on: dict[int, ReplicaHoldings] = {}  # by node; a hint's keeper is no replica
+        self.on: dict[int, ReplicaVersions] = {}  # by node; a hint's keeper is no replica
         self._kept: dict[frozenset[int], set[int]] = {}
 
     def write(self, value: Hashable, invoked: int, acked: int | None = None) -> int:
@@ -148,7 +148,7 @@ class KeyHoldings:
         came late."""
         replica = self.on.get(node)
         if replica is None:
-            replica = self.on[node] = ReplicaHoldings()
+            replica = self.on[node] = ReplicaVersions()
         self.orders[write] = max(order, self.orders[write])
         replica.since.setdefault(write, at)
         replica.turns.setdefault(write, turn)
@@ -305,7 +305,7 @@ class KeyHoldings:
         return found
 
 
-def holdings(record: Record) -> dict[str, KeyHoldings] | None:
+def build_key_versions(record: Record) -> dict[str, KeyVersions] | None:
     """Every key's holdings; null where versions are not known, as of a policy that tells of none
     though it acknowledges writes. Keys with a placement come first, in its order."""
     if (
@@ -315,7 +315,7 @@ def holdings(record: Record) -> dict[str, KeyHoldings] | None:
     ):
         return None
     everywhere = tuple(range(record.nodes))
-    keys = {key: KeyHoldings(nodes) for key, nodes in record.placement.items()}
+    keys = {key: KeyVersions(nodes) for key, nodes in record.placement.items()}
     _client_writes(record.history, keys, everywhere)
     restarts = restarts_of(record)
     for turn, version in enumerate(record.versions):
@@ -329,14 +329,14 @@ def holdings(record: Record) -> dict[str, KeyHoldings] | None:
                 of_key.remove(version.node, version.at, of_key.write(canonical(one), version.at))  # type: ignore[union-attr]
         elif version.key:  # without a key a replica only says that it is back, and holds nothing
             if of_key is None:
-                of_key = keys[version.key] = KeyHoldings(everywhere)
+                of_key = keys[version.key] = KeyVersions(everywhere)
             _take_in(of_key, turn, version)
     for of_key in keys.values():
         of_key.close()
     return keys
 
 
-def _take_in(of_key: KeyHoldings, turn: int, version: Version) -> None:
+def _take_in(of_key: KeyVersions, turn: int, version: Version) -> None:
     """Take in what a replica told of a key."""
     at, node, kind = version.at, version.node, version.kind
     if kind == "purge":
@@ -366,7 +366,8 @@ def restarts_of(record: Record) -> dict[int, list[int]]:
     """For each node when it came back, the latest first: from crashes, or as it says itself."""
     ended = [fault for fault in record.faults if fault.until is not None]
     back = {
-        node: {until for _, until in spans} for node, spans in nodes_with(ended, CRASHES).items()
+        node: {until for _, until in spans}
+        for node, spans in fault_spans_by_node(ended, CRASHES).items()
     }
     for version in record.versions or ():
         if not version.key:
@@ -375,7 +376,7 @@ def restarts_of(record: Record) -> dict[int, list[int]]:
 
 
 def _restarted(
-    keys: dict[str, KeyHoldings], restarts: dict[int, list[int]], version: Version
+    keys: dict[str, KeyVersions], restarts: dict[int, list[int]], version: Version
 ) -> None:
     """Begin a replica anew with the first version since its restart."""
     node, at = version.node, version.at
@@ -395,12 +396,12 @@ def _restarted(
 
 
 def _client_writes(
-    history: list[Operation], keys: dict[str, KeyHoldings], everywhere: tuple[int, ...]
+    history: list[Operation], keys: dict[str, KeyVersions], everywhere: tuple[int, ...]
 ) -> None:
     for op in history:
         if op.f == "write" and op.key is not None and op.type != "fail":
             of_key = keys.get(op.key)
             if of_key is None:
-                of_key = keys[op.key] = KeyHoldings(everywhere)
+                of_key = keys[op.key] = KeyVersions(everywhere)
             value = op.value if op.value.__class__ in WORDS else canonical(op.value)
             of_key.write(value, op.invoke, op.complete if op.type == "ok" else None)

@@ -6,7 +6,7 @@ Sources: yield, Fox and Brewer 1999; CAP availability, Gilbert and Lynch 2002 (e
 received by a non-failing node must result in a response); open loop, Schroeder et al. 2006.
 
 Final reads are no part of the workload: they are left out of everything here. So is what a trial's
-clients asked while its cluster booted (`boots`): waiting for a first election says nothing of the
+clients asked while its cluster booted (`find_boot_ends`): waiting for a first election says nothing of the
 store that then serves. Counts are exact; a share is one division of integers.
 
 availability: requests answered ok in time / requests due, final reads left out [yield: Fox & Brewer
@@ -35,14 +35,14 @@ import msgspec
 import numpy as np
 
 from capray.checkers.verdict import NEVER_US
-from capray.measures.definition import Definition, defined
+from capray.measures.definition import Definition, definitions_from_docstring
 from capray.measures.inputs.history_columns import Flags, HistoryColumns, Times, with_columns
-from capray.measures.inputs.phases import KINDS, Calendar, column
-from capray.measures.inputs.trial_data import Observed
+from capray.measures.inputs.phases import KINDS, FaultTimeline, metric_column_name
+from capray.measures.inputs.trial_data import TrialData
 from capray.record.record import Operation
 
 Row = dict[str, Any]
-DEFINITIONS = defined(
+DEFINITIONS = definitions_from_docstring(
     __doc__,
     Definition(
         "availability",
@@ -90,16 +90,16 @@ class Tally(msgspec.Struct, eq=False):
     latencies: list[int] = []
 
 
-class Where(NamedTuple):
+class TallyKey(NamedTuple):
     """What the operations of a tally have in common."""
 
-    cell: int  # the stretch of time: its number in Calendar.cells
+    cell: int  # the stretch of time: its number in FaultTimeline.cells
     node: int  # -1: unknown
     kind: str
     down: bool  # received by a node that was down
 
 
-def boots(history: Sequence[Operation], calendar: Calendar) -> dict[str, int]:
+def find_boot_ends(history: Sequence[Operation], calendar: FaultTimeline) -> dict[str, int]:
     """Until when the store was booting, for reads and writes apart: to its first `ok` of that kind,
     or to the first fault.
 
@@ -121,7 +121,9 @@ def boots(history: Sequence[Operation], calendar: Calendar) -> dict[str, int]:
     return until_by_kind
 
 
-def once_booted(history: Sequence[Operation], booting: dict[str, int]) -> Sequence[Operation]:
+def drop_boot_operations(
+    history: Sequence[Operation], booting: dict[str, int]
+) -> Sequence[Operation]:
     """The operations that were due when the boot was over."""
     if not booting:
         return history
@@ -130,7 +132,7 @@ def once_booted(history: Sequence[Operation], booting: dict[str, int]) -> Sequen
     return ops.only(~np.any(early, axis=0))
 
 
-def boot(history: Sequence[Operation], booting: dict[str, int]) -> Row:
+def boot_columns(history: Sequence[Operation], booting: dict[str, int]) -> Row:
     """boot_read_us, boot_write_us; only where there was a boot to speak of."""
     if not booting:
         return {}
@@ -139,12 +141,14 @@ def boot(history: Sequence[Operation], booting: dict[str, int]) -> Row:
     return {f"boot_{kind}_us": until - first for kind, until in booting.items()}
 
 
-def tallies(history: Sequence[Operation], calendar: Calendar) -> dict[Where, Tally]:
+def tally_operations(
+    history: Sequence[Operation], calendar: FaultTimeline
+) -> dict[TallyKey, Tally]:
     """What was asked at each place, and how it ended; all measures of this module that are counts
     are sums over these."""
     ops = with_columns(history)
     places, place = ops.places(calendar)
-    # one number for each Where: 4 x its place, and 2 for a write, and 1 for a node that was down
+    # one number for each TallyKey: 4 x its place, and 2 for a write, and 1 for a node that was down
     where = 4 * place + 2 * ops.of["write"] + _failed(ops, calendar)
     ok = ops.ok & ops.of[""]
     counts = [
@@ -152,7 +156,7 @@ def tallies(history: Sequence[Operation], calendar: Calendar) -> dict[Where, Tal
         for mask in (ops.of[""], ok, ops.unanswered & ops.of[""] & ~ok)
     ]
     latencies = _sorted_within(where[ok], (ops.complete - ops.due)[ok])
-    by_place: dict[Where, Tally] = {}
+    by_place: dict[TallyKey, Tally] = {}
     begin = 0
     for number, (intended, answered, unanswered) in enumerate(zip(*counts)):
         if intended:
@@ -160,7 +164,7 @@ def tallies(history: Sequence[Operation], calendar: Calendar) -> dict[Where, Tal
             begin += answered
             cell, node = places[number // 4]
             kind = "write" if number & 2 else "read"
-            by_place[Where(cell, node, kind, bool(number & 1))] = tally
+            by_place[TallyKey(cell, node, kind, bool(number & 1))] = tally
     return by_place
 
 
@@ -171,7 +175,7 @@ def _sorted_within(place: Times, values: Times) -> list[int]:
     return ordered
 
 
-def _failed(ops: HistoryColumns, calendar: Calendar) -> Flags:
+def _failed(ops: HistoryColumns, calendar: FaultTimeline) -> Flags:
     """Which operations were received by a node that was down before its client knew, or gave up."""
     failed = np.zeros(len(ops), bool)
     if calendar.down:
@@ -195,27 +199,27 @@ def quantile(ordered: Sequence[int], per_mille: int) -> int | None:
     return ordered[-(-len(ordered) * per_mille // 1000) - 1] if ordered else None
 
 
-def served(found: dict[Where, Tally], calendar: Calendar) -> Row:
+def availability_columns(found: dict[TallyKey, Tally], calendar: FaultTimeline) -> Row:
     """availability, unanswered_share, operations and latency quantiles, overall and by phase, side
     and kind."""
     row: Row = {}
     numbered = [(where.kind, tally) for where, tally in found.items()]
     # many narrowings choose the same: the largest side is mostly the majority
-    known: dict[tuple[int, ...], list[Served]] = {}
+    known: dict[tuple[int, ...], list[AvailabilityStats]] = {}
     places = [(where.cell, where.node) for where in found]
     for (phase, side), fitting in calendar.places(places).items():
         chosen = tuple(fitting)
         if chosen not in known:
             known[chosen] = _served([numbered[i] for i in fitting])
         for kind, numbers in zip(KINDS, known[chosen]):
-            names = [column(name, phase, side, kind) for name in SERVED]
+            names = [metric_column_name(name, phase, side, kind) for name in SERVED]
             row.update(zip(names, numbers))
             if not numbers.intended and (phase or side):
-                row[column("operations", phase, side, kind)] = None
+                row[metric_column_name("operations", phase, side, kind)] = None
     return row
 
 
-class Served(NamedTuple):
+class AvailabilityStats(NamedTuple):
     """What some tallies say together: the columns of SERVED."""
 
     availability: float | None
@@ -225,12 +229,12 @@ class Served(NamedTuple):
     intended: int
 
 
-def _served(chosen: list[tuple[str, Tally]]) -> list[Served]:
+def _served(chosen: list[tuple[str, Tally]]) -> list[AvailabilityStats]:
     """For each of KINDS."""
     reads = _together([tally for kind, tally in chosen if kind == "read"])
     writes = _together([tally for kind, tally in chosen if kind == "write"])
     return [
-        Served(
+        AvailabilityStats(
             share(tally.ok, tally.intended),
             share(tally.unanswered, tally.intended),
             quantile(tally.latencies, 500),
@@ -252,8 +256,8 @@ def _together(tallies: list[Tally]) -> Tally:
     return total
 
 
-def by_node(
-    found: dict[Where, Tally], calendar: Calendar, phase: str = "", kind: str = ""
+def node_availability_from_tallies(
+    found: dict[TallyKey, Tally], calendar: FaultTimeline, phase: str = "", kind: str = ""
 ) -> dict[int, float]:
     """The availability of each node, in order, over the requests that it received while it was
     up."""
@@ -271,13 +275,13 @@ def by_node(
     return {node: ok[node] / intended[node] for node in sorted(intended)}
 
 
-def cap(found: dict[Where, Tally], calendar: Calendar) -> Row:
+def cap_availability_columns(found: dict[TallyKey, Tally], calendar: FaultTimeline) -> Row:
     """cap_available and availability_worst_node; null where nobody asked."""
     row: Row = {}
     for phase in ("", "before", "during", "after"):
         for kind in KINDS:
-            nodes = by_node(found, calendar, phase, kind)
-            row[column("availability_worst_node", phase, "", kind)] = min(
+            nodes = node_availability_from_tallies(found, calendar, phase, kind)
+            row[metric_column_name("availability_worst_node", phase, "", kind)] = min(
                 nodes.values(), default=None
             )
     worst = row["availability_worst_node_during"]
@@ -287,7 +291,7 @@ def cap(found: dict[Where, Tally], calendar: Calendar) -> Row:
 # ---- failover, gap, recovery ---------------------------------------------------------------------
 
 
-def failover(history: Sequence[Operation], calendar: Calendar) -> Row:
+def failover_columns(history: Sequence[Operation], calendar: FaultTimeline) -> Row:
     """failover and gap, on the largest side of the first fault (Calendar.serving_side). A gap goes
     on through heal, so that an outage that healing brings shows."""
     row: Row = {}
@@ -312,7 +316,7 @@ def failover(history: Sequence[Operation], calendar: Calendar) -> Row:
     return row
 
 
-def recovery(history: Sequence[Operation], calendar: Calendar) -> Row:
+def recovery_columns(history: Sequence[Operation], calendar: FaultTimeline) -> Row:
     """recovery_first and recovery_last, by operations invoked once the last fault had ended; null
     where one never ended, or nobody asked."""
     names = [f"recovery_first_{kind}_{what}" for kind in KINDS[1:] for what in ("us", "censored")]
@@ -341,32 +345,34 @@ def recovery(history: Sequence[Operation], calendar: Calendar) -> Row:
 
 
 def availability_of_nodes(
-    history: Sequence[Operation], calendar: Calendar, phase: str = "", kind: str = ""
+    history: Sequence[Operation], calendar: FaultTimeline, phase: str = "", kind: str = ""
 ) -> dict[int, float]:
     """Each node's availability (requests received while it was up), in a phase and for a kind, or
     over all ("")."""
-    return by_node(tallies(history, calendar), calendar, phase, kind)
+    return node_availability_from_tallies(
+        tally_operations(history, calendar), calendar, phase, kind
+    )
 
 
 def measure_availability(
-    history: Sequence[Operation], calendar: Calendar, from_boot: bool = False
+    history: Sequence[Operation], calendar: FaultTimeline, from_boot: bool = False
 ) -> Row:
     """The columns of DEFINITIONS. `from_boot`: the cluster starts with the history, as in every
     trial; a real store was up before anyone recorded it."""
     history = with_columns(history)
-    booting = boots(history, calendar) if from_boot else {}
-    row = boot(history, booting)
-    history = once_booted(history, booting)
-    by_place = tallies(history, calendar)
+    booting = find_boot_ends(history, calendar) if from_boot else {}
+    row = boot_columns(history, booting)
+    history = drop_boot_operations(history, booting)
+    by_place = tally_operations(history, calendar)
     return {
         **row,
-        **served(by_place, calendar),
-        **cap(by_place, calendar),
-        **failover(history, calendar),
-        **recovery(history, calendar),
+        **availability_columns(by_place, calendar),
+        **cap_availability_columns(by_place, calendar),
+        **failover_columns(history, calendar),
+        **recovery_columns(history, calendar),
     }
 
 
-def measure(seen: Observed) -> Row:
+def measure(seen: TrialData) -> Row:
     """`measure_availability`, of a history or a trial."""
     return measure_availability(seen.history, seen.calendar, seen.from_boot)

@@ -19,14 +19,14 @@ from typing import Any
 import numpy as np
 
 from capray.checkers.verdict import NEVER_US
-from capray.errors import wrong
-from capray.measures.definition import Definition, defined
+from capray.errors import invalid_value
+from capray.measures.definition import Definition, definitions_from_docstring
 from capray.measures.inputs.history_columns import HistoryColumns, with_columns
 from capray.measures.inputs.phases import Groups, span_of
-from capray.measures.inputs.trial_data import Observed
+from capray.measures.inputs.trial_data import TrialData
 from capray.record.record import FaultWindow, Operation
 
-DEFINITIONS = defined(
+DEFINITIONS = definitions_from_docstring(
     __doc__,
     Definition("allowed_availability", "C"),
     Definition("allowed_worst_node", "C"),
@@ -38,12 +38,14 @@ Placement = Mapping[str, Sequence[int]]
 IN_PARTS = ("flapping", "constrained-election")
 
 
-def measure(seen: Observed) -> dict[str, float | None]:
-    """`allowed_columns`; none where nobody says how many replicas an operation needs."""
+def measure(seen: TrialData) -> dict[str, float | None]:
+    """`availability_bound_columns`; none where nobody says how many replicas an operation needs."""
     if seen.needs is None:
         return {}
     record = seen.record
-    return allowed_columns(seen.history, record.placement, record.nodes, record.faults, *seen.needs)
+    return availability_bound_columns(
+        seen.history, record.placement, record.nodes, record.faults, *seen.needs
+    )
 
 
 def needed_replicas(level: str, replicas: int) -> int:
@@ -53,19 +55,19 @@ def needed_replicas(level: str, replicas: int) -> int:
     Raises InputError for an unknown level.
     """
     if level not in LEVELS:
-        raise wrong("consistency level", level, "one of " + ", ".join(LEVELS))
+        raise invalid_value("consistency level", level, "one of " + ", ".join(LEVELS))
     counts = {"ANY": 0, "ONE": 1, "LOCAL_ONE": 1, "TWO": 2, "THREE": 3, "ALL": replicas}
     return counts.get(level, replicas // 2 + 1)
 
 
-def blocked_by(groups: Groups) -> tuple[tuple[int, int], ...]:
+def blocked_links(groups: Groups) -> tuple[tuple[int, int], ...]:
     """The directed links that a complete cut into these groups blocks."""
     return tuple(
         (a, b) for one in groups for other in groups if one is not other for a in one for b in other
     )
 
 
-def reached(node: int, nodes: int, blocked: Collection[tuple[int, int]]) -> frozenset[int]:
+def reachable_nodes(node: int, nodes: int, blocked: Collection[tuple[int, int]]) -> frozenset[int]:
     """The nodes that `node` reaches both ways, itself among them."""
     return frozenset(
         peer
@@ -74,14 +76,16 @@ def reached(node: int, nodes: int, blocked: Collection[tuple[int, int]]) -> froz
     )
 
 
-def enough(replicas: Sequence[int], within: Collection[int], needed: int | str) -> bool:
+def has_enough_replicas(
+    replicas: Sequence[int], within: Collection[int], needed: int | str
+) -> bool:
     """Whether as many of a key's replicas as an operation needs (a number, or a consistency level)
     are among the nodes `within` reach."""
     count = needed_replicas(needed, len(replicas)) if isinstance(needed, str) else needed
     return sum(replica in within for replica in replicas) >= count
 
 
-def allowed_columns(
+def availability_bound_columns(
     history: Sequence[Operation],
     placement: Placement,
     nodes: int,
@@ -97,7 +101,7 @@ def allowed_columns(
         for kind in ("read", "write")
     }
     cuts = [
-        (fault, fault.blocked or blocked_by(fault.groups))
+        (fault, fault.blocked or blocked_links(fault.groups))
         for fault in faults
         if fault.blocked or fault.groups
     ]
@@ -106,9 +110,9 @@ def allowed_columns(
     due, allowed = Counter[tuple[str, int]](), Counter[tuple[str, int]]()
     for (node, key, kind, *covering), count in _cases(with_columns(history), cuts, faults).items():
         blocked = {link for (_, links), over in zip(cuts, covering) if over for link in links}
-        within, needed = reached(node, nodes, blocked), read if kind == "read" else write
+        within, needed = reachable_nodes(node, nodes, blocked), read if kind == "read" else write
         due[kind, node] += count
-        allowed[kind, node] += count * enough(placement[key], within, needed)
+        allowed[kind, node] += count * has_enough_replicas(placement[key], within, needed)
     for kind in {kind for kind, _ in due}:
         asked = [place for place in due if place[0] == kind]
         total = sum(due[place] for place in asked)

@@ -24,14 +24,14 @@ from itertools import pairwise
 
 from capray.checkers.value_equality import canonical
 from capray.checkers.verdict import NEVER_US
-from capray.measures.definition import Definition, defined
-from capray.measures.inputs.phases import Calendar, column, is_ok, kind_of
-from capray.measures.inputs.trial_data import Observed
-from capray.measures.inputs.version_intervals import KeyHoldings
+from capray.measures.definition import Definition, definitions_from_docstring
+from capray.measures.inputs.phases import FaultTimeline, is_ok, kind_of, metric_column_name
+from capray.measures.inputs.trial_data import TrialData
+from capray.measures.inputs.version_intervals import KeyVersions
 from capray.measures.service.availability import Row, quantile, share
 from capray.record.record import Operation
 
-DEFINITIONS = defined(
+DEFINITIONS = definitions_from_docstring(
     __doc__,
     Definition("client_availability", "H"),
     Definition("client_gap", "H", how="us"),
@@ -42,7 +42,7 @@ DEFINITIONS = defined(
 )
 
 
-def measure(seen: Observed) -> Row:
+def measure(seen: TrialData) -> Row:
     """Each group's columns; none where clients stand beside the nodes."""
     groups: dict[str, list[list[Operation]]] = defaultdict(list)
     asked: dict[int, list[Operation]] = defaultdict(list)
@@ -58,21 +58,28 @@ def measure(seen: Observed) -> Row:
 
 
 def _group(
-    group: str, clients: list[list[Operation]], keys: Mapping[str, KeyHoldings], calendar: Calendar
+    group: str,
+    clients: list[list[Operation]],
+    keys: Mapping[str, KeyVersions],
+    calendar: FaultTimeline,
 ) -> Row:
     begins, heals = calendar.begins, calendar.heals
     asked = [operation for client in clients for operation in client]
     during = [op for op in asked if (begins or 0) <= op.invoke < (heals or NEVER_US)]
     broken = [_broken_promises(client, keys) for client in clients]
     row: Row = {
-        column("client_availability", "during", group): share(sum(map(is_ok, during)), len(during)),
-        column("client_moves", side=group): _median(map(_moves, clients)),
-        column("client_monotonic_reads", side=group): sum(reads for reads, _ in broken),
-        column("client_read_your_writes", side=group): sum(writes for _, writes in broken),
+        metric_column_name("client_availability", "during", group): share(
+            sum(map(is_ok, during)), len(during)
+        ),
+        metric_column_name("client_moves", side=group): _median(map(_moves, clients)),
+        metric_column_name("client_monotonic_reads", side=group): sum(reads for reads, _ in broken),
+        metric_column_name("client_read_your_writes", side=group): sum(
+            writes for _, writes in broken
+        ),
     }
     for kind in ("read", "write"):
         gaps = [_gap(client, kind == "read", begins or 0) for client in clients]
-        row[column("client_gap_us", side=group, kind=kind)] = _median(
+        row[metric_column_name("client_gap_us", side=group, kind=kind)] = _median(
             gap for gap in gaps if gap is not None
         )
     return row
@@ -99,7 +106,7 @@ def _moves(client: list[Operation]) -> int:
     return sum(a != b for a, b in pairwise(nodes))
 
 
-def _broken_promises(client: list[Operation], keys: Mapping[str, KeyHoldings]) -> tuple[int, int]:
+def _broken_promises(client: list[Operation], keys: Mapping[str, KeyVersions]) -> tuple[int, int]:
     """How many reads broke monotonic reads, and how many read-your-writes."""
     reads = writes = 0
     by_key: dict[str, list[Operation]] = defaultdict(list)
@@ -123,7 +130,7 @@ def _broken_promises(client: list[Operation], keys: Mapping[str, KeyHoldings]) -
     return reads, writes
 
 
-def _place(held: KeyHoldings, operation: Operation) -> int:
+def _place(held: KeyVersions, operation: Operation) -> int:
     """The place of what was read or written in the store's order; -1 for nothing."""
     value = operation.result if operation.f == "read" else operation.value
     number = held.number.get(canonical(value))

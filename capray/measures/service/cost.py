@@ -11,12 +11,12 @@ fault_touched_nothing: whether some fault met no message, timer or record: it te
 
 from __future__ import annotations
 
-from capray.measures.definition import Definition, defined
-from capray.measures.inputs.trial_data import Observed
+from capray.measures.definition import Definition, definitions_from_docstring
+from capray.measures.inputs.trial_data import TrialData
 from capray.measures.service.availability import Row, share
 from capray.record.record import Record
 
-DEFINITIONS = defined(
+DEFINITIONS = definitions_from_docstring(
     __doc__,
     Definition(
         "messages",
@@ -32,12 +32,12 @@ DEFINITIONS = defined(
 )
 
 
-def measure(seen: Observed) -> Row:
-    """`cost`, of a trial."""
-    return cost(seen.record)
+def measure(seen: TrialData) -> Row:
+    """`cost_columns`, of a trial."""
+    return cost_columns(seen.record)
 
 
-def cost(record: Record) -> Row:
+def cost_columns(record: Record) -> Row:
     """Messages and bytes a completed operation (an `ok`; final reads too, since their messages are
     counted), messages stopped or delayed by a cut, and whether some fault of the trial touched
     nothing. Null where the record has no counters (a real store's)."""

@@ -6,18 +6,18 @@ first_write: from heal to the first ok of a write made after it, at any node
 from __future__ import annotations
 
 from capray.checkers.verdict import NEVER_US
-from capray.measures.definition import Definition, defined
-from capray.measures.inputs.trial_data import Observed
+from capray.measures.definition import Definition, definitions_from_docstring
+from capray.measures.inputs.trial_data import TrialData
 from capray.measures.service.availability import Row
 
-DEFINITIONS = defined(
+DEFINITIONS = definitions_from_docstring(
     __doc__,
     Definition("first_write", "H", how="us", line="first write, after heal"),
     since="2026-12-20",
 )
 
 
-def measure(seen: Observed) -> Row:
+def measure(seen: TrialData) -> Row:
     """first_write_us, and whether it did not come; null where nothing healed, or nobody wrote."""
     ops, heal = seen.history, seen.calendar.heals
     asked = ops.of["write"] & (ops.invoke >= (NEVER_US if heal is None else heal))

@@ -14,25 +14,27 @@ from collections.abc import Sequence
 
 import numpy as np
 
-from capray.measures.definition import Definition, defined
+from capray.measures.definition import Definition, definitions_from_docstring
 from capray.measures.inputs.history_columns import HistoryColumns, Times, with_columns
-from capray.measures.inputs.phases import column
-from capray.measures.inputs.trial_data import Observed
-from capray.measures.service.availability import Row, boots, once_booted, quantile
-from capray.record.record import VisitorPlace
+from capray.measures.inputs.phases import metric_column_name
+from capray.measures.inputs.trial_data import TrialData
+from capray.measures.service.availability import Row, drop_boot_operations, find_boot_ends, quantile
+from capray.record.record import ClientPlacement
 
-DEFINITIONS = defined(
+DEFINITIONS = definitions_from_docstring(
     __doc__,
     Definition("region_latency", "H", how="us"),
     since="2026-12-20",
 )
 
 
-def measure(seen: Observed) -> Row:
+def measure(seen: TrialData) -> Row:
     """Each region's columns; none where the link has no regions."""
     if not seen.from_boot or not seen.record.regions:
         return {}
-    ops = with_columns(once_booted(seen.history, boots(seen.history, seen.calendar)))
+    ops = with_columns(
+        drop_boot_operations(seen.history, find_boot_ends(seen.history, seen.calendar))
+    )
     regions = seen.record.regions
     home = _nodes_beside(ops, seen.record.visitors) % len(regions)
     waited = ops.complete - ops.due
@@ -42,11 +44,11 @@ def measure(seen: Observed) -> Row:
             mine = np.sort(waited[ops.of[kind] & ops.ok & (home == number)]).tolist()
             for share in (500, 990):
                 stem = f"region_latency_p{share // 10}_us"
-                row[column(stem, side=name, kind=kind)] = quantile(mine, share)
+                row[metric_column_name(stem, side=name, kind=kind)] = quantile(mine, share)
     return row
 
 
-def _nodes_beside(ops: HistoryColumns, visitors: Sequence[VisitorPlace]) -> Times:
+def _nodes_beside(ops: HistoryColumns, visitors: Sequence[ClientPlacement]) -> Times:
     """The node that each operation's client stands beside."""
     if not visitors:
         return ops.node

@@ -19,22 +19,22 @@ from bisect import bisect_left, bisect_right
 from collections.abc import Callable, Iterator
 from itertools import accumulate, pairwise
 
-from capray.measures.definition import Definition, defined
-from capray.measures.inputs.leadership_spans import reigns_of
+from capray.measures.definition import Definition, definitions_from_docstring
+from capray.measures.inputs.leadership_spans import leadership_spans
 from capray.measures.inputs.phases import (
     FAILED_KINDS,
     PHASES,
-    Calendar,
+    FaultTimeline,
     Span,
-    column,
-    covering,
+    active_spans_at,
+    metric_column_name,
     span_of,
 )
-from capray.measures.inputs.trial_data import Observed
+from capray.measures.inputs.trial_data import TrialData
 from capray.measures.service.availability import Row
 from capray.record.record import Record
 
-DEFINITIONS = defined(
+DEFINITIONS = definitions_from_docstring(
     __doc__,
     Definition("leader_changes", "C", how="count", line="changes of leader"),
     Definition("no_leader", "C", how="us", line="time without a leader"),
@@ -43,25 +43,30 @@ DEFINITIONS = defined(
 CHANGES, WITHOUT = "leader_changes", "no_leader_us"
 
 
-def measure(seen: Observed) -> Row:
+def measure(seen: TrialData) -> Row:
     """`measure_leaders`, of a trial."""
     return measure_leaders(seen.record, seen.calendar)
 
 
-def measure_leaders(record: Record, calendar: Calendar) -> Row:
+def measure_leaders(record: Record, calendar: FaultTimeline) -> Row:
     """How often another reign began after the first, and how long nobody led since then, by phase;
     null where the policy has no leaders."""
     if record.roles is None:
-        return {column(name, phase): None for name in (CHANGES, WITHOUT) for phase in PHASES}
-    reigns = sorted(reigns_of(record))
-    alone = list(leaderless(record))
+        return {
+            metric_column_name(name, phase): None for name in (CHANGES, WITHOUT) for phase in PHASES
+        }
+    reigns = sorted(leadership_spans(record))
+    alone = list(leaderless_spans(record))
     row: Row = {}
     for phase in PHASES:
         inside = [not phase or phase in cell.phases for cell in calendar.cells]
         begun = sum(inside[bisect_right(calendar.edges, a)] for a, _, _ in reigns[1:])
         until = _time_inside(inside, calendar.edges, record.end)
         without = sum(until(b) - until(a) for a, b in alone)
-        row[column(CHANGES, phase)], row[column(WITHOUT, phase)] = begun, without
+        row[metric_column_name(CHANGES, phase)], row[metric_column_name(WITHOUT, phase)] = (
+            begun,
+            without,
+        )
     return row
 
 
@@ -81,9 +86,9 @@ def _time_inside(inside: list[bool], edges: list[int], end: int) -> Callable[[in
     return until
 
 
-def leaderless(record: Record) -> Iterator[Span]:
+def leaderless_spans(record: Record) -> Iterator[Span]:
     """When nobody led, from the first leader on; the whole trial where there was none."""
-    reigns = list(reigns_of(record))
+    reigns = list(leadership_spans(record))
     since = min((a for a, _, _ in reigns), default=0)
     reach = _Reach(record)
     led = sorted(span for a, b, node in reigns for span in reach.spans(node, a, b))
@@ -101,10 +106,10 @@ class _Reach:
         spans = [span_of(fault) for fault in record.faults]
         passes = [(a, b) for _, a, b in record.whole]
         self.edges = sorted({edge for span in (*spans, *passes) for edge in span})
-        pausing = covering(passes, self.edges)  # faults that are not in force for a while
+        pausing = active_spans_at(passes, self.edges)  # faults that are not in force for a while
         self.in_force = [
             set(faults) - {record.whole[i][0] for i in paused}
-            for faults, paused in zip(covering(spans, self.edges), pausing)
+            for faults, paused in zip(active_spans_at(spans, self.edges), pausing)
         ]
 
     def spans(self, node: int, start: int, end: int) -> Iterator[Span]:

@@ -24,13 +24,13 @@ from typing import NamedTuple
 from capray.checkers.value_equality import canonical
 from capray.checkers.verdict import NEVER_US
 from capray.measures.consistency.lost_writes import lost_operations
-from capray.measures.definition import Definition, defined
-from capray.measures.inputs.phases import FAILED_KINDS, Span, nodes_with
-from capray.measures.inputs.trial_data import Observed
+from capray.measures.definition import Definition, definitions_from_docstring
+from capray.measures.inputs.phases import FAILED_KINDS, Span, fault_spans_by_node
+from capray.measures.inputs.trial_data import TrialData
 from capray.measures.service.availability import Row
 from capray.record.record import Record
 
-DEFINITIONS = defined(
+DEFINITIONS = definitions_from_docstring(
     __doc__,
     Definition("spare_members", "C", how="count", line="failures it could still take"),
     Definition("no_quorum", "C", how="us", line="time without a quorum"),
@@ -43,7 +43,7 @@ DEFINITIONS = defined(
 )
 
 
-class Standing(NamedTuple):
+class MembershipState(NamedTuple):
     """A cluster from `at` on: its voters, those of them that run, and how many more may fail."""
 
     at: int
@@ -55,15 +55,15 @@ class Standing(NamedTuple):
         return len(self.running) - len(self.voters) // 2 - 1
 
 
-def measure(seen: Observed) -> Row:
+def measure(seen: TrialData) -> Row:
     """The measures that this file defines; null where no member came or went."""
     record, forgotten = seen.record, {"forgotten_writes": forgotten_writes(seen)}
     if not record.members:
         names = ("spare_members", "no_quorum_us", "newcomer_us", "newcomer_censored", "moved_bytes")
         return dict.fromkeys(names) | forgotten
-    standings = standings_of(record)
+    standings = membership_timeline(record)
     ends = [standing.at for standing in standings[1:]] + [record.end]
-    waits = list(newcomers(record))
+    waits = list(catch_up_times_us(record))
     never = any(wait is None for wait in waits)
     return {
         "spare_members": min(standing.spare for standing in standings),
@@ -77,7 +77,7 @@ def measure(seen: Observed) -> Row:
     }
 
 
-def forgotten_writes(seen: Observed) -> int | None:
+def forgotten_writes(seen: TrialData) -> int | None:
     """Lost writes that an emptied disk had."""
     record = seen.record
     wiped = {
@@ -94,7 +94,7 @@ def forgotten_writes(seen: Observed) -> int | None:
     return sum((op.key, canonical(op.value)) in held for op in lost)
 
 
-def standings_of(record: Record) -> list[Standing]:
+def membership_timeline(record: Record) -> list[MembershipState]:
     """How the cluster stood, each time that it changed; nothing where no member came or went."""
     if not record.members:
         return []
@@ -103,13 +103,13 @@ def standings_of(record: Record) -> list[Standing]:
     edges = {
         edge for spans in gone.values() for span in spans for edge in span if edge < record.end
     }
-    standings: list[Standing] = []
+    standings: list[MembershipState] = []
     voters: tuple[int, ...] = ()
     for at in sorted(edges | sets.keys()):
         voters = sets.get(at, voters)
         running = tuple(v for v in voters if not any(a <= at < b for a, b in gone[v]))
         if not standings or (voters, running) != standings[-1][1:]:
-            standings.append(Standing(at, voters, running))
+            standings.append(MembershipState(at, voters, running))
     return standings
 
 
@@ -129,7 +129,7 @@ def _voters(record: Record) -> Iterator[tuple[int, tuple[int, ...]]]:
 
 def _away(record: Record, node: int) -> Iterator[Span]:
     """When a node did not run as a member."""
-    yield from nodes_with(record.faults, FAILED_KINDS).get(node, ())
+    yield from fault_spans_by_node(record.faults, FAILED_KINDS).get(node, ())
     own = [event for event in record.members if event.node == node]
     for event in own:
         if event.what == "exits":
@@ -159,7 +159,7 @@ def _caught_up(record: Record, node: int, since: int) -> int:
     return next(own, NEVER_US)
 
 
-def newcomers(record: Record) -> Iterator[int | None]:
+def catch_up_times_us(record: Record) -> Iterator[int | None]:
     """How long each newcomer took until it counted; null: it never did."""
     for at, node in _added(record):
         until = _caught_up(record, node, at)

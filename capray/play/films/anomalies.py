@@ -12,16 +12,20 @@ from typing import Any, NamedTuple
 import msgspec
 from msgspec.structs import replace
 
-from capray.checkers.append_only_logs import worst_of
+from capray.checkers.append_only_logs import find_worst_violation
 from capray.checkers.check import check
 from capray.checkers.verdict import Evidence, Verdict
-from capray.checkers.weak.commuting import merged_linearizable
+from capray.checkers.weak.commuting import check_commuting_linearizable
 from capray.errors import InputError
-from capray.measures.consistency.commuting import kind_of, merges, seen_by_replicas
+from capray.measures.consistency.commuting import (
+    build_visibility_witness,
+    has_commuting_updates,
+    infer_set_or_counter,
+)
 from capray.measures.consistency.lost_updates import lost_updates
-from capray.measures.consistency.wrong_answers import LOST, OLD, tells_one_truth, wrong_answers
-from capray.measures.inputs.phases import Calendar, due
-from capray.measures.inputs.trial_data import LOCKS, UNWRITTEN, Observed
+from capray.measures.consistency.wrong_answers import LOST, OLD, is_trial_consistent, wrong_answers
+from capray.measures.inputs.phases import FaultTimeline, intended_start_us
+from capray.measures.inputs.trial_data import LOCKS, UNWRITTEN, TrialData
 from capray.measures.story_expectations import READS
 from capray.play.films.write_outcomes import lost_writes
 from capray.record.record import Operation, Record
@@ -31,7 +35,7 @@ CALM_US = 900_000  # what a step did to the machines is looked at so long after 
 MOST_ANSWERS = 8  # so many of the newest values are tried as what one copy would have answered
 
 
-class Broken(msgspec.Struct, frozen=True, kw_only=True):
+class LinearizabilityViolation(msgspec.Struct, frozen=True, kw_only=True):
     """Why a history is not linearizable: from `at` on, by these operations (their positions).
     `proof`: the read among them that one copy would have answered otherwise, with one of `instead`;
     null where there is no such read."""
@@ -43,21 +47,21 @@ class Broken(msgspec.Struct, frozen=True, kw_only=True):
     instead: list[Any] = []
 
 
-class Judged(msgspec.Struct, frozen=True, kw_only=True):
+class FilmJudgement(msgspec.Struct, frozen=True, kw_only=True):
     """`keepers`: by key, the nodes that keep a copy of it; null where the store does not tell."""
 
     linearizable: str  # valid, invalid, unknown
-    broken: Broken | None
+    broken: LinearizabilityViolation | None
     keepers: dict[str, tuple[int, ...]] | None
 
 
-class Findings(NamedTuple):
+class TrialAnomalies(NamedTuple):
     """`sides`: on which side of the cut each operation was asked; `stale`: the positions of the
     reads that returned what had been overwritten; `lost`: of the writes that are lost; `unread`: of
     the updates that another wrote over unread; `versions`: of the reads that found several values
     side by side where each write is meant to replace the last."""
 
-    judged: Judged
+    judged: FilmJudgement
     sides: list[str]
     stale: frozenset[int]
     lost: frozenset[int]
@@ -65,53 +69,55 @@ class Findings(NamedTuple):
     versions: frozenset[int] = frozenset()
 
 
-def judge(record: Record) -> Findings:
+def find_trial_anomalies(record: Record) -> TrialAnomalies:
     """Judge a trial up to its end. Verdicts are about registers: they leave out locks, and keys
     that hold what nobody wrote (a total, or nothing after a while)."""
-    calendar = Calendar(record.faults, record.nodes)
-    sides = [_side(calendar, due(one), _stands(record, one)) for one in record.history]
+    calendar = FaultTimeline(record.faults, record.nodes)
+    sides = [
+        _side(calendar, intended_start_us(one), _stands(record, one)) for one in record.history
+    ]
     others = {operation.key for operation in record.history if operation.f in UNWRITTEN}
     places = [
         i
         for i, operation in enumerate(record.history)
         if operation.f not in LOCKS and operation.key not in others
     ]
-    whole = Observed(record.history, calendar, record=record)
+    whole = TrialData(record.history, calendar, record=record)
     registers = replace(record, history=[record.history[i] for i in places])
     is_all = len(places) == len(record.history)
-    seen = whole if is_all else Observed(registers.history, calendar, record=registers)
+    seen = whole if is_all else TrialData(registers.history, calendar, record=registers)
     wrong = wrong_answers(record, whole)
     stale, lost = ({i for i, one in wrong.items() if one.how == how} for how in (OLD, LOST))
     unread = {id(one) for one in lost_updates(whole)} if record.visitors else set()
-    return Findings(
+    return TrialAnomalies(
         judged=_judged(registers, seen, places),
         sides=sides,
         stale=frozenset(stale),
         lost=lost_writes(record, lost),
         unread=frozenset(i for i, one in enumerate(record.history) if id(one) in unread),
-        versions=frozenset() if merges(seen.keys) else _versions(record.history),
+        versions=frozenset() if has_commuting_updates(seen.keys) else _versions(record.history),
     )
 
 
-def _judged(record: Record, seen: Observed, places: Sequence[int]) -> Judged:
+def _judged(record: Record, seen: TrialData, places: Sequence[int]) -> FilmJudgement:
     """Whether one copy could have given the answers of these registers."""
     keys = seen.keys
     if seen.logs is not None:
         verdict = _log(seen)
-    elif merges(keys):
-        kind = kind_of(record.history)
-        witness = seen_by_replicas(record) if kind == "counter" else None
-        verdict = merged_linearizable(record.history, kind, witness, BUDGET)
+    elif has_commuting_updates(keys):
+        kind = infer_set_or_counter(record.history)
+        witness = build_visibility_witness(record) if kind == "counter" else None
+        verdict = check_commuting_linearizable(record.history, kind, witness, BUDGET)
     else:
         verdict = _register(record)
-    broken = _broken(record, verdict.evidence, merges(keys))
+    broken = _broken(record, verdict.evidence, has_commuting_updates(keys))
     status: str = verdict.status
     if status == "unknown":  # the order in which the copies took the writes may still decide it
-        status = {True: "valid", False: "invalid", None: status}[tells_one_truth(seen)]
-    return Judged(
+        status = {True: "valid", False: "invalid", None: status}[is_trial_consistent(seen)]
+    return FilmJudgement(
         linearizable=status,
         broken=None if broken is None else _placed(broken, places),
-        keepers=keepers(seen),
+        keepers=replicas_by_key(seen),
     )
 
 
@@ -127,7 +133,7 @@ def _versions(history: Sequence[Operation]) -> frozenset[int]:
     )
 
 
-def looked_at(f: str, value: Any, asked: int, answered: int | None, before: int) -> int:
+def snapshot_time_us(f: str, value: Any, asked: int, answered: int | None, before: int) -> int:
     """When the machines are shown beside a request that was `answered` ok (null: it was not): as a
     read found them; else once its copies are made, while what it wrote still lives, and `before`
     the next step."""
@@ -138,9 +144,9 @@ def looked_at(f: str, value: Any, asked: int, answered: int | None, before: int)
     return answered if f in READS else max(settled, answered)
 
 
-def _log(seen: Observed) -> Verdict:
+def _log(seen: TrialData) -> Verdict:
     """Nobody knows that a record is lost before the last answer of all."""
-    judged = worst_of((seen.logs or {}).values())
+    judged = find_worst_violation((seen.logs or {}).values())
     if judged is None:
         return Verdict(status="valid")
     last = max([operation.complete or 0 for operation in seen.history])
@@ -149,7 +155,7 @@ def _log(seen: Observed) -> Verdict:
     return Verdict(status="invalid", evidence=proof)
 
 
-def _placed(broken: Broken, places: Sequence[int]) -> Broken:
+def _placed(broken: LinearizabilityViolation, places: Sequence[int]) -> LinearizabilityViolation:
     """The same evidence, by its operations' positions among all."""
     proof = None if broken.proof is None else places[broken.proof]
     return replace(broken, operations=[places[i] for i in broken.operations], proof=proof)
@@ -171,7 +177,9 @@ def _register(record: Record) -> Verdict:
         return Verdict(status="unknown", note=str(error))
 
 
-def _broken(record: Record, evidence: Evidence | None, merging: bool) -> Broken | None:
+def _broken(
+    record: Record, evidence: Evidence | None, merging: bool
+) -> LinearizabilityViolation | None:
     """Since when a history is broken: its smallest failing window ends there."""
     if evidence is None:
         return None
@@ -179,9 +187,13 @@ def _broken(record: Record, evidence: Evidence | None, merging: bool) -> Broken 
     ends = [record.history[i].complete or 0 for i in shown]
     reads = [i for i in shown if record.history[i].f == "read" and record.history[i].type == "ok"]
     proof = max(reads, key=lambda i: record.history[i].complete or 0, default=None)
-    instead = [] if merging or proof is None else one_copy(record.history, record.history[proof])
+    instead = (
+        []
+        if merging or proof is None
+        else linearizable_read_values(record.history, record.history[proof])
+    )
     told = [i for value in instead for i in _writing(record.history, value, proof)]
-    return Broken(
+    return LinearizabilityViolation(
         at=max(ends, default=0) if evidence.end_us is None else evidence.end_us,
         problem=evidence.problem,
         operations=[*shown, *(i for i in told if i not in shown)],
@@ -203,7 +215,7 @@ def _writing(history: Sequence[Operation], value: Any, read: int | None) -> list
     return writes[-1:]
 
 
-def one_copy(history: Sequence[Operation], read: Operation) -> list[Any]:
+def linearizable_read_values(history: Sequence[Operation], read: Operation) -> list[Any]:
     """What a single copy could have answered to a read, after all that was answered before it."""
     before = [_as_at(one, read.complete or 0) for one in history if one.key == read.key]
     known = [one for one in before if one is not None and one is not read]
@@ -235,7 +247,7 @@ def _as_at(operation: Operation, at: int) -> Operation | None:
     return replace(operation, type="info", complete=None, result=None)
 
 
-def keepers(seen: Observed) -> dict[str, tuple[int, ...]] | None:
+def replicas_by_key(seen: TrialData) -> dict[str, tuple[int, ...]] | None:
     """Who keeps a copy of the keys that clients asked for: the others are nobody's."""
     asked = {operation.key for operation in seen.history}
     if seen.logs is not None:
@@ -245,7 +257,7 @@ def keepers(seen: Observed) -> dict[str, tuple[int, ...]] | None:
     return {key: holdings.replicas for key, holdings in seen.keys.items() if key in asked}
 
 
-def _side(calendar: Calendar, at: int, node: int | None) -> str:
+def _side(calendar: FaultTimeline, at: int, node: int | None) -> str:
     """The nodes of the side on which a request was made while a cut was there, as `1,2`."""
     for fault in reversed(calendar.cuts):
         if fault.at <= at and (fault.until is None or at < fault.until):

@@ -13,23 +13,31 @@ from typing import TYPE_CHECKING, NamedTuple
 import msgspec
 from msgspec.structs import replace
 
-from capray.measures.inputs.transaction_ledger import as_asked, is_try, primary_at
-from capray.play.prose.transaction_outcomes import Fate, fates, orders
+from capray.measures.inputs.transaction_ledger import (
+    is_transaction_attempt,
+    original_request,
+    primary_at,
+)
+from capray.play.prose.transaction_outcomes import (
+    TransactionOutcome,
+    outcomes_by_attempt,
+    outcomes_by_transaction,
+)
 from capray.policies.common.transactions.database import HOLDER
 from capray.record.record import Record
 from capray.scenario.scenario import Scenario
 from capray.scenario.stories.steps import TRANSACTIONS
 from capray.scenario.stories.story import Story
-from capray.scenario.transactions import applications
+from capray.scenario.transactions import application_settings_by_host
 
 if TYPE_CHECKING:
-    from capray.play.films.film import Asked, Film, Look
+    from capray.play.films.film import Film, FilmOperation, NodeSnapshot
 
 ROWS = "accounts"  # the key under which a machine shows all of them
 MOST = 4  # rows that a page shows; of more, those that are named first
 
 
-class Sheet(NamedTuple):
+class AccountsSnapshot(NamedTuple):
     """The rows at one server from `at` on: each one's value, and who has it locked ("": nobody)."""
 
     at: int
@@ -44,10 +52,10 @@ class Bank(msgspec.Struct, frozen=True, kw_only=True):
 
     rows: list[str]
     on_call: bool
-    sheets: list[list[Sheet]]
+    sheets: list[list[AccountsSnapshot]]
     primaries: list[tuple[int, int]]
 
-    def sheet(self, node: int, at: int) -> Sheet:
+    def sheet(self, node: int, at: int) -> AccountsSnapshot:
         """A server's at an instant."""
         own = self.sheets[node]
         return own[max(0, bisect_right(own, at, key=lambda sheet: sheet.at) - 1)]
@@ -59,19 +67,19 @@ def rows_of(story: Story) -> list[str]:
     return list(dict.fromkeys(row for key in keys for row in key.split(",")))
 
 
-def peeked(story: Story) -> list[str]:
+def account_keys_to_peek(story: Story) -> list[str]:
     """What a camera asks each machine for, to have its sheets."""
     return [key for row in rows_of(story)[:MOST] for key in (row, HOLDER + row)]
 
 
-def with_money(film: Film, story: Story, scenario: Scenario, record: Record) -> Film:
+def add_transactions_to_film(film: Film, story: Story, scenario: Scenario, record: Record) -> Film:
     """A film with the words of its transactions, and with the accounts that its steps name."""
-    if not applications(scenario):
+    if not application_settings_by_host(scenario):
         return film
-    each, whole = fates(record), orders(record)
+    each, whole = outcomes_by_attempt(record), outcomes_by_transaction(record)
     asked = [
-        _in_words(shown, as_asked(one), each[one.value["id"]], whole.get(one.value["id"]))
-        if is_try(one)
+        _in_words(shown, original_request(one), each[one.value["id"]], whole.get(one.value["id"]))
+        if is_transaction_attempt(one)
         else shown
         for shown, one in zip(film.asked, record.history)
     ]
@@ -90,7 +98,7 @@ def with_money(film: Film, story: Story, scenario: Scenario, record: Record) -> 
     return replace(film, asked=asked, looks=looks, judged=judged, people=people, bank=bank)
 
 
-def shown_at(film: Film, op: Asked, before: int) -> int:
+def accounts_snapshot_time_us(film: Film, op: FilmOperation, before: int) -> int:
     """When the accounts are looked at for a step, of which the next is at `before`: as a check
     found them; else once all that came of it is there."""
     if film.bank and op.f == "check" and op.ended and op.node is not None:
@@ -102,8 +110,11 @@ def shown_at(film: Film, op: Asked, before: int) -> int:
 
 
 def _in_words(
-    shown: Asked, asked: tuple[str, str | None, int | None], fate: Fate, whole: Fate | None
-) -> Asked:
+    shown: FilmOperation,
+    asked: tuple[str, str | None, int | None],
+    fate: TransactionOutcome,
+    whole: TransactionOutcome | None,
+) -> FilmOperation:
     f, key, amount = asked
     why = "" if shown.ended is None else fate.more
     return replace(
@@ -118,25 +129,25 @@ def _in_words(
     )
 
 
-def _joined(sheet: Sheet) -> str:
+def _joined(sheet: AccountsSnapshot) -> str:
     return "·".join(map(str, sheet.values))
 
 
 def _bank(film: Film, story: Story, scenario: Scenario, record: Record) -> Bank:
-    named, how = rows_of(story), next(iter(applications(scenario).values()))
+    named, how = rows_of(story), next(iter(application_settings_by_host(scenario).values()))
     rows, on_call = named[:MOST], how.work == "on_call"
     opening: Sequence[int] = [how.opening(row) for row in rows]
     people = dict(enumerate(story.people(), scenario.nodes))
 
-    def sheet(look: Look) -> Sheet:
+    def sheet(look: NodeSnapshot) -> AccountsSnapshot:
         values = [look.holds.get(row, first) for row, first in zip(rows, opening)]
         holders = [people.get(look.holds.get(HOLDER + row, -1), "") for row in rows]
         total = sum(values)
         if len(named) > MOST:
-            return Sheet(look.at, values, holders, "", False)
+            return AccountsSnapshot(look.at, values, holders, "", False)
         if on_call:
-            return Sheet(look.at, values, holders, f"{total} on call", not total)
-        return Sheet(look.at, values, holders, str(total), total != sum(opening))
+            return AccountsSnapshot(look.at, values, holders, f"{total} on call", not total)
+        return AccountsSnapshot(look.at, values, holders, str(total), total != sum(opening))
 
     servers = scenario.placement(ROWS)
     turns = sorted({0, *(at for at, _, _ in record.roles or ())})

@@ -13,15 +13,15 @@ from typing import Any
 
 from msgspec.structs import asdict, replace
 
-from capray.errors import show_us, wrong
+from capray.errors import invalid_value, show_us
 from capray.play.films.side_by_side_stage import Stage, Store
 from capray.play.site.incidents import incidents
 from capray.policies import load
 from capray.scenario.parse_settings import fields_of
 from capray.scenario.scenario import Scenario, from_dict
-from capray.scenario.stories.story import story_from_dict, variants_of, varied
+from capray.scenario.stories.story import apply_variant, story_from_dict, variants_of
 from capray.scenario.toml_format import read_toml
-from capray.scenario.transactions import PREFIX, applications
+from capray.scenario.transactions import PREFIX, application_settings_by_host
 from capray.scenario.workload import Workload
 from capray.theme import database_name, policy_name
 
@@ -39,7 +39,7 @@ LESSON_NODES = 3
 MOST_NODES = 30  # more do not fit in a ring
 
 
-def stage_of(
+def build_stage_from_file(
     file: Path | None,
     policies: Sequence[str],
     settings: Sequence[str],
@@ -50,7 +50,7 @@ def stage_of(
     variants beside it, or one `variant` alone; where policies are named, these in their place.
     Raises InputError."""
     raw = {**(lesson() if file is None else read_toml(file)), **setup}
-    stage = stage_of_raw(raw, policies, settings, variant, is_lesson=file is None)
+    stage = build_stage_from_dict(raw, policies, settings, variant, is_lesson=file is None)
     incident = incidents().get(file.stem) if file is not None else None
     if incident and not (policies or settings):
         names = dict(zip(("", *raw.get("variants", {})), incident.columns))
@@ -61,7 +61,7 @@ def stage_of(
     return stage
 
 
-def stage_of_raw(
+def build_stage_from_dict(
     raw: dict[str, Any],
     policies: Sequence[str] = (),
     settings: Sequence[str] = (),
@@ -71,7 +71,7 @@ def stage_of_raw(
     """The same from a story's plain data. Raises InputError."""
     raw = dict(raw)
     if variant:
-        raw = varied(raw, variant)
+        raw = apply_variant(raw, variant)
     if is_lesson and (
         raw.get("nodes", LESSON_NODES) != LESSON_NODES or any(map(_is_log, policies))
     ):
@@ -91,7 +91,7 @@ def stage_of_raw(
         _set([raw, *variants.values()], pair)
     whole = {**raw, "variants": variants}
     names = [raw.get("policy", "zookeeper"), *variants]
-    plain = [raw, *(varied(whole, name) for name in variants)]
+    plain = [raw, *(apply_variant(whole, name) for name in variants)]
     stores = _by_what_differs([_store(name, one) for name, one in zip(names, plain)])
     return Stage(stores, _lines(raw.get("steps", "")), variants)
 
@@ -126,7 +126,7 @@ def _by_what_differs(stores: list[Store]) -> list[Store]:
 
 def _settings_of(scenario: Scenario) -> dict[str, Any]:
     """Its policy's, and those of its first application with transactions."""
-    first = [*applications(scenario).values()][:1]
+    first = [*application_settings_by_host(scenario).values()][:1]
     own = {PREFIX + name: value for how in first for name, value in asdict(how).items()}
     return asdict(scenario.policy_settings) | own
 
@@ -171,7 +171,9 @@ def _lines(steps: str | Sequence[str]) -> list[str]:
 def _store(name: str, plain: dict[str, Any]) -> Store:
     story = story_from_dict(plain)
     if story.nodes > MOST_NODES:
-        raise wrong("nodes", story.nodes, f"at most {MOST_NODES}, so that they fit in a ring")
+        raise invalid_value(
+            "nodes", story.nodes, f"at most {MOST_NODES}, so that they fit in a ring"
+        )
     settings = ", ".join(f"{key}={value}" for key, value in story.setup.get("settings", {}).items())
     return Store(
         title=policy_name(name, story.nodes),
@@ -188,13 +190,15 @@ def _set(sides: Sequence[dict[str, Any]], pair: str) -> None:
     of_application, name = PREFIX in name, name.replace(PREFIX, "", 1)
     number, dot, rest = name.partition(".")
     if not equals or not name or (dot and not number.isdecimal()):
-        raise wrong("--set", pair, "KEY=VALUE, or 2.KEY=VALUE for the second database alone")
+        raise invalid_value(
+            "--set", pair, "KEY=VALUE, or 2.KEY=VALUE for the second database alone"
+        )
     chosen = sides if not dot else sides[int(number) - 1 : int(number)]
     key = (rest if dot else name).replace("-", "_")
     table = "transactions" if of_application else "settings"
     having = [one for one in chosen if of_application or _has(one.get("policy", "zookeeper"), key)]
     if not having:
-        raise wrong(
+        raise invalid_value(
             "--set", pair, "a setting of a database that is shown; capray policies lists them"
         )
     for one in having:

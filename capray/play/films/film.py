@@ -16,15 +16,33 @@ from typing import Any
 import msgspec
 from msgspec.structs import astuple
 
-from capray.measures.inputs.phases import said_no
+from capray.measures.inputs.phases import is_negative_response
 from capray.measures.story_expectations import READS
-from capray.play.films.anomalies import Judged, judge
-from capray.play.films.bank_accounts import ROWS, Bank, peeked, with_money
-from capray.play.films.remote_clients import Person, names_of, people_of, without_news
+from capray.play.films.anomalies import FilmJudgement, find_trial_anomalies
+from capray.play.films.bank_accounts import (
+    ROWS,
+    Bank,
+    account_keys_to_peek,
+    add_transactions_to_film,
+)
+from capray.play.films.remote_clients import (
+    FilmClient,
+    build_film_clients,
+    names_of,
+    without_lock_notifications,
+)
 from capray.play.films.verdict import Verdict, verdict_of
-from capray.play.films.write_outcomes import cut_at
-from capray.play.prose.node_status import ALONE, REFUSALS, before, past, refusal, success, whole
-from capray.play.prose.transaction_outcomes import Fate
+from capray.play.films.write_outcomes import partition_active_at
+from capray.play.prose.node_status import (
+    ALONE,
+    REFUSALS,
+    describe_node_status,
+    explain_failure,
+    explain_from_prior_status,
+    explain_success,
+    to_past_tense,
+)
+from capray.play.prose.transaction_outcomes import TransactionOutcome
 from capray.record.record import FaultWindow, Operation, Record, TraceEvent
 from capray.replica import NEVER_US, Doing
 from capray.scenario.scenario import Scenario
@@ -40,7 +58,7 @@ SILENT = Doing("")  # who is down, or says nothing
 AFTERMATH_US = 50_000  # what an operation sets off is shown whole for so long after its answer
 
 
-class Look(msgspec.Struct, frozen=True, array_like=True):
+class NodeSnapshot(msgspec.Struct, frozen=True, array_like=True):
     """What one node looks like from `at` on. `holds`: by key, as its replica shows it."""
 
     at: int
@@ -52,7 +70,7 @@ class Look(msgspec.Struct, frozen=True, array_like=True):
     alive: tuple[int, ...] | None = None  # whom it takes for alive; null: it keeps no such list
 
 
-class Sent(msgspec.Struct, frozen=True, array_like=True):
+class FilmMessage(msgspec.Struct, frozen=True, array_like=True):
     """One message. `arrived` is null while it waits at a cut, and for ever where it was dropped."""
 
     sent: int
@@ -63,7 +81,7 @@ class Sent(msgspec.Struct, frozen=True, array_like=True):
     dropped: str | None
 
 
-class Asked(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
+class FilmOperation(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     """One operation: what was asked, and what its client was told at `ended` (null: not yet).
     `node`: the server that was asked last (null: none was); `who`: the name of who asked; `no`: it
     was answered that the condition does not hold."""
@@ -85,8 +103,10 @@ class Asked(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     then: str = ""  # the same, for who tells of it later
     who: str = ""
     no: bool = False
-    fate: Fate | None = None  # of a transaction's try; of its first also that of all together
-    all_tries: Fate | None = None
+    fate: TransactionOutcome | None = (
+        None  # of a transaction's try; of its first also that of all together
+    )
+    all_tries: TransactionOutcome | None = None
 
 
 class Film(msgspec.Struct, frozen=True, kw_only=True):
@@ -94,28 +114,28 @@ class Film(msgspec.Struct, frozen=True, kw_only=True):
 
     until: int
     names: tuple[str, ...]  # of the nodes
-    looks: list[list[Look]]  # by node: each look that differs from the one before
-    messages: list[Sent]
-    asked: list[Asked]
+    looks: list[list[NodeSnapshot]]  # by node: each look that differs from the one before
+    messages: list[FilmMessage]
+    asked: list[FilmOperation]
     faults: list[FaultWindow]
-    judged: Judged
+    judged: FilmJudgement
     verdict: Verdict
-    people: list[Person]
+    people: list[FilmClient]
     bank: Bank | None = None
 
 
-class Camera:
+class FilmRecorder:
     """A story's trial under way, and what has been seen of it. `like` has seen a story that begins
     alike: as far as they are the same, this one need not look again."""
 
-    def __init__(self, story: Story, like: Camera | None = None) -> None:
+    def __init__(self, story: Story, like: FilmRecorder | None = None) -> None:
         self.story = story
-        self.scenario = lasting(story)
+        self.scenario = make_open_ended_scenario(story)
         self.trial = Trial(self.scenario, story.seed)
         self.keys = keys_of(story, self.scenario)
-        self.peeked = [*self.keys, *peeked(story)]
+        self.peeked = [*self.keys, *account_keys_to_peek(story)]
         self.names = story.node_names()
-        self.looks: list[list[Look]] = [[] for _ in range(self.scenario.nodes)]
+        self.looks: list[list[NodeSnapshot]] = [[] for _ in range(self.scenario.nodes)]
         self.doings: list[list[Doing]] = [[] for _ in self.looks]  # of each look
         self.people = names_of(story, self.scenario)
         # by person, since when beside which server
@@ -126,9 +146,9 @@ class Camera:
         self.turns = 0  # how often it has changed who reaches whom
         self.now = -1
         if like is not None and like.peeked == self.peeked:
-            self._take_over(like, min(like.now, alike_until(story, like.story)))
+            self._take_over(like, min(like.now, identical_until_us(story, like.story)))
 
-    def _take_over(self, like: Camera, until: int) -> None:
+    def _take_over(self, like: FilmRecorder, until: int) -> None:
         """Go on from `until`, with what the other saw by then."""
         if until < 0:
             return
@@ -170,8 +190,8 @@ class Camera:
         self.seen[number] = seen
         holds = {key: value for key, value in zip(self.peeked, held) if value is not None}
         doing = doing or SILENT
-        says = whole(doing, number, self.names, self._reached(number))
-        look = Look(at, up, paused, role, holds, says, doing.alive)
+        says = describe_node_status(doing, number, self.names, self._reached(number))
+        look = NodeSnapshot(at, up, paused, role, holds, says, doing.alive)
         if not looks or astuple(look)[1:] != astuple(looks[-1])[1:]:
             looks.append(look)
             self.doings[number].append(doing)
@@ -213,7 +233,9 @@ class Camera:
                 return "is down"
             return self._reason(server, operation, newest)
         says, doing = looks[newest].doing, self.doings[server][newest]
-        return before(says, doing, operation.f, self.names, self._reached(server))
+        return explain_from_prior_status(
+            says, doing, operation.f, self.names, self._reached(server)
+        )
 
     def _reason(self, node: int, operation: Operation, look: int) -> str:
         """Why a client is told now what it is told by a node that looked as in this look."""
@@ -222,10 +244,10 @@ class Camera:
             return known
         names, reached = self.names, self._reached(node)
         if operation.type == "ok":
-            return success(says, doing, operation.f, reached)
-        if said_no(operation):
+            return explain_success(says, doing, operation.f, reached)
+        if is_negative_response(operation):
             return "has another value"
-        return refusal(says, doing, operation.f, names, reached)
+        return explain_failure(says, doing, operation.f, names, reached)
 
     def _reached(self, node: int) -> list[str]:
         """The other nodes that are up, and to and from which messages pass."""
@@ -239,9 +261,9 @@ class Camera:
     def film(self) -> Film:
         """All that was seen so far."""
         whole = self.trial.record(self.now)
-        people = people_of(self.people, self.stands, whole)
-        record = without_news(whole)
-        findings = judge(record)
+        people = build_film_clients(self.people, self.stands, whole)
+        record = without_lock_notifications(whole)
+        findings = find_trial_anomalies(record)
         gone = {i: self._gone_at(record, record.history[i]) for i in findings.lost}
         ends = {
             id(operation): end
@@ -252,9 +274,9 @@ class Camera:
             until=self.now,
             names=self.names,
             looks=self.looks,
-            messages=shown_messages(record, [end for end, _ in ends.values()]),
+            messages=select_film_messages(record, [end for end, _ in ends.values()]),
             asked=[
-                operation_shown(
+                make_film_operation(
                     operation,
                     ends.get(id(operation)),
                     side,
@@ -270,12 +292,12 @@ class Camera:
             verdict=verdict_of(whole, findings, self.names, gone),
             people=people,
         )
-        return with_money(film, self.story, self.scenario, record)
+        return add_transactions_to_film(film, self.story, self.scenario, record)
 
     def _gone_at(self, record: Record, write: Operation) -> int:
         """Since when a write is lost: the cut in which it was asked has healed, and the last copy
         that gives it up has done so."""
-        cut = cut_at(record, write.invoke)
+        cut = partition_active_at(record, write.invoke)
         ends = [write.complete or write.invoke, *([cut.until or record.end] if cut else [])]
         for looks in self.looks:
             has = [_has(look, write) for look in looks]
@@ -283,12 +305,12 @@ class Camera:
         return max(ends)
 
 
-def _has(look: Look, write: Operation) -> bool:
+def _has(look: NodeSnapshot, write: Operation) -> bool:
     held = look.holds.get(write.key or "")
     return held == write.value or (isinstance(held, (list, tuple)) and write.value in held)
 
 
-def operation_shown(
+def make_film_operation(
     operation: Operation,
     end: tuple[int, str] | None,
     side: str,
@@ -296,11 +318,11 @@ def operation_shown(
     lost: bool,
     who: str,
     gone: int | None = None,
-) -> Asked:
+) -> FilmOperation:
     """An operation for the page; `end`: when its client was told, and what its node did then."""
     at_once = end is not None and operation.type == "ok" and end[0] == operation.invoke
     why = ALONE if at_once else end[1] if end else ""
-    return Asked(
+    return FilmOperation(
         node=operation.node,
         f=operation.f,
         key=operation.key,
@@ -315,9 +337,9 @@ def operation_shown(
         lost=lost,
         gone=gone,
         why=why,
-        then=past(why),
+        then=to_past_tense(why),
         who=who,
-        no=end is not None and said_no(operation),
+        no=end is not None and is_negative_response(operation),
     )
 
 
@@ -327,7 +349,7 @@ def values_of(operation: Operation) -> Any:
     return READS[operation.f](operation.result) if is_read else operation.result
 
 
-def alike_until(one: Story, other: Story) -> int:
+def identical_until_us(one: Story, other: Story) -> int:
     """Up to when two stories of one set-up are the same; -1 where they never are."""
     if (one.setup, one.seed) != (other.setup, other.seed):
         return -1
@@ -339,7 +361,7 @@ def alike_until(one: Story, other: Story) -> int:
     return min(changed, default=NEVER_US) - 1
 
 
-def lasting(story: Story) -> Scenario:
+def make_open_ended_scenario(story: Story) -> Scenario:
     """A story's trial that does not end with its last step, and keeps every message."""
     last = max((step.at_us + step.for_us for step in story.steps), default=0)
     setup = {name: value for name, value in story.setup.items() if name != "duration"}
@@ -355,7 +377,7 @@ def keys_of(story: Story, scenario: Scenario) -> list[str]:
     return [*dict.fromkeys([*named, *(f"k{i}" for i in range(load.keys if load.rate else 0))])]
 
 
-def shown_messages(record: Record, answers: list[int]) -> list[Sent]:
+def select_film_messages(record: Record, answers: list[int]) -> list[FilmMessage]:
     """The messages of a trial; where they are very many, all of those around the clients'
     operations, and of the others one a link and moment."""
     trace = [one for one in record.trace if max(one.src, one.dst) < record.nodes]
@@ -365,7 +387,10 @@ def shown_messages(record: Record, answers: list[int]) -> list[Sent]:
         links = record.nodes * (record.nodes - 1)
         moment_us = max(1, record.end * links // MOST_MESSAGES)
         trace = list(_thinned(trace, sorted(busy), moment_us))
-    return [Sent(one.sent, one.arrived, one.src, one.dst, one.label, one.dropped) for one in trace]
+    return [
+        FilmMessage(one.sent, one.arrived, one.src, one.dst, one.label, one.dropped)
+        for one in trace
+    ]
 
 
 def _thinned(

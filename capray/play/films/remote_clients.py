@@ -11,7 +11,7 @@ from collections.abc import Sequence
 
 import msgspec
 
-from capray.measures.applications.locks import holds
+from capray.measures.applications.locks import find_lock_holds
 from capray.record.record import Operation, Record
 from capray.scenario.scenario import Scenario
 from capray.scenario.stories.story import Story
@@ -20,7 +20,7 @@ MOST_ALIKE = 3  # are shown one by one
 STANDS_STILL, UNPLUGGED = "stands still", "is unplugged"
 
 
-class Person(msgspec.Struct, frozen=True, kw_only=True):
+class FilmClient(msgspec.Struct, frozen=True, kw_only=True):
     """Somebody with a name. `stands`: since when beside which server, the one that was asked last
     (null: none was). `holds`: from when to when (null: to the end) they take which lock for their
     own. `ails`: from when to when (null: to the end) what is wrong with their machine. `beside`: on
@@ -42,13 +42,13 @@ def names_of(story: Story, scenario: Scenario) -> list[str]:
     ]
 
 
-def people_of(
+def build_film_clients(
     names: Sequence[str], stands: Sequence[list[tuple[int, int | None]]], record: Record
-) -> list[Person]:
+) -> list[FilmClient]:
     """Who has a name, from a trial's record and where its clients stood."""
-    locks = holds(record.history, record.end)
+    locks = find_lock_holds(record.history, record.end)
     return [
-        Person(
+        FilmClient(
             name=name,
             stands=stands[number],
             holds=sorted(  # by their beginnings: nobody takes one lock twice at once
@@ -70,13 +70,13 @@ def people_of(
     ]
 
 
-def without_news(record: Record) -> Record:
+def without_lock_notifications(record: Record) -> Record:
     """The record with only what somebody asked for."""
-    history = [operation for operation in record.history if not is_news(operation)]
+    history = [operation for operation in record.history if not is_lock_notification(operation)]
     return msgspec.structs.replace(record, history=history)
 
 
-def is_news(operation: Operation) -> bool:
+def is_lock_notification(operation: Operation) -> bool:
     """Whether nobody asked: a client was told that its lock is lost, or its own after all."""
     unasked = operation.session is not None and operation.node is None and operation.type == "ok"
     return operation.f == "lost" or unasked

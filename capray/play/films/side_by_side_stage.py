@@ -13,12 +13,18 @@ from typing import Any
 
 import msgspec
 
-from capray.engines.watchdog import watched
-from capray.errors import Failed, InputError, error_text, show_us, wrong
-from capray.play.films.film import LONGEST_US, Camera, Film
-from capray.play.prose.step_text import sentence
-from capray.scenario.stories.steps import Step, read_steps, show_time, step_line, step_words
-from capray.scenario.stories.story import AFTER_US, Story, asked_by, story_toml
+from capray.engines.watchdog import watch_for_stall
+from capray.errors import InputError, TrialsFailed, error_text, invalid_value, show_us
+from capray.play.films.film import LONGEST_US, Film, FilmRecorder
+from capray.play.prose.step_text import describe_step
+from capray.scenario.stories.steps import (
+    Step,
+    format_step_action,
+    format_step_line,
+    read_steps,
+    show_time,
+)
+from capray.scenario.stories.story import AFTER_US, Story, step_request, story_toml
 from capray.simulation.trial import simulate
 
 AHEAD_US = 20_000_000  # a film is ready for so long after its last step
@@ -66,14 +72,14 @@ class Scene(msgspec.Struct, frozen=True, kw_only=True):
     who: str
 
 
-class Turn(msgspec.Struct, frozen=True, kw_only=True):
+class DecisiveMoment(msgspec.Struct, frozen=True, kw_only=True):
     """A moment at which it was decided how a store's trial ended, and what happened then."""
 
     at: int
     says: str
 
 
-class Shown(msgspec.Struct, frozen=True, kw_only=True):
+class PlayerData(msgspec.Struct, frozen=True, kw_only=True):
     """All that a page needs to play: it opens offline with nothing else. `counts`: what is written
     must be a whole number. `answers`, `levels`: what all its stores' clients can ask beside reads
     and writes, and with which consistency levels."""
@@ -89,10 +95,10 @@ class Shown(msgspec.Struct, frozen=True, kw_only=True):
     counts: bool = False
     answers: list[str] = []
     levels: list[str] = []
-    turns: list[Turn] = []
+    turns: list[DecisiveMoment] = []
 
 
-class Saved(msgspec.Struct, frozen=True, kw_only=True):
+class ExportedStory(msgspec.Struct, frozen=True, kw_only=True):
     """A story's file, and by command the digest with which it tells the story of each store."""
 
     toml: str
@@ -109,21 +115,27 @@ class Stage:
         self.stores = tuple(stores)
         self.lines = list(lines)
         self.variants = variants
-        self.cameras: dict[int, Camera] = {}  # by store: the newest, for what begins as it did
-        self.turns: list[Turn] = []  # of the steps that the stage began with, where somebody asked
+        self.cameras: dict[
+            int, FilmRecorder
+        ] = {}  # by store: the newest, for what begins as it did
+        self.turns: list[
+            DecisiveMoment
+        ] = []  # of the steps that the stage began with, where somebody asked
 
-    def show(self, lines: Sequence[str] | None = None, until: int = 0) -> Shown:
+    def show(self, lines: Sequence[str] | None = None, until: int = 0) -> PlayerData:
         """The films of these steps (None: those that the stage began with), at least to `until`.
         Raises InputError."""
-        opening, scenes = scenes_of(self.lines if lines is None else lines)
+        opening, scenes = parse_scenes(self.lines if lines is None else lines)
         last = scenes[-1].at if scenes else 0
         if not 0 <= until <= last + LONGEST_US:
-            raise wrong("until", until, f"at most {show_us(LONGEST_US)} after the last step")
+            raise invalid_value(
+                "until", until, f"at most {show_us(LONGEST_US)} after the last step"
+            )
         until = max(until, last + AHEAD_US)
         stories = [with_steps(store.story, scenes) for store in self.stores]
         films = [self._film(number, story, until) for number, story in enumerate(stories)]
         keys = [key for number in sorted(self.cameras) for key in self.cameras[number].keys]
-        return Shown(
+        return PlayerData(
             title=self._title(scenes),
             opening=opening,
             keys=list(dict.fromkeys(keys)) or ["x"],
@@ -142,24 +154,24 @@ class Stage:
             counts=any(store.counts() for store in self.stores),
             answers=_common([store.answers() for store in self.stores]),
             levels=_common([store.levels() for store in self.stores]),
-            turns=self.turns if scenes == scenes_of(self.lines)[1] else [],
+            turns=self.turns if scenes == parse_scenes(self.lines)[1] else [],
         )
 
     def _title(self, scenes: Sequence[Scene]) -> str:
         """What happens, in a sentence; of a story that begins otherwise than the stage's own, that
         somebody made it."""
-        first = scenes_of(self.lines)[1][:1]
+        first = parse_scenes(self.lines)[1][:1]
         own = self.stores[0].story.story
         return own if not first or scenes[:1] == first else "Played by hand"
 
     def _film(self, number: int, story: Story, until: int) -> Film:
-        """A store's film. Raises Failed where its policy raised, or never ended."""
+        """A store's film. Raises TrialsFailed where its policy raised, or never ended."""
         camera = self.cameras.get(number)
         try:
             if camera is None or camera.story != story or camera.now > until:
-                camera = Camera(story, camera)
+                camera = FilmRecorder(story, camera)
             trial = camera.trial
-            with watched(lambda: trial.now):
+            with watch_for_stall(lambda: trial.now):
                 camera.advance(until)
             film = camera.film()
         except InputError:
@@ -167,16 +179,16 @@ class Stage:
         except Exception as error:  # noqa: BLE001  whatever a policy's own code raises
             self.cameras.pop(number, None)
             title = self.stores[number].title
-            raise Failed(f"{title} failed in this trial:\n{error_text(error)}") from None
+            raise TrialsFailed(f"{title} failed in this trial:\n{error_text(error)}") from None
         self.cameras[number] = camera
         return film
 
-    def save(self, lines: Sequence[str], until: int = 0) -> Saved:
+    def save(self, lines: Sequence[str], until: int = 0) -> ExportedStory:
         """These steps as a story's file, which lasts at least to `until`. Raises InputError."""
-        opening, scenes = scenes_of(lines)
-        variants, changed = self.variants, (opening, scenes) != scenes_of(self.lines)
+        opening, scenes = parse_scenes(lines)
+        variants, changed = self.variants, (opening, scenes) != parse_scenes(self.lines)
         if changed:  # who does something else may expect nothing of what came of it
-            scenes = [unexpecting(scene) for scene in scenes if scene.do != "expect"]
+            scenes = [without_expectation(scene) for scene in scenes if scene.do != "expect"]
             variants = {
                 name: {key: value for key, value in one.items() if key != "expect"}
                 for name, one in variants.items()
@@ -188,18 +200,18 @@ class Stage:
         variants = {
             name: one
             if own.steps == first.steps
-            else {**one, "steps": [*map(step_line, own.steps)]}
+            else {**one, "steps": [*map(format_step_line, own.steps)]}
             for (name, one), own in zip(variants.items(), others)
         }
-        lines = [step_line(step) for step in first.steps]
+        lines = [format_step_line(step) for step in first.steps]
         scenes = [msgspec.structs.replace(one, line=line) for one, line in zip(scenes, lines)]
         told = msgspec.structs.replace(first, variants=variants)
         if changed:
             told = msgspec.structs.replace(told, expect=(), story=self._title(scenes))
         beside = [f"capray run story.toml --variant {name}" for name in self.variants]
         commands = ["capray run story.toml", *beside]
-        return Saved(
-            toml=story_toml(told, written(opening, scenes)),
+        return ExportedStory(
+            toml=story_toml(told, format_scene_lines(opening, scenes)),
             digests={
                 command: simulate(story.scenario(), story.seed).digest()
                 for command, story in zip(commands, stories)
@@ -212,10 +224,12 @@ def _common(lists: Sequence[Sequence[str]]) -> list[str]:
     return [one for one in lists[0] if all(one in other for other in lists)]
 
 
-def unexpecting(scene: Scene) -> Scene:
+def without_expectation(scene: Scene) -> Scene:
     """A step of which no answer is expected."""
     [step] = read_steps([scene.line])
-    return msgspec.structs.replace(scene, line=step_line(msgspec.structs.replace(step, expect="")))
+    return msgspec.structs.replace(
+        scene, line=format_step_line(msgspec.structs.replace(step, expect=""))
+    )
 
 
 def with_steps(story: Story, scenes: Sequence[Scene], setup: Mapping[str, Any] = {}) -> Story:
@@ -238,13 +252,13 @@ def _for_a_log(step: Step) -> Step:
     return msgspec.structs.replace(step, do="poll", value=0) if step.do == "read" else step
 
 
-def scenes_of(lines: Sequence[str]) -> tuple[str, list[Scene]]:
+def parse_scenes(lines: Sequence[str]) -> tuple[str, list[Scene]]:
     """What is said before the first step; and the steps of these lines, each with what is said
     after it. Raises InputError."""
     said = [split_remark(line) for line in lines]
     steps = read_steps([step for step, _ in said if step])
     if len(steps) > MOST_STEPS:
-        raise wrong("steps", len(steps), f"at most {MOST_STEPS}")
+        raise invalid_value("steps", len(steps), f"at most {MOST_STEPS}")
     remarks: list[list[str]] = [[]]
     for step, remark in said:
         if step:
@@ -254,22 +268,22 @@ def scenes_of(lines: Sequence[str]) -> tuple[str, list[Scene]]:
     return opening, [
         Scene(
             at=step.at_us,
-            line=step_line(step),
-            words=step_words(step),
+            line=format_step_line(step),
+            words=format_step_action(step),
             do=step.do,
             on=step.on,
             key=step.key,
             remark=remark,
-            says=sentence(step),
-            f=asked_by(step)[0],
+            says=describe_step(step),
+            f=step_request(step)[0],
             who=step.who,
         )
         for step, remark in zip(steps, others)
     ]
 
 
-def written(opening: str, scenes: Sequence[Scene]) -> list[str]:
-    """The lines that `scenes_of` reads so."""
+def format_scene_lines(opening: str, scenes: Sequence[Scene]) -> list[str]:
+    """The lines that `parse_scenes` reads so."""
     first = [f"# {opening}"] if opening else []
     return first + [f"{s.line}  # {s.remark}" if s.remark else s.line for s in scenes]
 

@@ -7,9 +7,9 @@ from __future__ import annotations
 
 from bisect import bisect_right
 
-from capray.play.films.film import Film, Look
+from capray.play.films.film import Film, NodeSnapshot
 from capray.play.films.remote_clients import STANDS_STILL
-from capray.play.films.write_outcomes import is_whole
+from capray.play.films.write_outcomes import is_complete_partition
 from capray.record.record import FaultWindow
 
 LEADS = ("leader", "primary")
@@ -22,7 +22,7 @@ class Instant:
     def __init__(self, film: Film, at: int) -> None:
         self.film, self.at = film, at
 
-    def look(self, node: int) -> Look:
+    def look(self, node: int) -> NodeSnapshot:
         """The newest look of a machine."""
         looks = self.film.looks[node]
         return looks[max(0, bisect_right(looks, self.at, key=lambda look: look.at) - 1)]
@@ -36,13 +36,15 @@ class Instant:
     @property
     def groups(self) -> list[tuple[int, ...]]:
         """The machines as the newest cut parts them; all in one where none does."""
-        whole = [cut.groups for cut in self.cuts if is_whole(cut)]
+        whole = [cut.groups for cut in self.cuts if is_complete_partition(cut)]
         return [tuple(group) for group in whole[-1]] if whole else [tuple(range(self.count))]
 
     @property
     def links(self) -> list[tuple[int, int]]:
         """The links between machines that are cut, where the sides still touch."""
-        blocked = (link for cut in self.cuts if not is_whole(cut) for link in cut.blocked)
+        blocked = (
+            link for cut in self.cuts if not is_complete_partition(cut) for link in cut.blocked
+        )
         return sorted({(min(link), max(link)) for link in blocked if max(link) < self.count})
 
     @property

@@ -12,15 +12,20 @@ from typing import NamedTuple
 
 import msgspec
 
-from capray.measures.applications.bank_anomalies import harms
-from capray.measures.applications.locks import at_once, holds
+from capray.measures.applications.bank_anomalies import find_bank_anomalies
+from capray.measures.applications.locks import find_lock_holds, overlapping_holds
 from capray.measures.inputs.phases import is_ok
 from capray.measures.inputs.trial_data import LOCKS
-from capray.play.films.anomalies import Findings
-from capray.play.films.remote_clients import without_news
-from capray.play.films.write_outcomes import FEW, both_told_yes, cut_at, is_whole
+from capray.play.films.anomalies import TrialAnomalies
+from capray.play.films.remote_clients import without_lock_notifications
+from capray.play.films.write_outcomes import (
+    FEW,
+    find_conflicting_writes,
+    is_complete_partition,
+    partition_active_at,
+)
 from capray.record.record import FaultWindow, Operation, Record
-from capray.theme import listed, took
+from capray.theme import format_duration, join_names
 
 YES, NO, OPEN = "yes", "no", "open"
 TRUTH, IN_TURN = "One truth told?", "One at a time?"
@@ -52,7 +57,7 @@ class Verdict(msgspec.Struct, frozen=True, kw_only=True):
         return f"{self.question} {self.answer}{f'. {self.reach}' if self.reach else ''}"
 
 
-class Fault(NamedTuple):
+class ConsistencyViolation(NamedTuple):
     """What speaks against one truth from `at` on, in the figure's words and in the answer's."""
 
     at: int
@@ -60,7 +65,7 @@ class Fault(NamedTuple):
     said: str
 
 
-class Doubt(NamedTuple):
+class WriteConflict(NamedTuple):
     """Two were told yes at `at`; `until` a read decided it, null where none has."""
 
     at: int
@@ -70,13 +75,15 @@ class Doubt(NamedTuple):
 
 
 def verdict_of(
-    whole: Record, found: Findings, names: Sequence[str], gone: Mapping[int, int] = {}
+    whole: Record, found: TrialAnomalies, names: Sequence[str], gone: Mapping[int, int] = {}
 ) -> Verdict:
     """The verdict on a trial up to its end. `found`: of its record without news; `gone`: by
     position there, since when a lost write is so."""
-    record = without_news(whole)
+    record = without_lock_notifications(whole)
     faults, doubts = [*_shared_locks(whole), *_faults(record, found, gone)], list(_doubts(record))
-    faults[:0] = [Fault(harm.at_us, "no", harm.said) for harm in harms(record)]
+    faults[:0] = [
+        ConsistencyViolation(harm.at_us, "no", harm.said) for harm in find_bank_anomalies(record)
+    ]
     undecided = [doubt for doubt in doubts if doubt.until is None]
     unserved = _unserved(record)
     if faults:
@@ -100,34 +107,36 @@ def verdict_of(
     )
 
 
-def _shared_locks(record: Record) -> Iterator[Fault]:
-    by_lock = holds(record.history, record.end)
-    pairs = [(lock, *pair) for lock, held in by_lock.items() for pair in at_once(held)]
+def _shared_locks(record: Record) -> Iterator[ConsistencyViolation]:
+    by_lock = find_lock_holds(record.history, record.end)
+    pairs = [(lock, *pair) for lock, held in by_lock.items() for pair in overlapping_holds(held)]
     if pairs:
-        together = took(sum(us for *_, us in pairs))
+        together = format_duration(sum(us for *_, us in pairs))
         since, lock = min((later.since, lock) for lock, _, later, _ in pairs)
-        yield Fault(since, f"no: two had {lock}", f"two had the lock for {together}")
+        yield ConsistencyViolation(since, f"no: two had {lock}", f"two had the lock for {together}")
 
 
-def _faults(record: Record, found: Findings, gone: Mapping[int, int]) -> Iterator[Fault]:
+def _faults(
+    record: Record, found: TrialAnomalies, gone: Mapping[int, int]
+) -> Iterator[ConsistencyViolation]:
     """What speaks against one truth, the worst first."""
     broken = found.judged.broken
     if found.lost:
         since = min(gone.get(i, record.end) for i in found.lost)
-        yield Fault(
+        yield ConsistencyViolation(
             since, f"no: {len(found.lost)} lost", f"{_counted(len(found.lost), 'write')} lost"
         )
     if found.unread:
         said = f"{_counted(len(found.unread), 'update')} lost to others"
-        yield Fault(_first_answer(record, found.unread), "no", said)
+        yield ConsistencyViolation(_first_answer(record, found.unread), "no", said)
     if found.stale:
         said = f"{_counted(len(found.stale), 'read')} out of date"
-        yield Fault(_first_answer(record, found.stale), "no", said)
+        yield ConsistencyViolation(_first_answer(record, found.stale), "no", said)
     if found.versions:
         said = "two versions, and both were kept"
-        yield Fault(_first_answer(record, found.versions), "no: two versions", said)
+        yield ConsistencyViolation(_first_answer(record, found.versions), "no: two versions", said)
     if found.judged.linearizable == "invalid":
-        yield Fault(
+        yield ConsistencyViolation(
             broken.at if broken else record.end, "no", "some answers contradicted one another"
         )
 
@@ -141,23 +150,25 @@ def _first_answer(record: Record, positions: frozenset[int]) -> int:
     return min(record.history[i].complete or record.end for i in positions)
 
 
-def _doubts(record: Record) -> Iterator[Doubt]:
+def _doubts(record: Record) -> Iterator[WriteConflict]:
     """A read decides between two who were told yes, unless the cut between them is still there."""
-    for first, second in both_told_yes(record):
+    for first, second in find_conflicting_writes(record):
         one, other = record.history[first], record.history[second]
-        cut = cut_at(record, other.invoke)
+        cut = partition_active_at(record, other.invoke)
         reads = (
             op.complete
             for op in record.history[second:]
             if (op.f, op.key, op.type) == ("read", other.key, "ok")
-            and (cut is None or cut is not cut_at(record, op.invoke))
+            and (cut is None or cut is not partition_active_at(record, op.invoke))
         )
         said = f"The writes of {one.value} and {other.value} were both told yes."
-        yield Doubt(other.complete or other.invoke, next(reads, None), (first, second), said)
+        yield WriteConflict(
+            other.complete or other.invoke, next(reads, None), (first, second), said
+        )
 
 
 def _figure(
-    faults: Sequence[Fault], doubts: Sequence[Doubt], unknown: bool
+    faults: Sequence[ConsistencyViolation], doubts: Sequence[WriteConflict], unknown: bool
 ) -> list[tuple[int, str, str]]:
     """The answer so far, each time that it changes."""
 
@@ -190,7 +201,9 @@ def _unserved(record: Record) -> str:
         were = "was" if missing == 1 else "were"
         return f"{missing:,} of {len(asked):,} requests {were} not answered."
     waited = any(
-        (cut := cut_at(record, op.invoke)) and cut.until and (op.complete or 0) >= cut.until
+        (cut := partition_active_at(record, op.invoke))
+        and cut.until
+        and (op.complete or 0) >= cut.until
         for op in asked
     )
     return "Somebody had to wait until the network healed." if waited else ""
@@ -199,14 +212,14 @@ def _unserved(record: Record) -> str:
 def _unasked(record: Record, names: Sequence[str]) -> str:
     """Why all were served and told one truth though the network was cut; empty where it was not."""
     cuts = [fault for fault in record.faults if len(fault.groups) > 1]
-    whole = [cut for cut in cuts if is_whole(cut)]
+    whole = [cut for cut in cuts if is_complete_partition(cut)]
     for cut in whole:
         asked = {op.node for op in record.history if _is_during(op, cut)}
         silent = sorted(node for side in cut.groups if not asked & {*side} for node in side)
         if not asked:
             return "Nobody asked while the network was cut."
         if silent:
-            where = listed([names[node] for node in silent], "or")
+            where = join_names([names[node] for node in silent], "or")
             return f"Nobody asked at {where} while the network was cut."
     if whole:
         return "No answer had to cross the cut."

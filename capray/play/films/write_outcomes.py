@@ -14,7 +14,7 @@ from collections.abc import Collection, Iterator
 from itertools import permutations
 
 from capray.checkers.value_equality import canonical
-from capray.measures.inputs.replica_values import held_at
+from capray.measures.inputs.replica_values import replica_values_at
 from capray.record.record import FaultWindow, Operation, Record
 
 FEW = 60  # requests: of more, shares and counts are told, and not answers
@@ -62,7 +62,7 @@ def _gave_way(record: Record, write: Operation) -> bool:
 def _readable(record: Record, key: str) -> list[object]:
     """What the copies hold in the end. Where each holds the same several values and a read was
     given only one of them, the store picks that one."""
-    held = list((held_at(record, key, record.end) or {}).values())
+    held = list((replica_values_at(record, key, record.end) or {}).values())
     values: list[object] = [canonical(value) for own in held for value in own]
     last = next(op for op in reversed(record.history) if op.key == key)
     is_settled = all(len(own) > 1 and own == held[0] for own in held)
@@ -77,8 +77,8 @@ def _value(write: Operation) -> object:
 
 def _is_unseen(record: Record, write: Operation, later: Operation) -> bool:
     """Whether a cut stood between two writes, and no copy that had the first took the second."""
-    cut = cut_at(record, write.invoke)
-    if cut is None or cut is not cut_at(record, later.invoke):
+    cut = partition_active_at(record, write.invoke)
+    if cut is None or cut is not partition_active_at(record, later.invoke):
         return False
     if len({side for side in cut.groups if write.node in side or later.node in side}) < 2:
         return False
@@ -93,7 +93,7 @@ def _is_unseen(record: Record, write: Operation, later: Operation) -> bool:
     return not had & took
 
 
-def cut_at(record: Record, at_us: int) -> FaultWindow | None:
+def partition_active_at(record: Record, at_us: int) -> FaultWindow | None:
     """The newest cut that parts the machines at an instant."""
     cuts = (
         fault
@@ -103,13 +103,13 @@ def cut_at(record: Record, at_us: int) -> FaultWindow | None:
     return next(cuts, None)
 
 
-def is_whole(cut: FaultWindow) -> bool:
+def is_complete_partition(cut: FaultWindow) -> bool:
     """Whether nothing passes from one side of a cut to another."""
     links = {(a, b) for one, other in permutations(cut.groups, 2) for a in one for b in other}
     return links <= set(cut.blocked)
 
 
-def both_told_yes(record: Record) -> Iterator[tuple[int, int]]:
+def find_conflicting_writes(record: Record) -> Iterator[tuple[int, int]]:
     """The positions of each two writes of one key that were answered ok, and cannot both stand:
     a cut kept the first from the second, or two people wrote their own names."""
     if len(record.history) > FEW:

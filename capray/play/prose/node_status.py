@@ -11,7 +11,7 @@ from collections.abc import Sequence
 from functools import lru_cache
 
 from capray.replica import Doing
-from capray.theme import listed
+from capray.theme import join_names
 
 ALONE = "needs no other machine to agree"
 ENOUGH = "has asked others, and enough agreed"
@@ -41,31 +41,33 @@ _ANYWHERE = re.compile(rf"\b({'|'.join(_MAY)})\b")
 
 
 @lru_cache(maxsize=1000)  # nodes say the same again and again
-def page_words(says: str) -> str:
+def simplify_terms(says: str) -> str:
     """A policy's sentence in the page's words for nodes and clients."""
     for word, plain in _WORDS.items():
         says = re.sub(rf"{word}\b", plain, says)
     return says
 
 
-def past(says: str) -> str:
+def to_past_tense(says: str) -> str:
     """The same sentence, told when it is over.
 
-    >>> past("needs one other machine to agree, and can reach none")
+    >>> to_past_tense("needs one other machine to agree, and can reach none")
     'needed one other machine to agree, and could reach none'
     """
     says = _CLAUSE.sub(lambda match: match[1] + _DOES[match[2]], says)
     return _ANYWHERE.sub(lambda match: _MAY[match[1]], says)
 
 
-def whole(doing: Doing, node: int, names: Sequence[str], reached: Sequence[str]) -> str:
+def describe_node_status(
+    doing: Doing, node: int, names: Sequence[str], reached: Sequence[str]
+) -> str:
     """What a node does, with the nodes' names, and whom it awaits in vain; where it cannot get
     enough others to agree, that alone."""
-    if short := shortage(doing, reached):
+    if short := explain_missing_quorum(doing, reached):
         return short
-    says = re.sub(r"\{(\d+)\}", lambda number: names[int(number[1])], page_words(doing.says))
+    says = re.sub(r"\{(\d+)\}", lambda number: names[int(number[1])], simplify_terms(doing.says))
     lost = [names[peer] for peer in doing.awaits if names[peer] not in (names[node], *reached)]
-    return says + _out_of_reach(doing, lost) + taken_for_down(doing, names, "; ")
+    return says + _out_of_reach(doing, lost) + describe_suspected_nodes(doing, names, "; ")
 
 
 def _out_of_reach(doing: Doing, lost: Sequence[str]) -> str:
@@ -73,22 +75,22 @@ def _out_of_reach(doing: Doing, lost: Sequence[str]) -> str:
     has not noticed."""
     if not lost:
         return ""
-    cannot = f"{listed(lost)} cannot be reached"
+    cannot = f"{join_names(lost)} cannot be reached"
     return f", until it notices that {cannot}" if _passes_writes_on(doing) else f"; {cannot}"
 
 
-def taken_for_down(doing: Doing, names: Sequence[str], joined: str) -> str:
+def describe_suspected_nodes(doing: Doing, names: Sequence[str], joined: str) -> str:
     """Whom a node takes for down, as a clause that is `joined` to another; "" where nobody."""
     alive = range(len(names)) if doing.alive is None else doing.alive
     dead = [name for peer, name in enumerate(names) if peer not in alive]
-    return f"{joined}takes {listed(dead)} for down" if dead else ""
+    return f"{joined}takes {join_names(dead)} for down" if dead else ""
 
 
-def shortage(doing: Doing, reached: Sequence[str]) -> str:
+def explain_missing_quorum(doing: Doing, reached: Sequence[str]) -> str:
     """Why a node cannot get as many to agree as it must, who reaches these others; "" where it can,
     or gives no number.
 
-    >>> shortage(Doing("leads: 2 of 3 nodes must write it down, 1 did", needs=2), [])
+    >>> explain_missing_quorum(Doing("leads: 2 of 3 nodes must write it down, 1 did", needs=2), [])
     'needs one other machine to agree, and can reach none'
     """
     others = doing.more or doing.needs - 1
@@ -99,7 +101,7 @@ def shortage(doing: Doing, reached: Sequence[str]) -> str:
     return _need(others, reached)
 
 
-def success(says: str, doing: Doing, f: str, reached: Sequence[str]) -> str:
+def explain_success(says: str, doing: Doing, f: str, reached: Sequence[str]) -> str:
     """Why a node could answer an `f`, which did this until then, as the page `says`."""
     if doing.more:
         return ENOUGH
@@ -112,19 +114,23 @@ def success(says: str, doing: Doing, f: str, reached: Sequence[str]) -> str:
     return ALONE if f in ("read", "write", "delete") or not reached else ENOUGH
 
 
-def before(says: str, doing: Doing, f: str, names: Sequence[str], reached: Sequence[str]) -> str:
+def explain_from_prior_status(
+    says: str, doing: Doing, f: str, names: Sequence[str], reached: Sequence[str]
+) -> str:
     """Why a node could answer an `f`, which did this just before it was asked."""
     if _passes_writes_on(doing) and f != "read":
         return f"has asked {names[doing.awaits[0]]}"
-    return success(says, doing, f, reached)
+    return explain_success(says, doing, f, reached)
 
 
-def refusal(says: str, doing: Doing, f: str, names: Sequence[str], reached: Sequence[str]) -> str:
+def explain_failure(
+    says: str, doing: Doing, f: str, names: Sequence[str], reached: Sequence[str]
+) -> str:
     """Why a node did not answer an `f`, which did this until then."""
     needed = _needed(doing, f)
     if needed - 1 > len(reached):
         return _need(needed - 1, reached)
-    down = taken_for_down(doing, names, ", and ")
+    down = describe_suspected_nodes(doing, names, ", and ")
     if not needed or not down:
         return says
     if doing.copies == 1:
@@ -145,5 +151,5 @@ def _need(others: int, reached: Sequence[str], what: str = " to agree") -> str:
     machines = "one other machine" if others == 1 else f"{others} other machines"
     if not reached:
         return f"needs {machines}{what}, and can reach none"
-    whom = listed(reached) if len(reached) <= 3 else str(len(reached))
+    whom = join_names(reached) if len(reached) <= 3 else str(len(reached))
     return f"needs {machines}{what}, and can reach {'only ' * (others > len(reached))}{whom}"

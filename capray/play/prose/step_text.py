@@ -12,7 +12,7 @@ from capray.errors import show_us
 from capray.scenario.partition_shapes import REST, SHAPES
 from capray.scenario.stories.steps import ANY, TRANSACTIONS, Step, show_value
 from capray.scenario.stories.story import NOTHING
-from capray.theme import listed
+from capray.theme import join_names
 
 DOES = {
     "heal": "The network works again.",
@@ -60,7 +60,7 @@ ASKS = {
 }
 
 
-def sentence(step: Step) -> str:
+def describe_step(step: Step) -> str:
     """What a step does, in a sentence."""
     if step.do == "cut":
         return _cut(step.on)
@@ -76,7 +76,7 @@ def sentence(step: Step) -> str:
     value = show_value(step.value)
     form = CREATES if step.old == NOTHING else ASKS[step.do]
     rows = step.key.split(",") if step.do in TRANSACTIONS else [step.key]
-    told = form.format(who=step.who or "Somebody", key=listed(rows), rows=rows, value=value)
+    told = form.format(who=step.who or "Somebody", key=join_names(rows), rows=rows, value=value)
     told += "" if step.on == ANY else f" at {place}"
     told += f" with {step.level}" if step.level else ""
     if step.old not in (None, NOTHING):
@@ -90,10 +90,10 @@ def _cut(words: str) -> str:
     """A cut whose sides are written out, or by its name."""
     sides = [side.strip().replace(",", ", ") for side in words.split("|")]
     if len(sides) == 2 and not any("," in side or side == REST for side in sides):
-        return f"The network breaks: {listed(sides)} do not reach each other."
+        return f"The network breaks: {join_names(sides)} do not reach each other."
     if len(sides) == 2:
         alone = min((side for side in sides if side != REST), key=lambda side: side.count(","))
-        return f"The network breaks: {listed(alone.split(', '))} cannot reach the others."
+        return f"The network breaks: {join_names(alone.split(', '))} cannot reach the others."
     if len(sides) > 1:
         return f"The network breaks: {len(sides)} parts do not reach each other."
     if link := re.fullmatch(r"(\w+)-(\w+)", words) if words not in SHAPES else None:

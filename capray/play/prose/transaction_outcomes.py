@@ -9,10 +9,14 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Any, NamedTuple
 
-from capray.measures.applications import bank_anomalies as harms
-from capray.measures.inputs.transaction_ledger import has_written, last_books, tries_in
+from capray.measures.applications import bank_anomalies
+from capray.measures.inputs.transaction_ledger import (
+    final_ledger,
+    has_written,
+    transaction_attempts,
+)
 from capray.record.record import Operation, Record
-from capray.theme import percent, took
+from capray.theme import format_duration, percent
 
 OK, WRONG, REFUSED, SILENT = "ok", "stale", "refused", "silent"  # kinds, as the player's styles
 LONG_US = 500_000  # a shorter wait for a row is not told
@@ -28,19 +32,19 @@ ERRORS = {  # by SQLSTATE
     "0A000": ("refused", "a standby cannot be serializable"),
 }
 HARMED = {  # what is added to what was told, and why
-    harms.LOST: (", but lost", "the server that leads in the end lacks it"),
-    harms.TWICE: (" twice", "the try before was done too"),
-    harms.CREATED: (", too", "it overwrote another's payment"),
-    harms.VANISHED: (", too", "it overwrote another's payment"),
-    harms.OVERWRITTEN: (", too", "it overwrote another's payment"),
-    harms.OVERDRAWN: (" too much", "the account is below zero"),
-    harms.NOBODY: (", too", "nobody is on call"),
-    harms.FORK: ("", "another reader saw the opposite"),
-    harms.STALE: ("", "out of date"),
+    bank_anomalies.LOST: (", but lost", "the server that leads in the end lacks it"),
+    bank_anomalies.TWICE: (" twice", "the try before was done too"),
+    bank_anomalies.CREATED: (", too", "it overwrote another's payment"),
+    bank_anomalies.VANISHED: (", too", "it overwrote another's payment"),
+    bank_anomalies.OVERWRITTEN: (", too", "it overwrote another's payment"),
+    bank_anomalies.OVERDRAWN: (" too much", "the account is below zero"),
+    bank_anomalies.NOBODY: (", too", "nobody is on call"),
+    bank_anomalies.FORK: ("", "another reader saw the opposite"),
+    bank_anomalies.STALE: ("", "out of date"),
 }
 
 
-class Fate(NamedTuple):
+class TransactionOutcome(NamedTuple):
     """What came of a try: in a word or two, its kind, and what more there is to say."""
 
     told: str
@@ -48,38 +52,48 @@ class Fate(NamedTuple):
     more: str = ""
 
 
-def fates(record: Record) -> dict[int, Fate]:
+def outcomes_by_attempt(record: Record) -> dict[int, TransactionOutcome]:
     """What came of each try, by its number."""
-    tries = tries_in(record.history)
+    tries = transaction_attempts(record.history)
     if not tries:
         return {}
-    kept = last_books(record).transactions
+    kept = final_ledger(record).transactions
     found = {one.value["id"]: _as_told(one, kept) for one in tries}
-    for harm in reversed(harms.harms(record)):
+    for harm in reversed(bank_anomalies.find_bank_anomalies(record)):
         added, why = HARMED[harm.what]
         for one in harm.tries:
             fate = _as_told(one, kept)
-            found[one.value["id"]] = Fate(fate.told + added * (one.type == "ok"), WRONG, why)
+            found[one.value["id"]] = TransactionOutcome(
+                fate.told + added * (one.type == "ok"), WRONG, why
+            )
     return found
 
 
-def _as_told(one: Operation, kept: set[int]) -> Fate:
+def _as_told(one: Operation, kept: set[int]) -> TransactionOutcome:
     do, waited_us, error = one.value["do"], one.value["waited_us"], one.error or ""
-    waited = f"waited {took(waited_us)} for a row" * (waited_us > LONG_US)
+    waited = f"waited {format_duration(waited_us)} for a row" * (waited_us > LONG_US)
     if one.type == "ok" and do == "check":
-        return Fate(", ".join(f"{row} {value}" for _, row, value, _ in one.result), OK)
+        return TransactionOutcome(
+            ", ".join(f"{row} {value}" for _, row, value, _ in one.result), OK
+        )
     if one.type == "ok" and waited and (one.complete or 0) > (one.deadline or 0):
-        return Fate(f"{DONE[do][not has_written(one)]}, late", SILENT, waited)
+        return TransactionOutcome(f"{DONE[do][not has_written(one)]}, late", SILENT, waited)
     if one.type == "ok":
-        return Fate(DONE[do][not has_written(one)], OK, error or waited)
+        return TransactionOutcome(DONE[do][not has_written(one)], OK, error or waited)
     if one.type == "info":
-        return Fate("no answer", SILENT, "it was done" if one.value["id"] in kept else "not done")
+        return TransactionOutcome(
+            "no answer", SILENT, "it was done" if one.value["id"] in kept else "not done"
+        )
     if known := ERRORS.get(error[:5]):
-        return Fate(known[0], OK if error.startswith("23505") else REFUSED, known[1])
-    return Fate("no answer", SILENT, waited) if error == "timeout" else Fate("not done", REFUSED)
+        return TransactionOutcome(known[0], OK if error.startswith("23505") else REFUSED, known[1])
+    return (
+        TransactionOutcome("no answer", SILENT, waited)
+        if error == "timeout"
+        else TransactionOutcome("not done", REFUSED)
+    )
 
 
-def in_the_end(tries: Sequence[Fate]) -> Fate:
+def combine_attempt_outcomes(tries: Sequence[TransactionOutcome]) -> TransactionOutcome:
     """What came of all tries of one thing."""
     first, last = tries[0], tries[-1]
     if len(tries) == 1:
@@ -87,21 +101,21 @@ def in_the_end(tries: Sequence[Fate]) -> Fate:
     return last._replace(more=f"first: {first.told}{f'; {last.more}' if last.more else ''}")
 
 
-def orders(record: Record) -> dict[int, Fate]:
+def outcomes_by_transaction(record: Record) -> dict[int, TransactionOutcome]:
     """What came of each thing that was asked, by the number of its first try."""
-    each, tried = fates(record), dict[int, list[Fate]]()
-    for one in tries_in(record.history):
+    each, tried = outcomes_by_attempt(record), dict[int, list[TransactionOutcome]]()
+    for one in transaction_attempts(record.history):
         tried.setdefault(one.value["first_try"], []).append(each[one.value["id"]])
-    return {first: in_the_end(some) for first, some in tried.items()}
+    return {first: combine_attempt_outcomes(some) for first, some in tried.items()}
 
 
-def remarks(measurement: Mapping[str, Any]) -> list[str]:
+def summarize_transactions(measurement: Mapping[str, Any]) -> list[str]:
     """What the transactions of a trial met, in a sentence; none where there are none."""
     if "aborted" not in measurement:
         return []
     longest, unknown = measurement["waited_for_locks_max_us"], measurement["unknown_outcomes"]
     met = [f"{percent(measurement['aborted'])} of transactions were told to try again"]
-    met += [f"the longest wait for a row was {took(longest)}"] * (longest > LONG_US)
+    met += [f"the longest wait for a row was {format_duration(longest)}"] * (longest > LONG_US)
     met += [f"{unknown:,} got no answer to COMMIT"] * bool(unknown)
     level = str(measurement["isolation"]).replace("-", " ")
     return [f"{'; '.join(met)}. Isolation that held: {level}."]

@@ -9,16 +9,16 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from capray.play.films.bank_accounts import Bank, Sheet
+from capray.play.films.bank_accounts import AccountsSnapshot, Bank
 
 if TYPE_CHECKING:
-    from capray.play.site.machines_svg import Picture
+    from capray.play.site.machines_svg import MachinesDrawing
 
 NAME, BOX, GAP, HEAD, LINE = 34, 58, 5, 16, 40  # pixels
 PADLOCK = "M-4 0v-3a4 4 0 0 1 8 0v3M-5.5 0h11v7h-11z"
 
 
-def draw_accounts(picture: Picture, bank: Bank) -> None:
+def draw_accounts(picture: MachinesDrawing, bank: Bank) -> None:
     """All servers, parted as the cut parts them; a single one needs no name."""
     now = picture.now
     groups = [[node for node in group if bank.sheets[node]] for group in now.groups]
@@ -49,7 +49,7 @@ def draw_accounts(picture: Picture, bank: Bank) -> None:
     picture.high = y
 
 
-def _line(picture: Picture, bank: Bank, sheet: Sheet, left: int, y: int) -> int:
+def _line(picture: MachinesDrawing, bank: Bank, sheet: AccountsSnapshot, left: int, y: int) -> int:
     """One server's rows. Returns how high they are."""
     for i, (value, holder) in enumerate(zip(sheet.values, sheet.holders)):
         x = left + i * (BOX + GAP)
@@ -69,7 +69,7 @@ def _line(picture: Picture, bank: Bank, sheet: Sheet, left: int, y: int) -> int:
 
 
 def _box(
-    picture: Picture, x: int, y: int, wide: int, said: str, wrong: bool, fill: str = "paper"
+    picture: MachinesDrawing, x: int, y: int, wide: int, said: str, wrong: bool, fill: str = "paper"
 ) -> None:
     ground, edge = map(picture.colour, ("warn", "stale") if wrong else (fill, "missing"))
     picture.parts.append(

@@ -1,5 +1,5 @@
 """ "Make Redis lose a write": three clicks on the gallery's first page. They show a film of
-clicks.toml, so nobody waits.
+front_demo.toml, so nobody waits.
 
 Decides: which moments the clicks lead to, and what is said at each.
 May not know: the rest of the page.
@@ -15,8 +15,8 @@ from capray.play.films.anomalies import CALM_US
 from capray.play.films.film import Film
 from capray.play.site.key_moments import NONE, OK, WRONG, films_of
 from capray.play.site.machines_svg import machines_svg
-from capray.play.site.story_presentation import Telling, telling_of
-from capray.theme import Cast
+from capray.play.site.story_presentation import StoryPresentation, load_presentation
+from capray.theme import ValueColours
 
 FILE = Path(__file__).with_suffix(".toml")
 PICTURE = "lose.svg"
@@ -48,14 +48,14 @@ class Step(NamedTuple):
     on: str
 
 
-def story() -> Telling:
+def load_demo_story() -> StoryPresentation:
     """The story of the clicks, in both databases."""
-    return telling_of(FILE)
+    return load_presentation(FILE)
 
 
-def clicks(told: Telling, touch: bool = False) -> str:
+def render_front_demo(told: StoryPresentation, touch: bool = False) -> str:
     """The part of the page. `touch`: the site has play.html."""
-    shown, cast = told.sides[0].shown, Cast()
+    shown, cast = told.sides[0].shown, ValueColours()
     free, cut, buys, _, asks = (scene.at for scene in shown.scenes)
     steps = (
         Step(

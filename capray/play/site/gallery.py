@@ -14,14 +14,14 @@ from html import escape
 from pathlib import Path
 from typing import NamedTuple
 
-from capray.play.player_page import web
-from capray.play.site.incidents import chapters, first_shown
+from capray.play.player_page import read_web_asset
+from capray.play.site.incidents import chapters, featured_incidents
 from capray.play.site.key_moments import films_of, is_busy, moments_of
 from capray.play.site.machines_svg import machines_svg
-from capray.play.site.share_card import worst
+from capray.play.site.share_card import worst_moment_index
 from capray.play.site.story_page import static_page
-from capray.play.site.story_presentation import Telling
-from capray.theme import Cast, policy_name
+from capray.play.site.story_presentation import StoryPresentation
+from capray.theme import ValueColours, policy_name
 
 FRAMES = 7  # of a card
 TITLE = "Make Redis lose a write: capray, the CAP theorem measured"
@@ -70,7 +70,7 @@ FRAME = """<div class="frame {kind}{on}"><span class="says">{says}</span>{machin
 CHIP = '<button type="button" aria-pressed="false" data-is="{0}">{0} <small>{1}</small></button>'
 
 
-class Measured(NamedTuple):
+class HeadlineFigure(NamedTuple):
     """The main figure: its sentence, and the figure for a wide and a narrow window, as SVG."""
 
     sentence: str
@@ -81,14 +81,14 @@ class Measured(NamedTuple):
 def index_page(
     cards: Mapping[str, str],
     lesson: str | Mapping[str, str],
-    measured: Measured,
+    measured: HeadlineFigure,
     met: str = "",
     touch: bool = False,
 ) -> str:
-    """`cards`: by incident; `lesson`: of capray.play.site.front_demo, or pictures by `four_looks`; `met`: what
+    """`cards`: by incident; `lesson`: of capray.play.site.front_demo, or pictures by `render_svg_versions`; `met`: what
     a cut did to the people of capray.play.site.sample_policy, in a sentence; `touch`: the site has own.html."""
     kinds = _IS.findall("".join(cards.values()))
-    order = dict.fromkeys([*(name for name in first_shown() if name in cards), *cards])
+    order = dict.fromkeys([*(name for name in featured_incidents() if name in cards), *cards])
     code = (
         Path(__file__)
         .with_name("sample_policy.py")
@@ -110,18 +110,23 @@ def index_page(
         wide=measured.wide,
         narrow=measured.narrow,
     )
-    return static_page(TITLE, body, web("site.css") + web("gallery.css"), web("gallery.js"))
+    return static_page(
+        TITLE,
+        body,
+        read_web_asset("site.css") + read_web_asset("gallery.css"),
+        read_web_asset("gallery.js"),
+    )
 
 
 def _chips(counted: Iterable[tuple[str, int]]) -> str:
     return "".join(CHIP.format(name, count) for name, count in counted)
 
 
-def incident_card(told: Telling) -> str:
+def incident_card(told: StoryPresentation) -> str:
     """An incident on the first page: a small film of its first database."""
     shown = told.sides[0].shown
-    film, cast, moments = films_of(shown)[0], Cast(), moments_of(shown)
-    still = worst(moments)
+    film, cast, moments = films_of(shown)[0], ValueColours(), moments_of(shown)
+    still = worst_moment_index(moments)
     first = max(0, min(still - 3, len(moments) - FRAMES))
     frames = [
         FRAME.format(

@@ -10,16 +10,27 @@ from __future__ import annotations
 from collections.abc import Sequence
 from html import escape
 
-from capray.play.player_page import page, web
+from capray.play.player_page import read_web_asset, render_player_page
 from capray.play.site.incidents import Incident, incidents
-from capray.play.site.key_moments import Cell as MomentCell
-from capray.play.site.key_moments import Moment, films_of, is_busy, moments_of, verdict
+from capray.play.site.key_moments import (
+    Moment,
+    MomentOutcome,
+    films_of,
+    is_busy,
+    moments_of,
+    verdict_cell,
+)
 from capray.play.site.machines_svg import machines_svg
-from capray.play.site.mitigations import Cell, Table, Tried
-from capray.play.site.share_card import three
-from capray.play.site.story_page import static_page, tables
-from capray.play.site.story_presentation import Side, Telling, for_player, source_words
-from capray.theme import Cast, took
+from capray.play.site.mitigations import Mitigation, MitigationCell, MitigationTable
+from capray.play.site.share_card import pick_key_moments
+from capray.play.site.story_page import render_story_tables, static_page
+from capray.play.site.story_presentation import (
+    StoryPresentation,
+    VariantGroup,
+    build_player_data,
+    split_source_url,
+)
+from capray.theme import ValueColours, format_duration
 
 INCIDENT = """
 <header><b><a href="index.html">capray</a></b>
@@ -55,21 +66,25 @@ PREVIEW = """
 <meta name="twitter:card" content="summary_large_image">"""
 
 
-def incident_page(told: Telling, url: str = "", picture: str = "", touch: bool = False) -> str:
+def incident_page(
+    told: StoryPresentation, url: str = "", picture: str = "", touch: bool = False
+) -> str:
     """`url`: where the site will stand, for sites that show previews; `picture`: the card's file;
     `touch`: the site has play.html."""
-    after, side, cast = _after(told.name), told.sides[0], Cast()
+    after, side, cast = _after(told.name), told.sides[0], ValueColours()
     moments = moments_of(side.shown)
     frames = "".join(_frame(side, moment, cast) for moment in moments) + _end(side)
     about = {"title": escape(told.title), "line": escape(told.line)}
     body = INCIDENT.format(
         **about,
         story=escape(f"{told.story}."),
-        poster="".join(_still(side, moment, cast) for moment in three(moments, shows=told.shows)),
+        poster="".join(
+            _still(side, moment, cast) for moment in pick_key_moments(moments, shows=told.shows)
+        ),
         frames=frames,
         player=player_file(told.name),
         helps=_helps(told.helps) if told.helps else "",
-        tables=tables(told),
+        tables=render_story_tables(told),
         touch=TOUCH.format(name=told.name) * touch,
         source=_linked(told.source),
         name=told.name,
@@ -78,7 +93,11 @@ def incident_page(told: Telling, url: str = "", picture: str = "", touch: bool =
     )
     head = PREVIEW.format(**about, url=escape(url.rstrip("/")), picture=picture) if url else ""
     return static_page(
-        told.line, body, web("site.css") + web("incident.css"), web("incident.js"), head
+        told.line,
+        body,
+        read_web_asset("site.css") + read_web_asset("incident.css"),
+        read_web_asset("incident.js"),
+        head,
     )
 
 
@@ -87,11 +106,13 @@ def player_file(name: str) -> str:
     return f"{name}.film.html"
 
 
-def player_page(told: Telling, touch: bool = False) -> str:
+def player_page(told: StoryPresentation, touch: bool = False) -> str:
     """The player of `capray play` with an incident's films."""
     links = {f"{told.name}.html": "What helps"}
     links |= {f"play.html#story={told.name}": "Touch it here"} if touch else {}
-    return page(for_player(told), links, "" if touch else f"capray play {told.name}")
+    return render_player_page(
+        build_player_data(told), links, "" if touch else f"capray play {told.name}"
+    )
 
 
 # ---- what happened -------------------------------------------------------------------------------
@@ -100,46 +121,46 @@ def _says(moment: Moment) -> str:
     return broke + escape(moment.says)
 
 
-def _machines(side: Side, column: int, moment: Moment, cast: Cast) -> str:
+def _machines(side: VariantGroup, column: int, moment: Moment, cast: ValueColours) -> str:
     film = films_of(side.shown)[column]
     return machines_svg(film, "" if is_busy(film) else moment.key, moment.cells[column].at, cast)
 
 
-def _still(side: Side, moment: Moment, cast: Cast) -> str:
+def _still(side: VariantGroup, moment: Moment, cast: ValueColours) -> str:
     cell = moment.cells[0]
     return STILL.format(
         kind=cell.kind,
-        at=took(moment.at),
+        at=format_duration(moment.at),
         says=_says(moment),
         machines=_machines(side, 0, moment, cast),
         told=escape(cell.told),
     )
 
 
-def _panel(name: str, cell: MomentCell, machines: str) -> str:
+def _panel(name: str, cell: MomentOutcome, machines: str) -> str:
     told, small = escape(cell.told), escape(cell.small)
     return PANEL.format(
         kind=cell.kind, name=escape(name), machines=machines, told=told, small=small
     )
 
 
-def _frame(side: Side, moment: Moment, cast: Cast) -> str:
+def _frame(side: VariantGroup, moment: Moment, cast: ValueColours) -> str:
     panels = (
         _panel(name, cell, _machines(side, column, moment, cast))
         for column, (name, cell) in enumerate(zip(side.columns, moment.cells))
     )
-    return FRAME.format(at=took(moment.at), says=_says(moment), sides="".join(panels))
+    return FRAME.format(at=format_duration(moment.at), says=_says(moment), sides="".join(panels))
 
 
-def _end(side: Side) -> str:
+def _end(side: VariantGroup) -> str:
     """The film's last frame: the verdicts."""
     films = films_of(side.shown)
-    panels = (_panel(name, cell, "") for name, cell in zip(side.columns, map(verdict, films)))
+    panels = (_panel(name, cell, "") for name, cell in zip(side.columns, map(verdict_cell, films)))
     return FRAME.format(at="In the end", says=films[0].verdict.question, sides="".join(panels))
 
 
 # ---- what helps ----------------------------------------------------------------------------------
-def _helps(table: Table) -> str:
+def _helps(table: MitigationTable) -> str:
     best = table.best
     first, stop, rest = table.says.partition(". ")
     files = best.lines.items() if best else ()
@@ -155,7 +176,7 @@ def _helps(table: Table) -> str:
     )
 
 
-def _row(tried: Tried, heads: Sequence[str], cells: Sequence[Cell]) -> str:
+def _row(tried: Mitigation, heads: Sequence[str], cells: Sequence[MitigationCell]) -> str:
     lines = "".join(f"<code>{escape(line)}</code>" for own in tried.lines.values() for line in own)
     said = "".join(
         f'<td data-is="{escape(head)}" class="{cell.kind}">'
@@ -174,6 +195,6 @@ def _after(name: str) -> Incident:
 
 def _linked(source: str) -> str:
     """A source with its address as a link."""
-    said, address = source_words(source)
+    said, address = split_source_url(source)
     said = said.rstrip(".?")
     return f'<a href="{escape(address)}">{escape(said)}</a>' if address else escape(said)

@@ -12,7 +12,7 @@ from pathlib import Path
 
 import msgspec
 
-from capray.errors import wrong
+from capray.errors import invalid_value
 
 PACKAGE = Path(__file__).parents[2]
 # An installed package has them within it (setup.py); in a checkout they stand beside it.
@@ -39,7 +39,7 @@ class Chapter(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     incidents: tuple[Incident, ...]
 
 
-class Table(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+class IncidentCatalog(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """incidents.toml."""
 
     first: tuple[str, ...]
@@ -47,9 +47,9 @@ class Table(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
 
 @cache
-def _table() -> Table:
+def _table() -> IncidentCatalog:
     plain = tomllib.loads(Path(__file__).with_suffix(".toml").read_text(encoding="utf-8"))
-    return msgspec.convert(plain, Table)
+    return msgspec.convert(plain, IncidentCatalog)
 
 
 def chapters() -> tuple[Chapter, ...]:
@@ -57,7 +57,7 @@ def chapters() -> tuple[Chapter, ...]:
     return _table().chapters
 
 
-def first_shown() -> tuple[str, ...]:
+def featured_incidents() -> tuple[str, ...]:
     """The incidents that the gallery shows before any is asked for."""
     return _table().first
 
@@ -81,4 +81,6 @@ def story_file(given: Path | None) -> Path | None:
     if given.name in names and str(given) == given.name:
         return file_of(given.name)
     near = get_close_matches(given.name, names, n=3, cutoff=0.4) or names[:3]
-    raise wrong("story", str(given), f"a story's file, or an incident's name: {', '.join(near)}")
+    raise invalid_value(
+        "story", str(given), f"a story's file, or an incident's name: {', '.join(near)}"
+    )

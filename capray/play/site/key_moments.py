@@ -12,16 +12,16 @@ from itertools import pairwise
 from typing import Any, NamedTuple
 
 from capray.measures.story_expectations import READS
-from capray.play.films.anomalies import CALM_US, looked_at
-from capray.play.films.bank_accounts import ROWS, shown_at
-from capray.play.films.film import Asked, Film
-from capray.play.films.side_by_side_stage import Scene, Shown
+from capray.play.films.anomalies import CALM_US, snapshot_time_us
+from capray.play.films.bank_accounts import ROWS, accounts_snapshot_time_us
+from capray.play.films.film import Film, FilmOperation
+from capray.play.films.side_by_side_stage import PlayerData, Scene
 from capray.play.films.snapshot import LEADS, Instant, has_locks
 from capray.play.films.verdict import NO, OPEN
 from capray.play.films.write_outcomes import FEW
 from capray.record.record import FaultWindow
 from capray.scenario.membership_changes import CHANGES
-from capray.theme import listed, percent
+from capray.theme import join_names, percent
 
 MENDED_US = 20_000_000  # after a cut has healed, machines compare their copies for as long
 SLOW_US = 1_500_000  # a lock that comes later than this has a moment of its own
@@ -32,7 +32,7 @@ BREAKS = ("crash", "crash-host", "pause", "unplug", "slow", "skew", "wipe")
 OK, WRONG, NONE = "ok", "stale", "none"  # kinds of a cell
 
 
-class Cell(NamedTuple):
+class MomentOutcome(NamedTuple):
     """What one database's people were told, with a smaller line below it. `kind`: OK, WRONG (out of
     date, lost, two at once), NONE (refused, no answer), or empty; `at`: when its machines are
     shown."""
@@ -50,11 +50,11 @@ class Moment(NamedTuple):
     broke: str
     says: str
     key: str
-    cells: list[Cell]
+    cells: list[MomentOutcome]
     between: bool = False  # none of the author's steps
 
 
-def moments_of(shown: Shown) -> list[Moment]:
+def moments_of(shown: PlayerData) -> list[Moment]:
     """The author's steps, and between them who takes over or gets a lock late."""
     films = films_of(shown)
     scenes = [scene for scene in shown.scenes if scene.do != "expect"]
@@ -71,7 +71,7 @@ def moments_of(shown: Shown) -> list[Moment]:
     return sorted([*moments, *_between(films, moments)], key=lambda moment: moment.at)
 
 
-def films_of(shown: Shown) -> list[Film]:
+def films_of(shown: PlayerData) -> list[Film]:
     """The film of each database."""
     return [store["film"] for store in shown.stores]
 
@@ -81,9 +81,11 @@ def is_busy(film: Film) -> bool:
     return len(film.asked) > FEW
 
 
-def verdict(film: Film) -> Cell:
+def verdict_cell(film: Film) -> MomentOutcome:
     """The last row: whether one truth was told, and how far that reaches."""
-    return Cell(film.verdict.answer, film.verdict.reach, WRONG * (film.verdict.truth == NO))
+    return MomentOutcome(
+        film.verdict.answer, film.verdict.reach, WRONG * (film.verdict.truth == NO)
+    )
 
 
 def _words(scene: Scene) -> tuple[str, str]:
@@ -97,7 +99,7 @@ def _words(scene: Scene) -> tuple[str, str]:
 
 
 # ---- what people were told -----------------------------------------------------------------------
-def _cell(film: Film, scene: Scene, key: str, after: int) -> Cell:
+def _cell(film: Film, scene: Scene, key: str, after: int) -> MomentOutcome:
     """What came of a step in one database; `after`: when the next one begins."""
     mends = scene.do == "heal" or (scene.do == "restart" and after == film.until)
     at = min(after - 1, scene.at + (MENDED_US if mends else CALM_US))
@@ -106,15 +108,15 @@ def _cell(film: Film, scene: Scene, key: str, after: int) -> Cell:
     if op is not None:
         cell = _told(film, op, at, after)
     elif notes := [one.note for one in film.faults if _is_refused(one, scene)]:
-        cell = Cell("refused", notes[0], NONE, at)
+        cell = MomentOutcome("refused", notes[0], NONE, at)
     elif is_busy(film):
         ends = [one.until for one in film.faults if one.at == scene.at and one.until]
         cell = _load(film, scene.at, min([after, *ends]), at)
     else:
-        cell = _mended(film, key, at) if mends else Cell(at=at)
+        cell = _mended(film, key, at) if mends else MomentOutcome(at=at)
     leaders = Instant(film, at).leaders
     if len(leaders) > 1 and cell.kind != NONE:
-        return cell._replace(small=f"{listed(leaders)} both lead")
+        return cell._replace(small=f"{join_names(leaders)} both lead")
     return cell
 
 
@@ -123,51 +125,56 @@ def _is_refused(fault: FaultWindow, scene: Scene) -> bool:
     return fault.kind in CHANGES and fault.at == fault.until == scene.at and bool(fault.note)
 
 
-def _told(film: Film, op: Asked, at: int, after: int) -> Cell:
+def _told(film: Film, op: FilmOperation, at: int, after: int) -> MomentOutcome:
     """What somebody was told who asked for one thing."""
     if op.all_tries:
         told, kind, more = op.all_tries
-        return Cell(told, more, kind if kind in (OK, WRONG) else NONE, shown_at(film, op, after))
+        return MomentOutcome(
+            told,
+            more,
+            kind if kind in (OK, WRONG) else NONE,
+            accounts_snapshot_time_us(film, op, after),
+        )
     if op.f == "acquire":
         return _lock(film, op, at)
-    at = looked_at(op.f, op.value, op.at, op.ended if op.type == "ok" else None, after)
+    at = snapshot_time_us(op.f, op.value, op.at, op.ended if op.type == "ok" else None, after)
     if op.no:
-        return Cell("no", op.then, OK, at)
+        return MomentOutcome("no", op.then, OK, at)
     if op.type != "ok":
         is_silent = op.type != "fail" or (op.error or "").startswith("timeout")
         said = "no answer" if is_silent else "refused"
-        return Cell(said, op.then.rpartition("; ")[2].partition(":")[0], NONE, at)
+        return MomentOutcome(said, op.then.rpartition("; ")[2].partition(":")[0], NONE, at)
     if op.f not in READS:
         if op.lost:
-            return Cell("ok, but lost", "nobody can read it in the end", WRONG, at)
+            return MomentOutcome("ok, but lost", "nobody can read it in the end", WRONG, at)
         rivals = film.verdict.rivals if film.verdict.truth == OPEN else []
         if any(film.asked[second] is op for _, second in rivals):
-            return Cell("ok, too", "both were told yes", WRONG, at)
-        return Cell("ok", "", OK, at)
+            return MomentOutcome("ok, too", "both were told yes", WRONG, at)
+        return MomentOutcome("ok", "", OK, at)
     result = _value(op.result)
     if not op.stale:
-        return Cell(result, "", OK, at)
+        return MomentOutcome(result, "", OK, at)
     newer = _newer(film, op, result)
     told = "finds nothing" if result == "nothing" else f"{result}, out of date"
-    return Cell(told, f"{newer} was answered ok" if newer else "", WRONG, at)
+    return MomentOutcome(told, f"{newer} was answered ok" if newer else "", WRONG, at)
 
 
-def _lock(film: Film, op: Asked, at: int) -> Cell:
+def _lock(film: Film, op: FilmOperation, at: int) -> MomentOutcome:
     if op.type != "ok" or op.ended is None or op.ended > op.at + SLOW_US:
-        return Cell("waits", "", "", at)
+        return MomentOutcome("waits", "", "", at)
     at, owners = max(at, op.ended + 1), Instant(film, op.ended).owners
     if len(owners) > 1:
-        return Cell("ok, too", f"{listed(owners)} both have it", WRONG, at)
-    return Cell("ok", "", OK, at)
+        return MomentOutcome("ok, too", f"{join_names(owners)} both have it", WRONG, at)
+    return MomentOutcome("ok", "", OK, at)
 
 
 def _value(result: Any) -> str:
     if isinstance(result, list):
-        return listed([str(one) for one in result]) if result else "nothing"
+        return join_names([str(one) for one in result]) if result else "nothing"
     return "nothing" if result is None else str(result)
 
 
-def _newer(film: Film, read: Asked, result: str) -> str:
+def _newer(film: Film, read: FilmOperation, result: str) -> str:
     """The value that a read which was out of date should have had: the last that was answered
     ok."""
     writes = (
@@ -178,38 +185,40 @@ def _newer(film: Film, read: Asked, result: str) -> str:
     return next((value for value in writes if value != result), "")
 
 
-def _load(film: Film, since: int, until: int, at: int) -> Cell:
+def _load(film: Film, since: int, until: int, at: int) -> MomentOutcome:
     """What all who ask were told meanwhile."""
     asked = [op for op in film.asked if since <= op.at < until]
     if not asked:
-        return Cell(at=at)
+        return MomentOutcome(at=at)
     answered = sum(op.type == "ok" for op in asked) / len(asked)
     old = sum(op.stale for op in asked)
     got = "everybody answered" if answered == 1 else f"{percent(answered)} answered"
     if lost := sum(op.lost for op in asked):
-        return Cell(f"{lost:,} write{'s' * (lost > 1)} lost", got, WRONG, at)
+        return MomentOutcome(f"{lost:,} write{'s' * (lost > 1)} lost", got, WRONG, at)
     if old:
-        return Cell(f"{old} read{'s' * (old > 1)} out of date", got, WRONG, at)
-    return Cell(got, "", OK if answered > 0.99 else NONE, at)
+        return MomentOutcome(f"{old} read{'s' * (old > 1)} out of date", got, WRONG, at)
+    return MomentOutcome(got, "", OK if answered > 0.99 else NONE, at)
 
 
-def _mended(film: Film, key: str, at: int) -> Cell:
+def _mended(film: Film, key: str, at: int) -> MomentOutcome:
     """What the copies say once the network works again."""
     key = ROWS if film.bank else key
     held = {" + ".join(values) or "nothing" for values in Instant(film, at).held(key).values()}
     if not held:
-        return Cell(at=at)
+        return MomentOutcome(at=at)
     if len(held) > 1:
-        return Cell("the copies differ", "", WRONG, at)
+        return MomentOutcome("the copies differ", "", WRONG, at)
     all_say = f"all copies say {held.pop()}"
     gone = [str(op.value) for op in film.asked if op.key == key and op.at <= at and op.lost]
     if gone:
-        return Cell(f"{listed(gone)} {'are' if len(gone) > 1 else 'is'} gone", all_say, WRONG, at)
-    return Cell(all_say, "", OK, at)
+        return MomentOutcome(
+            f"{join_names(gone)} {'are' if len(gone) > 1 else 'is'} gone", all_say, WRONG, at
+        )
+    return MomentOutcome(all_say, "", OK, at)
 
 
 # ---- what nobody did, and what decides the story -------------------------------------------------
-class Turn(NamedTuple):
+class SpontaneousEvent(NamedTuple):
     """Something that happened by itself, in the first database that has it."""
 
     at: int
@@ -227,7 +236,7 @@ def _between(films: Sequence[Film], moments: Sequence[Moment]) -> Iterator[Momen
         yield Moment(turn.at, "", turn.says, key, cells, between=True)
 
 
-def _turns(film: Film, steps: Sequence[int]) -> Iterator[Turn]:
+def _turns(film: Film, steps: Sequence[int]) -> Iterator[SpontaneousEvent]:
     def far(at: int) -> int:
         return min(abs(at - step) for step in steps)
 
@@ -235,10 +244,10 @@ def _turns(film: Film, steps: Sequence[int]) -> Iterator[Turn]:
         name = person.name.capitalize()
         for since, _, lock in person.holds:
             if far(since) > SLOW_US:
-                yield Turn(since, f"{name} gets the lock {lock}.")
+                yield SpontaneousEvent(since, f"{name} gets the lock {lock}.")
         for _, until, _ in person.ails:
             if until and Instant(film, until - 1).is_still(person.name):
-                yield Turn(until, f"{name} wakes up.")
+                yield SpontaneousEvent(until, f"{name} wakes up.")
     taken = sorted(
         (look.at, name)
         for name, looks in zip(film.names, film.looks)
@@ -249,7 +258,7 @@ def _turns(film: Film, steps: Sequence[int]) -> Iterator[Turn]:
     leader = "".join(Instant(film, broke - 1).leaders)
     for at, name in taken:
         if at > broke and name != leader and far(at) > APART_US and _is_in_sight(film, at):
-            yield Turn(at, f"{name} takes over.")
+            yield SpontaneousEvent(at, f"{name} takes over.")
         leader = name if at > broke else leader
 
 
@@ -259,17 +268,19 @@ def _is_in_sight(film: Film, at: int) -> bool:
     return drawn and any(op.at > at for op in film.asked)
 
 
-def _state(film: Film, at: int) -> Cell:
+def _state(film: Film, at: int) -> MomentOutcome:
     """Who has the lock, or who leads."""
     now, locks = Instant(film, at), has_locks(film)
     own = now.owners if locks else now.leaders
     if not own:
-        return Cell("nobody has it" if locks else "", at=at)
+        return MomentOutcome("nobody has it" if locks else "", at=at)
     both, alone = ("both have it", "has it") if locks else ("both lead", "leads")
     wrong = len(own) > 1 and film.verdict.truth == NO
-    return Cell(f"{listed(own)} {both if len(own) > 1 else alone}", "", WRONG if wrong else "", at)
+    return MomentOutcome(
+        f"{join_names(own)} {both if len(own) > 1 else alone}", "", WRONG if wrong else "", at
+    )
 
 
-def is_lost(film: Film, op: Asked) -> bool:
+def is_lost(film: Film, op: FilmOperation) -> bool:
     """`op.lost`, for programs written for earlier versions."""
     return op.lost

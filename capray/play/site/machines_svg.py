@@ -13,20 +13,20 @@ from html import escape
 from capray.play.films.film import Film
 from capray.play.films.snapshot import KEEPS_NOTHING, Instant, has_locks
 from capray.play.site.bank_accounts_svg import draw_accounts
-from capray.theme import DARK, LIGHT, LOOK, Cast
+from capray.theme import DARK, LIGHT, LOOK, ValueColours
 
 STEP, GAP, R = 50, 13, 20  # pixels: from machine to machine, room for a cut, a machine's radius
 HIGH, MIDDLE = 68, 27  # of the row of machines
 OWNER = 88  # pixels of somebody who may have a lock
-Colours = Callable[[str], str]  # from a name of look.toml, or `ann-edge`
+Colours = Callable[[str], str]  # from a name of theme.toml, or `ann-edge`
 
 
-def in_page(name: str) -> str:
+def css_colour_variable(name: str) -> str:
     """A colour as a variable of the page."""
     return f"var(--{name})"
 
 
-def written_out(dark: bool = False) -> Colours:
+def make_literal_colours(dark: bool = False) -> Colours:
     """Colours for a file of its own."""
 
     def colour(name: str) -> str:
@@ -38,10 +38,10 @@ def written_out(dark: bool = False) -> Colours:
     return colour
 
 
-class Picture:
+class MachinesDrawing:
     """The drawing, from left to right."""
 
-    def __init__(self, now: Instant, cast: Cast, colour: Colours) -> None:
+    def __init__(self, now: Instant, cast: ValueColours, colour: Colours) -> None:
         self.now, self.cast, self.colour = now, cast, colour
         self.x, self.high, self.parts = 4.0, 0.0, list[str]()
 
@@ -117,10 +117,10 @@ class Picture:
 
 
 def draw_machines(
-    film: Film, key: str, at: int, cast: Cast, colour: Colours = in_page
+    film: Film, key: str, at: int, cast: ValueColours, colour: Colours = css_colour_variable
 ) -> tuple[str, float, float]:
     """The inside of an SVG whose texts are centred, its width and its height."""
-    picture = Picture(Instant(film, at), cast, colour)
+    picture = MachinesDrawing(Instant(film, at), cast, colour)
     parted = any(fault.groups for fault in film.faults)
     if film.bank:
         draw_accounts(picture, film.bank)
@@ -131,7 +131,7 @@ def draw_machines(
     return "".join(picture.parts), picture.x + 4, picture.high
 
 
-def machines_svg(film: Film, key: str, at: int, cast: Cast) -> str:
+def machines_svg(film: Film, key: str, at: int, cast: ValueColours) -> str:
     """The picture for a page."""
     inside, wide, high = draw_machines(film, key, at, cast)
     size = f'viewBox="0 0 {wide:g} {high:g}" width="{wide:g}" height="{high:g}"'

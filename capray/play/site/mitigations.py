@@ -14,9 +14,9 @@ from typing import Any, NamedTuple
 import msgspec
 
 from capray.errors import InputError, duration_us
-from capray.policies.common.config_files import configuration
-from capray.scenario.stories.story import varied
-from capray.theme import percent, took
+from capray.policies.common.config_files import render_config_files
+from capray.scenario.stories.story import apply_variant
+from capray.theme import format_duration, percent
 
 AS_IT_WAS = "As it happened"
 SEEDS = 3  # of each outage
@@ -31,7 +31,7 @@ FEW = 0.005  # of requests: a smaller share is not told
 WRONG = "stale"  # the kind of a cell that says that something was lost or out of date
 
 
-class Helps(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+class MitigationSpec(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """`[helps]` of an incident's file; docs/incidents.md says what each field means."""
 
     says: str
@@ -41,7 +41,7 @@ class Helps(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     outages: tuple[str, ...] = ("60s",)
 
 
-class Tried(NamedTuple):
+class Mitigation(NamedTuple):
     """One way to tell an incident. `raw`: the story's plain data; `lines`: what is to be set for
     it, by the file in which that stands."""
 
@@ -52,7 +52,7 @@ class Tried(NamedTuple):
     lines: dict[str, list[str]]
 
 
-class Outage(msgspec.Struct, frozen=True):
+class PartitionImpact(msgspec.Struct, frozen=True):
     """What a cut did under load: writes lost, and shares of the reads out of date and of the
     requests not answered while it lasted; `conflicts`: some writes were taken unknown to each
     other."""
@@ -63,7 +63,7 @@ class Outage(msgspec.Struct, frozen=True):
     conflicts: bool
 
 
-class Run(msgspec.Struct, frozen=True, omit_defaults=True):
+class MitigationResult(msgspec.Struct, frozen=True, omit_defaults=True):
     """What came of one thing tried. `came`: of what is watched; `wrong`: what spoke against one
     truth, if anything. `leads`: the store has a leader; `again_us`: after its death the first write
     is answered so late, null for never; `answered`: without leaders, the share that the others
@@ -72,13 +72,13 @@ class Run(msgspec.Struct, frozen=True, omit_defaults=True):
     name: str
     came: str
     wrong: str
-    outages: list[Outage]
+    outages: list[PartitionImpact]
     leads: bool
     again_us: int | None = None
     answered: float | None = None
 
 
-class Cell(NamedTuple):
+class MitigationCell(NamedTuple):
     """A cell of the table: the worst of what happened, the rest in small, and its kind."""
 
     said: str
@@ -86,49 +86,52 @@ class Cell(NamedTuple):
     kind: str = ""
 
 
-class Table(NamedTuple):
+class MitigationTable(NamedTuple):
     """All that is told of what helps. `alike`: in a sentence each, the columns that were left out,
     since all that was tried fared the same in them; `method`: how the numbers were made."""
 
     says: str
-    tried: list[Tried]
+    tried: list[Mitigation]
     heads: list[str]
-    rows: list[list[Cell]]
+    rows: list[list[MitigationCell]]
     alike: list[str]
     method: str
 
     @property
-    def best(self) -> Tried | None:
+    def best(self) -> Mitigation | None:
         """What the sentence proposes."""
         return next((one for one in self.tried if one.best), None)
 
 
-def helps_of(raw: Mapping[str, Any]) -> Helps | None:
+def parse_mitigation_spec(raw: Mapping[str, Any]) -> MitigationSpec | None:
     """What a story's plain data says that helps; null where it does not. Raises InputError."""
     try:
-        return msgspec.convert(raw.get("helps"), Helps | None)
+        return msgspec.convert(raw.get("helps"), MitigationSpec | None)
     except msgspec.ValidationError as error:
         raise InputError(f"helps: {error}") from None
 
 
-def all_tried(raw: dict[str, Any], helps: Helps) -> list[Tried]:
+def list_mitigations(raw: dict[str, Any], helps: MitigationSpec) -> list[Mitigation]:
     """The incident as it happened, then each thing tried. Raises InputError."""
     others = [_tried(raw, helps, dict(one)) for one in helps.tried]
     moved = {name for one in others for name in changed_settings(raw, one.raw)}
     had = {name: value for name, value in settings_of(raw).items() if name in moved}
-    return [Tried(AS_IT_WAS, raw, helps.watch, False, configuration(raw["policy"], had)), *others]
+    return [
+        Mitigation(AS_IT_WAS, raw, helps.watch, False, render_config_files(raw["policy"], had)),
+        *others,
+    ]
 
 
-def _tried(raw: dict[str, Any], helps: Helps, changes: dict[str, Any]) -> Tried:
+def _tried(raw: dict[str, Any], helps: MitigationSpec, changes: dict[str, Any]) -> Mitigation:
     name, variant = changes.pop("name", ""), changes.pop("variant", "")
     if not name:
         raise InputError("helps.tried: each needs a `name`")
     watch, best = changes.pop("watch", helps.watch), changes.pop("best", False)
     lines = changes.pop("lines", {})
-    begun = varied(raw, variant) if variant else raw
-    told = varied({**begun, "variants": {name: changes}}, name)
-    lines = lines or configuration(told["policy"], changed_settings(raw, told))
-    return Tried(name, told, watch, best, lines)
+    begun = apply_variant(raw, variant) if variant else raw
+    told = apply_variant({**begun, "variants": {name: changes}}, name)
+    lines = lines or render_config_files(told["policy"], changed_settings(raw, told))
+    return Mitigation(name, told, watch, best, lines)
 
 
 def settings_of(raw: Mapping[str, Any]) -> dict[str, Any]:
@@ -143,39 +146,44 @@ def changed_settings(raw: Mapping[str, Any], other: Mapping[str, Any]) -> dict[s
     return {name: value for name, value in settings_of(other).items() if had.get(name) != value}
 
 
-def kept_file(incident: Path) -> Path:
+def mitigation_results_path(incident: Path) -> Path:
     """Where the runs of an incident's file are kept."""
     return incident.with_suffix(".helps.json")
 
 
-def table_of(incident: Path, raw: dict[str, Any]) -> Table | None:
+def build_mitigation_table(incident: Path, raw: dict[str, Any]) -> MitigationTable | None:
     """What helps against the incident of this file; null where it has no runs of what it names."""
-    helps, kept = helps_of(raw), kept_file(incident)
+    helps, kept = parse_mitigation_spec(raw), mitigation_results_path(incident)
     if helps is None or not kept.exists():
         return None
-    tried, runs = all_tried(raw, helps), msgspec.json.decode(kept.read_bytes(), type=list[Run])
+    tried, runs = (
+        list_mitigations(raw, helps),
+        msgspec.json.decode(kept.read_bytes(), type=list[MitigationResult]),
+    )
     if [one.name for one in tried] != [run.name for run in runs]:
         return None
     who = "the leader" if runs[0].leads else "one machine"
     columns = {helps.about: [_came(run, runs[0]) for run in runs]}
     for i, length in enumerate(helps.outages):
-        head = f"{who} is cut off for {took(duration_us(length, 'outages'))}"
+        head = f"{who} is cut off for {format_duration(duration_us(length, 'outages'))}"
         columns[head] = [_outage(run.outages[i]) for run in runs]
     if helps.outages:
         columns[f"{who} dies"] = [_death(run) for run in runs]
     same = [head for head, cells in list(columns.items())[1:] if len(set(cells)) == 1]
     alike = [_sentence(head, columns.pop(head)[0]) for head in same]
     rows = [list(row) for row in zip(*columns.values())]
-    return Table(helps.says, tried, list(columns), rows, alike, METHOD * bool(helps.outages))
+    return MitigationTable(
+        helps.says, tried, list(columns), rows, alike, METHOD * bool(helps.outages)
+    )
 
 
-def _came(run: Run, was: Run) -> Cell:
+def _came(run: MitigationResult, was: MitigationResult) -> MitigationCell:
     is_said = run.came.endswith(("lost", "out of date")) or run.came in run.wrong
     said = "ok, and kept" if (run.came, was.came) == ("ok", "ok, and lost") else run.came
-    return Cell(said, "" if is_said else run.wrong, WRONG * bool(run.wrong))
+    return MitigationCell(said, "" if is_said else run.wrong, WRONG * bool(run.wrong))
 
 
-def _outage(outage: Outage) -> Cell:
+def _outage(outage: PartitionImpact) -> MitigationCell:
     """The loss comes first, then what was out of date, then who got no answer."""
     lost = max(1, round(outage.lost)) if outage.lost else 0
     said = [f"{lost:,} write{'s' * (lost > 1)} lost"] * bool(lost)
@@ -183,17 +191,17 @@ def _outage(outage: Outage) -> Cell:
     kind = WRONG * bool(said)
     said = said or ["conflicting writes" if outage.conflicts else "nothing lost"]
     said += [f"{percent(outage.unanswered)} no answer"] * (outage.unanswered > FEW)
-    return Cell(said[0], ", ".join(said[1:]), kind)
+    return MitigationCell(said[0], ", ".join(said[1:]), kind)
 
 
-def _death(run: Run) -> Cell:
+def _death(run: MitigationResult) -> MitigationCell:
     if not run.leads:
-        return Cell(f"the others answer {percent(run.answered)}")
+        return MitigationCell(f"the others answer {percent(run.answered)}")
     if run.again_us is None:
-        return Cell("no writes", f"even after {took(WAITED_US)}")
-    return Cell(f"{took(run.again_us)} pause", "in writes")
+        return MitigationCell("no writes", f"even after {format_duration(WAITED_US)}")
+    return MitigationCell(f"{format_duration(run.again_us)} pause", "in writes")
 
 
-def _sentence(head: str, cell: Cell) -> str:
+def _sentence(head: str, cell: MitigationCell) -> str:
     small = f"{',' * ('%' in cell.small)} {cell.small}" if cell.small else ""
     return f"With each of them, if {head}: {cell.said}{small}."

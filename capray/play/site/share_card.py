@@ -13,9 +13,9 @@ from textwrap import wrap
 
 from capray.errors import duration_us
 from capray.play.site.key_moments import NONE, OK, WRONG, Moment, films_of, is_busy, moments_of
-from capray.play.site.machines_svg import draw_machines, written_out
-from capray.play.site.story_presentation import Telling
-from capray.theme import FONT, LIGHT, Cast, policy_name, took
+from capray.play.site.machines_svg import draw_machines, make_literal_colours
+from capray.play.site.story_presentation import StoryPresentation
+from capray.theme import FONT, LIGHT, ValueColours, format_duration, policy_name
 
 WIDTH, HEIGHT, EDGE, GAP = 1200, 630, 48, 24
 SIZES = ((48, 46), (40, 56), (32, 70))  # of the title, by how many letters fit
@@ -25,14 +25,14 @@ LETTER = 0.6  # of a bold letter's height
 COLOURS = {WRONG: "said", OK: "answered"}
 
 
-def worst(moments: Sequence[Moment], database: int = 0) -> int:
+def worst_moment_index(moments: Sequence[Moment], database: int = 0) -> int:
     """The moment that a still picture shows: the first at which two truths were told, else one at
     which somebody got no answer, else the last."""
     kinds = [moment.cells[database].kind for moment in moments]
     return next((kinds.index(kind) for kind in (WRONG, NONE) if kind in kinds), len(kinds) - 1)
 
 
-def three(
+def pick_key_moments(
     moments: Sequence[Moment], still: int | None = None, shows: Sequence[str] = ()
 ) -> list[Moment]:
     """The moment that went wrong, what came of it, and how it ended; where that is less, what led
@@ -40,7 +40,7 @@ def three(
     if shows:
         times = [duration_us(at, "shows") for at in shows]
         return [min(moments, key=lambda one: abs(one.at - at)) for at in times]
-    first = worst(moments) if still is None else still
+    first = worst_moment_index(moments) if still is None else still
     kind, end = moments[first].cells[0].kind, len(moments) - 1
     like = [i for i, one in enumerate(moments) if i > first and one.cells[0].kind == kind]
     gone = [i for i in like if moments[i].cells[0].told.endswith(" gone")]
@@ -53,21 +53,21 @@ def three(
     return [moments[i] for i in sorted(list(dict.fromkeys(wanted))[:3])]
 
 
-def card(told: Telling) -> str:
+def render_share_card(told: StoryPresentation) -> str:
     """The picture as SVG."""
     drawing = Card()
     [side, *_] = told.sides
-    film, cast, moments = films_of(side.shown)[0], Cast(), moments_of(side.shown)
+    film, cast, moments = films_of(side.shown)[0], ValueColours(), moments_of(side.shown)
     for moment in moments:  # colours are those of the story's page
         draw_machines(film, moment.key, moment.cells[0].at, cast)
-    chosen = three(moments, told.still, told.shows)
+    chosen = pick_key_moments(moments, told.still, told.shows)
     wrong = any(moment.cells[0].kind == WRONG for moment in chosen)
     top = drawing.heading(told.title, told.line, "said" if wrong else "ink")
     wide = (WIDTH - 2 * EDGE - GAP * (len(chosen) - 1)) / len(chosen)
     for i, moment in enumerate(chosen):
         cell = moment.cells[0]
         key = "" if is_busy(film) else moment.key
-        machines = draw_machines(film, key, cell.at, cast, written_out())
+        machines = draw_machines(film, key, cell.at, cast, make_literal_colours())
         drawing.moment(EDGE + i * (wide + GAP), top, wide, moment, machines)
     name = policy_name(told.policy, len(film.names))
     drawing.text(EDGE, 598, f"{name}, simulated", 22, "faint")
@@ -128,7 +128,7 @@ class Card:
             f'<rect x="{x:.0f}" y="{y:.0f}" width="{wide:.0f}" height="{high:.0f}" rx="14" '
             f'fill="{LIGHT[fill]}" stroke="{LIGHT[edge]}" stroke-width="2"/>'
         )
-        self.text(x + 22, y + 38, took(moment.at), 20, "faint")
+        self.text(x + 22, y + 38, format_duration(moment.at), 20, "faint")
         lines = wrap(f"{moment.broke} {moment.says}".strip(), int((wide - 44) / LETTER_PX))[:3]
         for i, said in enumerate(lines):
             self.text(x + 22, y + 68 + 27 * i, said, 22)

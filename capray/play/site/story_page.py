@@ -10,13 +10,20 @@ from __future__ import annotations
 from collections.abc import Sequence
 from html import escape
 
-from capray import theme as look
+from capray import theme
 from capray.play.films.snapshot import has_locks
-from capray.play.player_page import web
-from capray.play.site.key_moments import Cell, Moment, films_of, is_busy, moments_of, verdict
+from capray.play.player_page import read_web_asset
+from capray.play.site.key_moments import (
+    Moment,
+    MomentOutcome,
+    films_of,
+    is_busy,
+    moments_of,
+    verdict_cell,
+)
 from capray.play.site.machines_svg import machines_svg
-from capray.play.site.story_presentation import Side, Telling
-from capray.theme import Cast, took
+from capray.play.site.story_presentation import StoryPresentation, VariantGroup
+from capray.theme import ValueColours, format_duration
 
 PAGE = """<!doctype html>
 <html lang="en"><head><meta charset="utf-8">
@@ -44,50 +51,50 @@ CELL = """
 
 
 def static_page(title: str, body: str, style: str = "", script: str = "", head: str = "") -> str:
-    """A page of one file, in the colours of look.toml and the styles of web/."""
+    """A page of one file, in the colours of theme.toml and the styles of web/."""
     return PAGE.format(
         policy=POLICY,
         title=escape(title),
         head=head,
-        style=f"{look.css()}\n{web('static.css')}{web('story.css')}{style}",
+        style=f"{theme.css()}\n{read_web_asset('static.css')}{read_web_asset('story.css')}{style}",
         body=body,
         script=f"<script>{script}</script>" if script else "",
     )
 
 
-def story_page(told: Telling) -> str:
+def story_page(told: StoryPresentation) -> str:
     """The whole page of a story."""
     body = TOLD.format(
         title=escape(told.title),
         line=escape(told.line),
-        tables=tables(told),
+        tables=render_story_tables(told),
         name=escape(told.name),
     )
     return static_page(told.line, body)
 
 
-def tables(told: Telling) -> str:
+def render_story_tables(told: StoryPresentation) -> str:
     """The story as a table, and one for each variant with steps of its own."""
     drawn = []
     for i, side in enumerate(told.sides):
         heading = f"<h2>{escape(side.columns[0])}</h2>" if i else ""
-        drawn.append(f"{heading}{_key(side)}{table(side)}")
+        drawn.append(f"{heading}{_key(side)}{render_story_table(side)}")
     return "".join(drawn)
 
 
-def _key(side: Side) -> str:
+def _key(side: VariantGroup) -> str:
     film = films_of(side.shown)[0]
     locks_alone = has_locks(film) and not any(fault.groups for fault in film.faults)
     return f'<p class="faint">{BANK if film.bank else LOCKS if locks_alone else KEY}</p>'
 
 
-def table(side: Side) -> str:
+def render_story_table(side: VariantGroup) -> str:
     """Steps as rows, databases as columns."""
-    films, cast = films_of(side.shown), Cast()
+    films, cast = films_of(side.shown), ValueColours()
     busy = any(map(is_busy, films))
     parts = ["<div></div>", *(f'<div class="head">{escape(name)}</div>' for name in side.columns)]
     for moment in moments_of(side.shown):
-        parts.append(event(moment))
+        parts.append(render_event_row(moment))
         drawn = [
             machines_svg(film, "" if busy else moment.key, cell.at, cast)
             for film, cell in zip(films, moment.cells)
@@ -95,20 +102,20 @@ def table(side: Side) -> str:
         parts += _cells(side.columns, moment.cells, drawn)
     parts.append(f'<div class="event end">{films[0].verdict.question}</div>')
     for name, film in zip(side.columns, films):
-        last = verdict(film)
+        last = verdict_cell(film)
         said = escape(last.told) + _small(last)
         parts.append(f'<div class="end {last.kind}" data-name="{escape(name)}">{said}</div>')
     many = " three" * (len(films) > 2)
     return f'<div class="story{many}" style="--columns:{len(films)}">{"".join(parts)}</div>'
 
 
-def event(moment: Moment) -> str:
+def render_event_row(moment: Moment) -> str:
     """What happened, and when."""
     broke = f"<b>{escape(moment.broke)}</b> " if moment.broke else ""
-    return ROW.format(at=took(moment.at), broke=broke, says=escape(moment.says))
+    return ROW.format(at=format_duration(moment.at), broke=broke, says=escape(moment.says))
 
 
-def _cells(names: Sequence[str], cells: Sequence[Cell], drawn: Sequence[str]) -> list[str]:
+def _cells(names: Sequence[str], cells: Sequence[MomentOutcome], drawn: Sequence[str]) -> list[str]:
     """A row of databases. Where all had the same, a telephone shows it once."""
     seen = {(cell[:3], picture) for cell, picture in zip(cells, drawn)}
     alike = len(seen) == 1 and len(cells) > 1
@@ -125,5 +132,5 @@ def _cells(names: Sequence[str], cells: Sequence[Cell], drawn: Sequence[str]) ->
     ]
 
 
-def _small(cell: Cell) -> str:
+def _small(cell: MomentOutcome) -> str:
     return f"<small>{escape(cell.small)}</small>" if cell.small else ""

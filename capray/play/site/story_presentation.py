@@ -11,23 +11,23 @@ from typing import Any, NamedTuple
 
 import msgspec
 
-from capray.play.films.build_stage import stage_of_raw
-from capray.play.films.film import Camera
-from capray.play.films.side_by_side_stage import Shown, Stage, with_steps
+from capray.play.films.build_stage import build_stage_from_dict
+from capray.play.films.film import FilmRecorder
+from capray.play.films.side_by_side_stage import PlayerData, Stage, with_steps
 from capray.play.site.incidents import incidents
-from capray.play.site.mitigations import Table, table_of
+from capray.play.site.mitigations import MitigationTable, build_mitigation_table
 from capray.scenario.stories.story import Story, variants_of
 from capray.scenario.toml_format import read_toml
 
 
-class Side(NamedTuple):
+class VariantGroup(NamedTuple):
     """Databases under the same steps, each with what its column is called."""
 
     columns: tuple[str, ...]
-    shown: Shown
+    shown: PlayerData
 
 
-class Telling(NamedTuple):
+class StoryPresentation(NamedTuple):
     """All that a page tells of one story. `name`: by which `capray play` finds it; `title` may be
     empty; `line`: what happened, in a sentence; `shows`: when its picture's moments are, if the
     table of incidents says so; `story`: the file's own sentence; `helps`: of an incident."""
@@ -37,19 +37,19 @@ class Telling(NamedTuple):
     line: str
     source: str
     policy: str
-    sides: tuple[Side, ...]
+    sides: tuple[VariantGroup, ...]
     still: int | None = None  # the moment that its picture begins at, if not the worst
     shows: tuple[str, ...] = ()
     story: str = ""
-    helps: Table | None = None
+    helps: MitigationTable | None = None
 
 
-def telling_of(file: Path, variant: str = "") -> Telling:
+def load_presentation(file: Path, variant: str = "") -> StoryPresentation:
     """A story with its variants, or one `variant` alone. Raises InputError."""
-    return telling_of_raw(read_toml(file), file, variant)
+    return presentation_from_dict(read_toml(file), file, variant)
 
 
-def telling_of_raw(raw: dict[str, Any], file: Path, variant: str = "") -> Telling:
+def presentation_from_dict(raw: dict[str, Any], file: Path, variant: str = "") -> StoryPresentation:
     """The same from the plain data of a story; `file` is where it stood. Raises InputError."""
     incident = incidents().get(file.stem)
     variants = variants_of(raw)
@@ -60,24 +60,24 @@ def telling_of_raw(raw: dict[str, Any], file: Path, variant: str = "") -> Tellin
     alone = [name for name, one in variants.items() if "steps" in one]
     if variant:
         beside, alone = [], []
-    shown = [_whole(stage_of_raw(raw, variant=name)) for name in (variant, *alone)]
+    shown = [_whole(build_stage_from_dict(raw, variant=name)) for name in (variant, *alone)]
     titles = [store["title"] for store in shown[0].stores]
     first = tuple(names.get(name, title) for name, title in zip((variant, *beside), titles))
     columns = [first, *((names.get(name, name),) for name in alone)]
-    return Telling(
+    return StoryPresentation(
         name=file.stem if incident else str(file),
         title=incident.title if incident else "",
         line=incident.line if incident else str(raw.get("story") or file.stem),
         source=str(raw.get("source", "")),
         policy=str(raw.get("policy", "")),
-        sides=tuple(Side(own, one) for own, one in zip(columns, shown)),
+        sides=tuple(VariantGroup(own, one) for own, one in zip(columns, shown)),
         shows=incident.shows if incident else (),
         story=str(raw.get("story", "")),
-        helps=table_of(file, raw) if incident else None,
+        helps=build_mitigation_table(file, raw) if incident else None,
     )
 
 
-def for_player(told: Telling) -> Shown:
+def build_player_data(told: StoryPresentation) -> PlayerData:
     """The films of the first side, their databases called as in its table."""
     side = told.sides[0]
     stores = [{**store, "title": name} for store, name in zip(side.shown.stores, side.columns)]
@@ -85,7 +85,7 @@ def for_player(told: Telling) -> Shown:
     return msgspec.structs.replace(side.shown, title=told.line, stores=stores, opening=opening)
 
 
-def source_words(source: str) -> tuple[str, str]:
+def split_source_url(source: str) -> tuple[str, str]:
     """A source's name and its address; the address is empty where there is none."""
     said, scheme, address = source.rpartition("https://")
     if not scheme:
@@ -94,7 +94,7 @@ def source_words(source: str) -> tuple[str, str]:
     return said or address, scheme + address
 
 
-def _whole(stage: Stage) -> Shown:
+def _whole(stage: Stage) -> PlayerData:
     """The films to the end of the story: what is lost is known only then. A film goes on for a
     while after its last step; where others ask all the time it ends with the story, and counts as
     that."""
@@ -103,7 +103,7 @@ def _whole(stage: Stage) -> Shown:
     stores = list(shown.stores)
     for i, (store, end) in enumerate(zip(stage.stores, ends)):
         if store.story.asks_load() and end < shown.until:
-            camera = Camera(with_steps(store.story, shown.scenes))
+            camera = FilmRecorder(with_steps(store.story, shown.scenes))
             camera.advance(end)
             stores[i] = {**stores[i], "film": camera.film()}
     until = max(store["film"].until for store in stores)

@@ -5,7 +5,7 @@ export const WIDTH = 760, HEIGHT = 480;
 export const PHONE = matchMedia("(max-width: 760px)");
 // in a column narrower than so many pixels a told story's few machines stand in a row, as the cut parts them
 const NARROW = 470, MOST_IN_ROW = 5, MOST_TO_CUT = 3, END = 118, PARTED = 0.4; // room at its ends, and for a cut, in steps
-// whose colours a value takes, as look.toml has them: people their own, other values the next free ones
+// whose colours a value takes, as theme.toml has them: people their own, other values the next free ones
 const PEOPLE = ["free", "ann", "bob", "cleo", "dan", "eve"];
 // a node's role in the protocol: how it is called here, and what that means
 const ROLES = {

@@ -44,7 +44,7 @@ NOTHING: Held = ((0, 0), None)  # what a replica without a value holds
 AGAIN_US = 100_000  # from the end of a connection to the next try
 
 
-class Running:
+class PendingOperation:
     """A client's operation under way: the newest tag and value that have been seen, and who has
     answered the round."""
 
@@ -80,7 +80,7 @@ class Abd(Replica):
         self.data: dict[str, Held] = {}
         self.numbers: dict[str, int] = {}  # by key, the number of this node's newest tag
         self.signature: Tag = (node,)  # what its tags end with
-        self.running: dict[int, Running] = {}  # by request
+        self.running: dict[int, PendingOperation] = {}  # by request
 
     @classmethod
     def needs(cls, nodes: int, settings: Any) -> tuple[int | str, int | str]:
@@ -109,7 +109,7 @@ class Abd(Replica):
 
     def on_request(self, request: Request) -> None:
         operation, key = request.id, request.key
-        state = self.running[operation] = Running(
+        state = self.running[operation] = PendingOperation(
             request.f, key, request.value, self.data.get(key, NOTHING), self.node
         )
         if self.majority == 1:
@@ -145,7 +145,7 @@ class Abd(Replica):
             else:
                 self.send(peer, Ask(operation, state.key))
 
-    def on_newest(self, message: Newest, state: Running) -> None:
+    def on_newest(self, message: Newest, state: PendingOperation) -> None:
         tag: Tag = message.tag
         if tag > state.tag:
             state.tag, state.value = tag, message.value
@@ -155,7 +155,7 @@ class Abd(Replica):
             else:
                 self.answer(message.operation, state)
 
-    def store(self, operation: int, state: Running) -> None:
+    def store(self, operation: int, state: PendingOperation) -> None:
         """A majority has answered: store the newest value, or a newer one."""
         key = state.key
         if state.f == "write":
@@ -196,7 +196,7 @@ class Abd(Replica):
         if state.answered.bit_count() == self.majority:
             self.answer(operation, state)
 
-    def answer(self, operation: int, state: Running) -> None:
+    def answer(self, operation: int, state: PendingOperation) -> None:
         del self.running[operation]
         self.reply(operation, "ok", None if state.f == "write" else state.value)
 

@@ -15,7 +15,13 @@ from typing import Any, ClassVar
 
 import msgspec
 
-from capray.policies.common.expiring_keys import ENDS, HELD, alive, holder, taken
+from capray.policies.common.expiring_keys import (
+    ENDS,
+    HELD,
+    holder,
+    try_acquire_lock,
+    unexpired_value,
+)
 
 SECOND_US = 1_000_000
 
@@ -29,7 +35,7 @@ class IfEqual(msgspec.Struct, frozen=True):
 
     def holds(self, held: Any, now: int) -> bool:
         """Whether it is written."""
-        return bool(alive(held, now) == self.expected)
+        return bool(unexpired_value(held, now) == self.expected)
 
     def value(self, now: int) -> Any:
         """The value that is written."""
@@ -45,11 +51,11 @@ class IfFree(msgspec.Struct, frozen=True):
 
     def holds(self, held: Any, now: int) -> bool:
         """Whether nobody else has it, by the coordinator's clock."""
-        return taken(held, self.owner, self.ttl_us, now) is not None
+        return try_acquire_lock(held, self.owner, self.ttl_us, now) is not None
 
     def value(self, now: int) -> Any:
         """The lock's new owner, and when it ends."""
-        return taken(None, self.owner, self.ttl_us, now)
+        return try_acquire_lock(None, self.owner, self.ttl_us, now)
 
 
 class IfOwner(msgspec.Struct, frozen=True):
@@ -77,7 +83,7 @@ CONDITIONS: dict[str, Callable[[Any], Condition]] = {
 }
 
 
-def until(asked: Any, now: int) -> tuple[Any, int, str]:
+def with_expiry(asked: Any, now: int) -> tuple[Any, int, str]:
     """The stored form of a write with USING TTL; `asked`: the value, and for how long. A TTL is of
     whole seconds."""
     value, ttl_us = asked

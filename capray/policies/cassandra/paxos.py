@@ -46,7 +46,7 @@ from capray.policies.cassandra.messages import (
 from capray.policies.cassandra.reads import Reads
 from capray.policies.cassandra.server import Server, count_answer
 from capray.policies.cassandra.writes import Writes
-from capray.policies.common.expiring_keys import alive
+from capray.policies.common.expiring_keys import unexpired_value
 from capray.policies.common.lww_cells import ABSENT, Cell
 from capray.policies.common.ring import EVERY, Needs
 from capray.replica import majority
@@ -394,4 +394,4 @@ class Paxos:
         if t.read:
             # legacyReadWithPaxos: coordinatorReadLatency is all of it
             self.reads.percentile.add(host.elapsed, max(1, host.elapsed - t.started))
-        host.reply(t.request, outcome, alive(result, host.now), error)
+        host.reply(t.request, outcome, unexpired_value(result, host.now), error)

@@ -27,8 +27,8 @@ from capray.policies.cassandra.messages import ReadRepair, ReadRequest
 from capray.policies.cassandra.server import Server, count_answer
 from capray.policies.cassandra.snitch import DynamicSnitch, LatencyPercentile
 from capray.policies.cassandra.writes import Writes
-from capray.policies.common.expiring_keys import alive
-from capray.policies.common.lww_cells import ABSENT, Cell, digest, same, wins
+from capray.policies.common.expiring_keys import unexpired_value
+from capray.policies.common.lww_cells import ABSENT, Cell, digest, is_same_write, wins
 from capray.policies.common.ring import EVERY, Needs
 from capray.replica import NEVER_US, majority
 
@@ -307,7 +307,7 @@ class Reads:
         elif error:
             self.host.reply(read.request, "fail", None, error)
         else:
-            self.host.reply(read.request, "ok", alive(cell[1], self.host.now))
+            self.host.reply(read.request, "ok", unexpired_value(cell[1], self.host.now))
 
     def _count(self, read: PendingRead) -> None:
         """StorageProxy.readRegular: coordinatorReadLatency ends when the rows are there (what
@@ -346,7 +346,9 @@ class Reads:
                 best = cell
         read.best = best
         read.stale = [
-            n for n, (_, cell) in read.answers.items() if cell is not None and not same(cell, best)
+            n
+            for n, (_, cell) in read.answers.items()
+            if cell is not None and not is_same_write(cell, best)
         ]
         if not read.stale or self.settings.read_repair == "none":
             self._finish(read, best)

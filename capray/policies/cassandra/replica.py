@@ -39,7 +39,7 @@ from msgspec.structs import replace
 from mypy_extensions import mypyc_attr
 
 from capray.policies.cassandra import messages as verb
-from capray.policies.cassandra.conditions import CONDITIONS, until
+from capray.policies.cassandra.conditions import CONDITIONS, with_expiry
 from capray.policies.cassandra.membership import Membership
 from capray.policies.cassandra.messages import PEERS, REFUSED
 from capray.policies.cassandra.paxos import Paxos
@@ -48,12 +48,11 @@ from capray.policies.cassandra.repair import Repair
 from capray.policies.cassandra.server import Server
 from capray.policies.cassandra.settings import SERIAL_LEVELS, CassandraSettings, ReadLevel
 from capray.policies.cassandra.writes import Writes
-from capray.policies.common import lww_cells as cells
-from capray.policies.common import ring
-from capray.policies.common.expiring_keys import written
+from capray.policies.common import lww_cells, ring
+from capray.policies.common.expiring_keys import written_value
 from capray.policies.common.lww_cells import ABSENT
 from capray.replica import Change, Doing, Message, Request, Stream
-from capray.replica.status_text import called
+from capray.replica.status_text import node_placeholder
 
 
 @mypyc_attr(allow_interpreted_subclasses=True)
@@ -120,7 +119,7 @@ class Cassandra(Server):
         says = f"answers a write when {writes} of {copies} nodes {have} it, a read from {reads}"
         missed = self.hints.targets()
         if missed:
-            says += f"; keeps what {' and '.join(map(called, missed))} missed"
+            says += f"; keeps what {' and '.join(map(node_placeholder, missed))} missed"
         return Doing(says, missed, alive, reads=reads, writes=writes, copies=copies)
 
     # ---- life ------------------------------------------------------------------------------------
@@ -156,7 +155,7 @@ class Cassandra(Server):
         for record in journal:
             if record[0] == "write":
                 cell = tuple(record[2])
-                if cells.wins(cell, self.cells.get(record[1], ABSENT)):
+                if lww_cells.wins(cell, self.cells.get(record[1], ABSENT)):
                     self.cells[record[1]] = cell
                     if cell[1] is None:
                         self.expect_purge(record[1], cell)
@@ -167,7 +166,7 @@ class Cassandra(Server):
         self.hints.recover(journal)
         self.applied("", None, (0,))  # what follows is all that the commit log kept
         for key, cell in self.cells.items():
-            self.applied(key, written(cell[1]), cells.order(cell))
+            self.applied(key, written_value(cell[1]), lww_cells.cell_sort_key(cell))
         self.persist(("generation", generation + 1), sync=True)
         self.gossiper.restart(generation + 1)
         self.repair.start()
@@ -220,7 +219,7 @@ class Cassandra(Server):
             self.reads.begin(request.id, request.key, needs, self.elapsed)
         else:
             if request.f == "write-for":
-                request = replace(request, value=until(request.value, self.now))
+                request = replace(request, value=with_expiry(request.value, self.now))
             needs = self.needs_at(own) if own else self.writes.needs
             self.writes.begin(request, needs, level == "ANY")
 
@@ -263,7 +262,7 @@ class Cassandra(Server):
             return
         cell = self.cells.get(m.key, ABSENT)
         if m.digest:
-            self.send(src, verb.ReadDigest(m.id, cells.digest(cell)))
+            self.send(src, verb.ReadDigest(m.id, lww_cells.digest(cell)))
         else:
             self.send(src, verb.ReadData(m.id, cell))
 

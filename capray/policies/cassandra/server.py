@@ -19,8 +19,8 @@ from capray.policies.cassandra.messages import Row
 from capray.policies.cassandra.settings import CassandraSettings
 from capray.policies.cassandra.topology import Topology
 from capray.policies.common import ring
-from capray.policies.common.expiring_keys import ENDING, written
-from capray.policies.common.lww_cells import ABSENT, Cell, order, same, wins
+from capray.policies.common.expiring_keys import ENDING, written_value
+from capray.policies.common.lww_cells import ABSENT, Cell, cell_sort_key, is_same_write, wins
 from capray.policies.common.ring import EVERY
 from capray.replica import (
     ACK,
@@ -138,7 +138,7 @@ class Server(Replica):
 
     def peek(self, key: str) -> Any:
         """The value held here; None for nothing and for a tombstone."""
-        return written(self.cells.get(key, ABSENT)[1])
+        return written_value(self.cells.get(key, ABSENT)[1])
 
     def send(self, dst: int, message: Message) -> None:
         """At once, or when this node's own connection to the peer, which was lost, stands again, if
@@ -240,7 +240,7 @@ class Server(Replica):
         if not self.periodic:
             self.persist(("write", key, cell), sync=True)
             self.when_synced(self._write, key, cell)
-        elif not same(cell, self.cells.get(key, ABSENT)):
+        elif not is_same_write(cell, self.cells.get(key, ABSENT)):
             self.persist(("write", key, cell), False)
             if not self.unsynced:
                 self.unsynced = True
@@ -255,18 +255,18 @@ class Server(Replica):
         """To the memtable: the newest cell wins."""
         old = self.cells.get(key, ABSENT)
         newer = cell[0] > old[0]
-        if not newer and same(cell, old):
+        if not newer and is_same_write(cell, old):
             return
         # the record is told what was written, without when it ends
-        value = written(cell[1]) if isinstance(cell[1], ENDING) else cell[1]
+        value = written_value(cell[1]) if isinstance(cell[1], ENDING) else cell[1]
         if newer or wins(cell, old):
             self.cells[key] = cell
             if cell[1] is None:
                 self.expect_purge(key, cell)
-            before = written(old[1]) if isinstance(old[1], ENDING) else old[1]
-            self.applied(key, value, order(cell), () if old[0] < 0 else (before,))
+            before = written_value(old[1]) if isinstance(old[1], ENDING) else old[1]
+            self.applied(key, value, cell_sort_key(cell), () if old[0] < 0 else (before,))
         else:
-            self.applied(key, value, order(cell), (), True)
+            self.applied(key, value, cell_sort_key(cell), (), True)
 
     def expect_purge(self, key: str, cell: Cell) -> None:
         """A tombstone is kept for gc_grace_seconds from its deletion, so that every replica can
@@ -283,7 +283,7 @@ class Server(Replica):
             self.expect_purge(key, cell)  # another one has replaced it, or the clock was set back
             return
         del self.cells[key]
-        self.purged(key, order(cell))
+        self.purged(key, cell_sort_key(cell))
 
     # ---- members ---------------------------------------------------------------------------------
     def settle(self) -> None:

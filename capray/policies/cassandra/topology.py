@@ -74,7 +74,9 @@ class Topology:
         factor = settings.factors(self.nodes)[0]
         if settings.strategy == "simple":
             return tuple(islice(clockwise, factor))
-        return ring.across_racks(list(clockwise), factor, settings.centres, settings.racks)
+        return ring.pick_replicas_across_racks(
+            list(clockwise), factor, settings.centres, settings.racks
+        )
 
     def _staying(self) -> dict[int, int]:
         return {at: owner for at, owner in self.normal.items() if owner not in self.leaving}

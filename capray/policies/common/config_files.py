@@ -180,7 +180,7 @@ FILES: dict[str, Files] = {
 }
 
 
-def configuration(policy: str, settings: Mapping[str, object]) -> dict[str, list[str]]:
+def render_config_files(policy: str, settings: Mapping[str, object]) -> dict[str, list[str]]:
     """The lines that set a real store so, by the file in which they stand.
 
     `settings` are as they are typed or stand in a scenario: `"3s"`, `1`, `True`. A time that the

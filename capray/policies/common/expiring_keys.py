@@ -20,14 +20,14 @@ ENDS = "ends"
 ENDING = (list, tuple)  # what holds something that ends
 
 
-def alive(held: Any, now: int) -> Any:
+def unexpired_value(held: Any, now: int) -> Any:
     """The value that a reader gets at `now` of a key that holds `held`; None: none."""
     if isinstance(held, ENDING):
         return held[0] if held[1] > now else None
     return held
 
 
-def written(held: Any) -> Any:
+def written_value(held: Any) -> Any:
     """The value that was written where a key holds `held`, whether or not it has ended."""
     return held[0] if isinstance(held, ENDING) and len(held) == 3 else held
 
@@ -35,20 +35,20 @@ def written(held: Any) -> Any:
 def holder(held: Any, now: int) -> Any:
     """The owner of the lock at `now`; None: it is free."""
     is_lock = isinstance(held, ENDING) and len(held) == 2
-    return alive(held, now) if is_lock else None
+    return unexpired_value(held, now) if is_lock else None
 
 
-def taken(held: Any, owner: int, ttl_us: int, now: int) -> tuple[int, int] | None:
+def try_acquire_lock(held: Any, owner: int, ttl_us: int, now: int) -> tuple[int, int] | None:
     """The key's new content once `owner` has the lock; None where something else is there."""
-    free = alive(held, now) is None or holder(held, now) == owner
+    free = unexpired_value(held, now) is None or holder(held, now) == owner
     return (owner, now + ttl_us) if free else None
 
 
-def locked(f: str, held: Any, value: Any, now: int) -> tuple[Any, str | None]:
+def apply_lock_request(f: str, held: Any, value: Any, now: int) -> tuple[Any, str | None]:
     """The key's content after `acquire` (by an owner, for a while) or `release`; or why that was
     refused."""
     if f == "acquire":
         owner, ttl_us = value
-        lock = taken(held, owner, ttl_us, now)
+        lock = try_acquire_lock(held, owner, ttl_us, now)
         return lock, HELD if lock is None else None
     return None, None if holder(held, now) == value else GONE

@@ -44,7 +44,7 @@ def wins(new: Cell, old: Cell) -> bool:
     return new[1] is not None and new[1] != old[1] and value_bytes(new[1]) > value_bytes(old[1])
 
 
-def same(a: Cell, b: Cell) -> bool:
+def is_same_write(a: Cell, b: Cell) -> bool:
     """Whether both are the same write."""
     return a[0] == b[0] and a[1] == b[1]
 
@@ -65,7 +65,7 @@ def _cached_checksum(value: str | int) -> int:
     return zlib.crc32(value_bytes(value))
 
 
-def order(cell: Cell) -> tuple[int, ...]:
+def cell_sort_key(cell: Cell) -> tuple[int, ...]:
     """The cell's place in the store's order, as integers of less than 64 bits: timestamp, tombstone
     or not, the value's bytes by sevens."""
     value = cell[1]

@@ -13,7 +13,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from capray.policies.common.expiring_keys import locked
+from capray.policies.common.expiring_keys import apply_lock_request
 from capray.replica import Replica, Request, Settings
 
 
@@ -54,7 +54,7 @@ class Servers(Replica):
             self.reply(request.id, "ok", held)
             return
         if request.f in ("acquire", "release"):
-            value, refusal = locked(request.f, held, value, self.now)
+            value, refusal = apply_lock_request(request.f, held, value, self.now)
         if refusal is None:
             self.rows[request.key] = value
             if self.settings.appendonly:

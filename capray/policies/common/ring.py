@@ -118,10 +118,12 @@ def network_topology_strategy(
 ) -> tuple[int, ...]:
     """NetworkTopologyStrategy with the same `factor` in every data centre, clockwise from the
     owner."""
-    return across_racks([(first + i) % nodes for i in range(nodes)], factor, datacenters, racks)
+    return pick_replicas_across_racks(
+        [(first + i) % nodes for i in range(nodes)], factor, datacenters, racks
+    )
 
 
-def across_racks(
+def pick_replicas_across_racks(
     order: Sequence[int], factor: int, datacenters: int, racks: int
 ) -> tuple[int, ...]:
     """Of nodes in the ring's order, in each data centre one of a rack not used yet; a node of a

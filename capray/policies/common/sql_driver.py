@@ -48,8 +48,8 @@ from capray.policies.common.sql_messages import Select as Select
 from capray.policies.common.sql_messages import Startup as Startup
 from capray.policies.common.sql_messages import Update as Update
 from capray.replica import LONG_AGO_US, NEVER_US, Doing, Replica, Request
-from capray.replica.status_text import called
-from capray.replica.validation import takes_name
+from capray.replica.status_text import node_placeholder
+from capray.replica.validation import takes_connection_name
 
 RESET = "connection reset with the request in flight"
 REFUSED = "connection refused"
@@ -171,7 +171,7 @@ class Pool:
         self.bits = {"": 1}
         # whether the owner knows connections by their names; if not, all are one
         policy: Any = type(owner)
-        self.has_names = takes_name(policy, "on_disconnected")
+        self.has_names = takes_connection_name(policy, "on_disconnected")
         self.pending: dict[int, PendingQuery] = {}
         self.least_us = min(query_timeout_us, connect_timeout_us)  # that any query has
         self.alarm = Alarm(owner, self.on_timer, self.pending, attrgetter("due"), self._soonest)
@@ -336,8 +336,8 @@ class Driver(Pool):
     def doing(self) -> Doing:
         """The owner's state as its clients see it."""
         if self.pending:
-            return Doing(f"asks {called(self.server)}, and waits", (self.server,))
-        return Doing(f"keeps nothing: its clients are served by {called(self.server)}")
+            return Doing(f"asks {node_placeholder(self.server)}, and waits", (self.server,))
+        return Doing(f"keeps nothing: its clients are served by {node_placeholder(self.server)}")
 
     def ask(self, request: Request, server: int | None = None) -> None:
         """Send a client's request to a server: by choice that of an idle connection."""

@@ -1,4 +1,4 @@
-"""What a driver (driver.py) and a database server say to each other: PostgreSQL manual 55.2.
+"""What a driver (sql_driver.py) and a database server say to each other: PostgreSQL manual 55.2.
 
 Decides: the messages' fields, and their classes for the network.
 May not know: when they are sent.

@@ -78,7 +78,7 @@ def truncate(clock: Clock, threshold: int) -> Clock:
     return tuple(sorted(newest))
 
 
-def order(version: Version) -> tuple[int, ...]:
+def version_sort_key(version: Version) -> tuple[int, ...]:
     """A total order of versions that agrees with descent (by the clocks as they are: of what
     truncation removed none descends): the sum of the counters, the timestamp, the last entry
     advanced."""

@@ -44,7 +44,7 @@ class Increments:
         return tuple((node, 0, tuple(line)) for node, line in self.known.get(key, {}).items())
 
 
-def joined(one: Trace, other: Trace) -> Trace:
+def merge_traces(one: Trace, other: Trace) -> Trace:
     """Both traces as one, each increment once; what does not follow on is left out."""
     lines = {node: (first, items) for node, first, items in one}
     for node, first, items in other:

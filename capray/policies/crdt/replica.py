@@ -37,7 +37,7 @@ from typing import Any
 from capray.policies.common import vector_clock
 from capray.policies.common.lww_cells import value_bytes
 from capray.policies.crdt import types
-from capray.policies.crdt.increments import Increments, Trace, joined
+from capray.policies.crdt.increments import Increments, Trace, merge_traces
 from capray.policies.crdt.lattices import LATTICES, MESSAGES, Acknowledge
 from capray.policies.crdt.settings import CrdtSettings
 from capray.replica import Doing, Replica, Request, Stream
@@ -182,7 +182,7 @@ class Crdt(Replica):
             for version in new:
                 if version not in old:
                     replaced = tuple(v[1] for v in gone if vector_clock.descends(version[0], v[0]))
-                    self.applied(key, version[1], vector_clock.order(version), replaced)
+                    self.applied(key, version[1], vector_clock.version_sort_key(version), replaced)
 
     def _announce_merged(self, key: str, added: list[tuple[int, int, Any]]) -> None:
         """By stamp and node: increments, or elements."""
@@ -252,7 +252,7 @@ class Crdt(Replica):
         for key, delta, trace in islice(self.deltas, skip, None):
             if key in joins:
                 before, its = joins[key]
-                delta, trace = self.lattice.join(before, delta), joined(its, trace)
+                delta, trace = self.lattice.join(before, delta), merge_traces(its, trace)
             joins[key] = (delta, trace)
         return joins
 

@@ -61,7 +61,7 @@ class Server(Replica):
         record."""
         siblings = held.get(key, ())
         kept, replaced = vector_clock.add(siblings, version)
-        order = vector_clock.order(version)
+        order = vector_clock.version_sort_key(version)
         if kept is not siblings:
             held[key] = kept
             self.applied(key, version[1], order, tuple([one[1] for one in replaced]))

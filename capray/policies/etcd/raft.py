@@ -44,7 +44,7 @@ from capray.policies.etcd.raft_messages import (
     ReadIndexResponse,
 )
 from capray.policies.etcd.raft_progress import PROBE, REPLICATE, SNAPSHOT, Progress
-from capray.policies.etcd.raft_quorum import committed
+from capray.policies.etcd.raft_quorum import committed_index
 from capray.policies.etcd.settings import EtcdSettings
 from capray.replica import majority
 from capray.replica.random_streams import Stream
@@ -201,7 +201,7 @@ class Raft(Elections):
         committed by counting (5.4.2)."""
         if index <= self.commit:
             return False
-        agreed = committed(self.matches.values())
+        agreed = committed_index(self.matches.values())
         if agreed <= self.commit or self.log.term(agreed) != self.term:
             return False
         first = self.log.term(self.commit) != self.term

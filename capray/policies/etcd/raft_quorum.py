@@ -14,7 +14,7 @@ from capray.replica import majority
 WON, LOST, PENDING = "won", "lost", "pending"
 
 
-def committed(matches: Collection[int]) -> int:
+def committed_index(matches: Collection[int]) -> int:
     """The largest index that a majority holds; `matches`: for each voter, the index up to which its
     log is known to agree."""
     return sorted(matches)[len(matches) - majority(len(matches))]

@@ -36,7 +36,7 @@ GO_LATE_US = 1_000
 LINK_HEARTBEAT, ATTACH, ATTACHED = LinkHeartbeat(), Attach(), Attached()
 
 
-def stream_of(reader: int) -> str:
+def stream_name(reader: int) -> str:
     """The name of the connection by which a member reads what a peer writes."""
     return f"raft stream of {reader}"
 
@@ -47,8 +47,8 @@ class Streams:
     def __init__(self, server: Etcd) -> None:
         self.server = server
         nodes = server.nodes
-        self.name = stream_of(server.node)
-        self.names = list(map(stream_of, range(nodes)))  # by reader
+        self.name = stream_name(server.node)
+        self.names = list(map(stream_name, range(nodes)))  # by reader
         self.peers = [peer for peer in range(nodes) if peer != server.node]
         # rafthttp's peerStatus: what was last seen of the peer was good
         self.connected = [True] * nodes
@@ -123,11 +123,11 @@ class Streams:
     def on_attach(self, src: int, message: Attach) -> None:
         """The peer reads what is written to it from now on."""
         if src in self.server.members.removed:
-            self.server.send_named(src, stream_of(src), Gone())
+            self.server.send_named(src, stream_name(src), Gone())
         else:
             self.writes[src] = True
             self.stream_stands(src)
-            self.server.send_named(src, stream_of(src), ATTACHED)
+            self.server.send_named(src, stream_name(src), ATTACHED)
 
     def on_attached(self, src: int, message: Attached) -> None:
         """This member reads what the peer writes."""
@@ -180,4 +180,4 @@ class Streams:
             self.connected[peer] = self.reads[peer] = self.writes[peer] = self.pipes[peer] = False
             self.server.close(peer)
             self.server.close_named(peer, self.name)
-            self.server.close_named(peer, stream_of(peer))
+            self.server.close_named(peer, stream_name(peer))

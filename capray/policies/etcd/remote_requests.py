@@ -6,7 +6,7 @@ Decides: what such a command does to the store, and when a lock is granted.
 May not know: how a client chooses its member (capray/clients/etcd.py).
 - A command travels in the log as a write does, as a list in place of a value: every member carries
   it out on the same state.
-- A lock is a line of leases (policies/locks.py); its place is the revision at which a lease joined.
+- A lock is a line of leases (policies/common/lock_queues.py); its place is the revision at which a lease joined.
   A lease that is revoked leaves all lines.
 - A key that ends is put with a lease of its own, which nobody renews; at its end the key is deleted
   through the log. A lease lasts as long as two elections at least (server.go, MinLeaseTTL).
@@ -34,7 +34,7 @@ NO_LEASE = "etcdserver: requested lease not found"
 COMMANDS = ("cas", "write-for", "grant", "acquire", "release")
 
 
-class Visitors:
+class RemoteClientService:
     """A member's leases, locks, and who waits for them here."""
 
     def __init__(self, member: Etcd) -> None:

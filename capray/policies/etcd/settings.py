@@ -11,7 +11,7 @@ from typing import Annotated, ClassVar, Literal
 
 from msgspec import Meta
 
-from capray.errors import wrong
+from capray.errors import invalid_value
 from capray.replica import Settings
 
 Whole = Annotated[int, Meta(ge=0)]
@@ -149,7 +149,11 @@ class EtcdSettings(Settings, frozen=True):
         shortest, longest = self.election_timeout_us, self.election_timeout_max_us
         if longest and not 0 < shortest <= longest:
             return [
-                str(wrong("setting election_timeout_max_us", longest, "election_timeout or more"))
+                str(
+                    invalid_value(
+                        "setting election_timeout_max_us", longest, "election_timeout or more"
+                    )
+                )
             ]
         if not longest and shortest < 5 * self.heartbeat_interval_us:
             accepts = "at least five times heartbeat_interval"
@@ -157,4 +161,4 @@ class EtcdSettings(Settings, frozen=True):
             accepts = "at most 50s"
         else:
             return []
-        return [str(wrong("setting election_timeout_us", shortest, accepts))]
+        return [str(invalid_value("setting election_timeout_us", shortest, accepts))]

@@ -41,7 +41,7 @@ from capray.policies.kafka.messages import (
     Produced,
 )
 from capray.policies.kafka.metadata import NOBODY, Image, Partition
-from capray.policies.kafka.partition import Replicated
+from capray.policies.kafka.partition import PartitionReplica
 
 if TYPE_CHECKING:
     from capray.policies.kafka.replica import Kafka
@@ -62,7 +62,7 @@ class Broker:
         timeout, for_ever = settings.controller_socket_timeout_us, 1 << 60
         self.alter = ControllerChannel(owner, "alter", owner.quorum, timeout, for_ever)
         self.create = ControllerChannel(owner, "create", owner.quorum, timeout, CREATION_US)
-        self.partitions: dict[str, Replicated] = {}
+        self.partitions: dict[str, PartitionReplica] = {}
         self.fetchers: dict[int, Fetcher] = {}
         self.parked: dict[int, Fetch] = {}  # followers that wait for something new
         self.created: set[str] = set()  # what was asked for
@@ -101,7 +101,7 @@ class Broker:
             for batch in replica.log.batches:
                 replica.tell_record(batch)
 
-    def replica(self, name: str) -> Replicated:
+    def replica(self, name: str) -> PartitionReplica:
         if name not in self.partitions:
             self.partitions[name] = self.owner.REPLICATED(self, name)
         return self.partitions[name]
@@ -124,7 +124,7 @@ class Broker:
             if replica.leads:
                 replica.raise_high_watermark()
 
-    def _fetch_from(self, old: int, new: int, replica: Replicated) -> None:
+    def _fetch_from(self, old: int, new: int, replica: PartitionReplica) -> None:
         """A thread without partitions ends (shutdownIdleFetcherThreads)."""
         if old in self.fetchers:
             self.fetchers[old].partitions.pop(replica.name, None)
@@ -225,7 +225,9 @@ class Broker:
         else:
             self.owner.hang_up(src, asked)
 
-    def _answer_committed(self, src: int, asked: Produce, replica: Replicated, at: int) -> None:
+    def _answer_committed(
+        self, src: int, asked: Produce, replica: PartitionReplica, at: int
+    ) -> None:
         """DelayedProduce: when all in sync have it, or when the producer's time is up."""
 
         def then(error: str) -> None:
@@ -239,7 +241,7 @@ class Broker:
         self._wait(replica, at + len(asked.batch.values), then, asked.timeout, TIMED_OUT)
 
     def _wait(
-        self, replica: Replicated, end: int, then: Callable[[str], None], us: int, error: str
+        self, replica: PartitionReplica, end: int, then: Callable[[str], None], us: int, error: str
     ) -> None:
         """Until the high watermark is there, or time is up; then say `error`. A thread looks each
         millisecond. The way through the others takes two, as between acks=0 and 1 in a real one."""

@@ -35,7 +35,7 @@ REFRESH_MOST_US = 1_000_000  # retry.backoff.max.ms
 Leader = tuple[int, int]  # a broker, and its leader epoch
 
 
-class Desk(Protocol):
+class RequestListener(Protocol):
     """Who has asked, and is told what came of it."""
 
     def done(self, request: int, outcome: str, result: Any, error: str | None) -> None: ...
@@ -50,7 +50,7 @@ class Client:
     def __init__(
         self,
         owner: Replica,
-        desk: Desk,
+        desk: RequestListener,
         servers: tuple[int, ...],
         settings: ClientSettings,
         in_flight: int,

@@ -40,13 +40,13 @@ def backoff(owner: Replica, bounds: tuple[int, int], failures: int) -> int:
     return pause * (800 + owner.stream.below(401)) // 1000
 
 
-def late(owner: Replica) -> int:
+def sample_wakeup_delay_us(owner: Replica) -> int:
     """How much later than meant a thread's sleep ends, for it does other things before."""
     return owner.stream.below(MS) + owner.stream.below(JIFFY_US)
 
 
 @cache
-def name_of(channel: str, node: int) -> str:
+def connection_name(channel: str, node: int) -> str:
     """The connections that a process on `node` has dialled for this channel."""
     return f"{channel} of {node}"
 
@@ -91,7 +91,7 @@ class Connections:
         (BrokerBlockingSender)."""
         self.owner = owner
         self.channel = channel
-        self.name = name_of(channel, owner.node)
+        self.name = connection_name(channel, owner.node)
         self.act = act
         self.lost: Callable[[], None] = lambda: None
         self.timeout_us = timeout_us
@@ -173,7 +173,7 @@ class Connections:
         asleep 0.13 to 0.28 ms after it has looked at the clock, or 0.45 to 0.75 where it dials."""
         slack = min(sleeps // 1000, SLACK_US) if self.slack else 0
         if not self.blocks:
-            return slack + late(self.owner)
+            return slack + sample_wakeup_delay_us(self.owner)
         least, most = (450, 750) if self.is_dialling() else (130, 280)
         return slack + self.owner.stream.between(least, most)
 

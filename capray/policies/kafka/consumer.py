@@ -14,8 +14,8 @@ from __future__ import annotations
 from functools import partial
 from typing import Any
 
-from capray.policies.kafka.client import Client, Desk, Leader
-from capray.policies.kafka.connections import late
+from capray.policies.kafka.client import Client, Leader, RequestListener
+from capray.policies.kafka.connections import sample_wakeup_delay_us
 from capray.policies.kafka.messages import (
     NOT_LEADER,
     OUT_OF_RANGE,
@@ -44,7 +44,7 @@ class Poll:
         self.found: list[list[Any]] = []
 
 
-class Place:
+class TopicPartitionState:
     """Where a consumer stands in a partition."""
 
     def __init__(self) -> None:
@@ -71,16 +71,20 @@ class Consumer(Client):
     channel = "consumer"
 
     def __init__(
-        self, owner: Replica, desk: Desk, servers: tuple[int, ...], settings: ClientSettings
+        self,
+        owner: Replica,
+        desk: RequestListener,
+        servers: tuple[int, ...],
+        settings: ClientSettings,
     ) -> None:
         super().__init__(owner, desk, servers, settings, IN_FLIGHT)
-        self.places: dict[str, Place] = {}
-        self.polled: dict[str, Place] = {}  # those that somebody waits for
+        self.places: dict[str, TopicPartitionState] = {}
+        self.polled: dict[str, TopicPartitionState] = {}  # those that somebody waits for
 
     def poll(self, request: Request) -> None:
         """The user's poll(); with an offset, seek() before it, and all that there is from there."""
         if request.key not in self.places:
-            self.places[request.key] = Place()
+            self.places[request.key] = TopicPartitionState()
             if self.settings.auto_offset_reset == "latest":
                 self.places[request.key].go_to(NOWHERE)
         place = self.places[request.key]
@@ -88,14 +92,14 @@ class Consumer(Client):
         if poll.to_end:
             place.go_to(request.value)
         else:
-            wait = self.settings.poll_timeout_us + late(self.owner)
+            wait = self.settings.poll_timeout_us + sample_wakeup_delay_us(self.owner)
             self.owner.later(wait, self._time_is_up, place, poll)
         place.polls.append(poll)
         self.polled[request.key] = place
         self._return(place)
         self.act()
 
-    def _time_is_up(self, place: Place, poll: Poll) -> None:
+    def _time_is_up(self, place: TopicPartitionState, poll: Poll) -> None:
         self.act()
         if poll in place.polls:
             place.polls.remove(poll)
@@ -111,7 +115,7 @@ class Consumer(Client):
                 self._fetch(name, place)
         self.refresh()
 
-    def _fetch(self, name: str, place: Place) -> None:
+    def _fetch(self, name: str, place: TopicPartitionState) -> None:
         leader = self.leader(name)
         if leader is None:
             return
@@ -129,7 +133,9 @@ class Consumer(Client):
                 about = name, place.next, leader[1], self.settings.fetch_max_wait_us
                 self.net.ask(leader[0], then, Consume, *about)
 
-    def _check(self, name: str, place: Place, leader: Leader, answer: EpochEnd | None) -> None:
+    def _check(
+        self, name: str, place: TopicPartitionState, leader: Leader, answer: EpochEnd | None
+    ) -> None:
         """maybeCompleteValidation"""
         place.asking = False
         if answer is None or answer.error:
@@ -140,7 +146,12 @@ class Consumer(Client):
             place.go_to(answer.end, answer.epoch)
 
     def _take(
-        self, name: str, place: Place, offset: int, leader: Leader, answer: Consumed | None
+        self,
+        name: str,
+        place: TopicPartitionState,
+        offset: int,
+        leader: Leader,
+        answer: Consumed | None,
     ) -> None:
         """What a fetch from `offset` on has brought."""
         place.asking = False
@@ -165,11 +176,11 @@ class Consumer(Client):
             ]
             self._return(place, answer.high_watermark)
 
-    def _fail(self, place: Place) -> None:
+    def _fail(self, place: TopicPartitionState) -> None:
         place.again = self.elapsed + self.settings.retry_backoff_us
         self.wants_metadata = True
 
-    def _return(self, place: Place, end: int = -1) -> None:
+    def _return(self, place: TopicPartitionState, end: int = -1) -> None:
         """Hand out what is there, to who has waited longest. `end`: there is no more than up to
         here."""
         while place.polls and (place.fetched or place.polls[0].to_end):

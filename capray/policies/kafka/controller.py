@@ -15,7 +15,7 @@ from typing import Any, Protocol
 
 from msgspec.structs import replace
 
-from capray.policies.kafka.elections import Rules, change
+from capray.policies.kafka.elections import Rules, build_partition_change
 from capray.policies.kafka.messages import (
     FENCED_EPOCH,
     INVALID_REQUEST,
@@ -45,7 +45,7 @@ LOOKS = 8  # times in a session (QuorumController.maybeFenceStaleBrokerPeriodNs)
 AT_ONCE_US = 10_000  # until a task that has found work runs again (PeriodicTask, immediatePeriodNs)
 
 
-class Answers(Protocol):
+class Responder(Protocol):
     """Who sends the answers."""
 
     def answer(self, src: int, question: Question, kind: Any, *about: Any) -> None: ...
@@ -55,7 +55,7 @@ class Controller:
     """One node's controller; `image` is None while another is active."""
 
     def __init__(
-        self, owner: Replica, server: Answers, settings: KafkaSettings, quorum: Quorum
+        self, owner: Replica, server: Responder, settings: KafkaSettings, quorum: Quorum
     ) -> None:
         self.owner = owner
         self.server = server
@@ -168,7 +168,9 @@ class Controller:
         found: list[Record] = []
         for old in partitions:
             isr = tuple(node for node in old.isr if node != gone)
-            new = change(old, isr, self.rules, lambda node: node != gone and lives(node), lost)
+            new = build_partition_change(
+                old, isr, self.rules, lambda node: node != gone and lives(node), lost
+            )
             if new is not None:
                 found.append(new)
         return found
@@ -197,7 +199,7 @@ class Controller:
             return
         old = self.image.partitions[asked.partition]
         isr = tuple(node for node in old.replicas if node in asked.isr)
-        new = change(old, isr, self.rules, self.image.lives)
+        new = build_partition_change(old, isr, self.rules, self.image.lives)
         if new is None:
             self.server.answer(src, asked, PartitionAltered, "", old)
         else:
@@ -234,7 +236,9 @@ class Controller:
         found: list[Record] = []
         for old in self.image.partitions.values():
             if old.leader != old.replicas[0]:
-                new = change(old, old.isr, self.rules, self.image.lives, preferred=True)
+                new = build_partition_change(
+                    old, old.isr, self.rules, self.image.lives, preferred=True
+                )
                 found += [] if new is None else [new]
         if found:
             self._write(found, lambda _: None)

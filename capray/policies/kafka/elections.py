@@ -58,7 +58,7 @@ def elect(
     return NOBODY, False
 
 
-def change(
+def build_partition_change(
     old: Partition,
     isr: tuple[int, ...],
     rules: Rules,

@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING
 
 from capray.policies.kafka.connections import Connections
 from capray.policies.kafka.messages import Fetch, FetchAnswer, Fetched, Position
-from capray.policies.kafka.partition import Replicated
+from capray.policies.kafka.partition import PartitionReplica
 
 if TYPE_CHECKING:
     from capray.policies.kafka.broker import Broker
@@ -26,7 +26,7 @@ class Fetcher:
     def __init__(self, broker: Broker, leader: int) -> None:
         self.broker = broker
         self.leader = leader
-        self.partitions: dict[str, Replicated] = {}
+        self.partitions: dict[str, PartitionReplica] = {}
         self.paused: dict[str, int] = {}  # after an error: until when
         timeout, name = broker.settings.replica_socket_timeout_us, f"fetch from {leader}"
         at_once = (0, 0)
@@ -46,7 +46,7 @@ class Fetcher:
             self.net.wake_in(min(self.paused.values()) - now)
 
     @staticmethod
-    def _position(replica: Replicated) -> Position:
+    def _position(replica: PartitionReplica) -> Position:
         log = replica.log
         return Position(replica.name, log.end, log.epochs.last, replica.seen.leader_epoch)
 
@@ -65,7 +65,7 @@ class Fetcher:
         until = self.broker.elapsed + self.broker.settings.replica_fetch_backoff_us
         self.paused |= dict.fromkeys(names, until)
 
-    def _take(self, replica: Replicated, part: Fetched) -> None:
+    def _take(self, replica: PartitionReplica, part: Fetched) -> None:
         """processPartitionData, or truncateOnFetchResponse"""
         self.paused.pop(replica.name, None)
         if part.parts is not None:

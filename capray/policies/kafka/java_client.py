@@ -5,7 +5,7 @@ Decides: which of the two is asked.  May not know: how they are served.
 
 from __future__ import annotations
 
-from capray.policies.kafka.client import Client, Desk
+from capray.policies.kafka.client import Client, RequestListener
 from capray.policies.kafka.connections import Connections
 from capray.policies.kafka.consumer import Consumer
 from capray.policies.kafka.producer import Producer
@@ -17,7 +17,11 @@ class JavaClient:
     """A process with both, each with connections of its own."""
 
     def __init__(
-        self, owner: Replica, desk: Desk, servers: tuple[int, ...], settings: ClientSettings
+        self,
+        owner: Replica,
+        desk: RequestListener,
+        servers: tuple[int, ...],
+        settings: ClientSettings,
     ) -> None:
         self.producer = Producer(owner, desk, servers, settings)
         self.consumer = Consumer(owner, desk, servers, settings)

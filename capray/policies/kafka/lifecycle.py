@@ -29,7 +29,7 @@ LOOK_US = 100_000  # without a controller: doWork's pollOnce
 RECONNECT_US = (50_000, 50_000)
 
 
-class Item(NamedTuple):
+class QueuedRequest(NamedTuple):
     """A question that waits for a controller."""
 
     until: int
@@ -50,13 +50,13 @@ class ControllerChannel:
         self.quorum = quorum
         self.patience_us = patience_us
         self.controller = NOBODY
-        self.waiting: deque[Item] = deque()
+        self.waiting: deque[QueuedRequest] = deque()
         reconnect = RECONNECT_US
         self.net = Connections(owner, name, self.act, timeout_us, reconnect_us=reconnect)
 
     def ask(self, then: Then, kind: type[Question], *about: Any) -> None:
         until = self.owner.elapsed + self.patience_us
-        self.waiting.append(Item(until, then, kind, about))
+        self.waiting.append(QueuedRequest(until, then, kind, about))
         self.act()
 
     def act(self) -> None:
@@ -80,7 +80,7 @@ class ControllerChannel:
             self.controller = NOBODY
         self.net.wake_in(LOOK_US)
 
-    def _answered(self, item: Item, answer: Any) -> None:
+    def _answered(self, item: QueuedRequest, answer: Any) -> None:
         if answer is not None and answer.error != NOT_CONTROLLER:
             item.then(answer)
             return

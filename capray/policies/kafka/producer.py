@@ -14,7 +14,7 @@ from __future__ import annotations
 from functools import partial
 from typing import Any
 
-from capray.policies.kafka.client import Client, Desk, Leader
+from capray.policies.kafka.client import Client, Leader, RequestListener
 from capray.policies.kafka.connections import backoff
 from capray.policies.kafka.log import FENCED_PRODUCER, NO_PRODUCER, OUT_OF_ORDER, Batch
 from capray.policies.kafka.messages import (
@@ -35,7 +35,7 @@ EXPIRED = "Expiring 1 record(s): {} ms has passed since batch creation"
 WRONG_METADATA = (NOT_LEADER, FENCED_EPOCH, UNKNOWN_PARTITION)
 
 
-class Pending:
+class ProducerBatch:
     """A batch that is not done. `records`: who asked, and what for."""
 
     __slots__ = ("created", "epoch", "not_before", "on_its_way", "records", "sequence", "tries")
@@ -50,16 +50,16 @@ class Pending:
         self.sequence = NEVER_SENT
 
 
-class Line:
+class PartitionQueue:
     """The batches of one partition, and an idempotent producer's numbers there."""
 
     def __init__(self) -> None:
-        self.batches: list[Pending] = []
-        self.unresolved: list[Pending] = []  # given up, and still on their way
+        self.batches: list[ProducerBatch] = []
+        self.unresolved: list[ProducerBatch] = []  # given up, and still on their way
         self.epoch = 0
         self.next = 0
 
-    def number(self, batch: Pending) -> int:
+    def number(self, batch: ProducerBatch) -> int:
         if batch.sequence == NEVER_SENT:
             batch.sequence = self.next
             self.next += len(batch.records)
@@ -81,23 +81,27 @@ class Producer(Client):
     channel = "producer"
 
     def __init__(
-        self, owner: Replica, desk: Desk, servers: tuple[int, ...], settings: ClientSettings
+        self,
+        owner: Replica,
+        desk: RequestListener,
+        servers: tuple[int, ...],
+        settings: ClientSettings,
     ) -> None:
         in_flight = settings.max_in_flight_requests_per_connection
         super().__init__(owner, desk, servers, settings, in_flight)
         self.acks = ACKS.get(str(settings.acks), settings.acks)
         self.id = owner.stream.below(1 << 31) if settings.idempotent else NO_PRODUCER
-        self.lines: dict[str, Line] = {}
-        self.busy: dict[str, Line] = {}  # those with batches
+        self.lines: dict[str, PartitionQueue] = {}
+        self.busy: dict[str, PartitionQueue] = {}  # those with batches
 
     def send(self, request: Request) -> None:
         """The user's send()."""
         if request.key not in self.lines:
-            self.lines[request.key] = Line()
+            self.lines[request.key] = PartitionQueue()
         line = self.busy[request.key] = self.lines[request.key]
         batches = line.batches
         if not batches or batches[-1].tries or batches[-1].on_its_way:
-            batches.append(Pending(self.elapsed))
+            batches.append(ProducerBatch(self.elapsed))
         batches[-1].records.append((request.id, request.value))
         self.act()
 
@@ -115,7 +119,7 @@ class Producer(Client):
                 del self.busy[name]
         self.refresh()
 
-    def _expire(self, line: Line) -> None:
+    def _expire(self, line: PartitionQueue) -> None:
         now, most = self.elapsed, self.settings.delivery_timeout_us
         old = [batch for batch in line.batches if now - batch.created >= most]
         for batch in old:
@@ -125,7 +129,7 @@ class Producer(Client):
         if not line.unresolved and any(batch.sequence != NEVER_SENT for batch in old):
             line.begin_anew()
 
-    def _drain(self, name: str, line: Line) -> None:
+    def _drain(self, name: str, line: PartitionQueue) -> None:
         """Send what may go now, in its order (RecordAccumulator.drainBatchesForOneNode)."""
         for batch in [] if line.unresolved and self.id != NO_PRODUCER else list(line.batches):
             if batch.on_its_way:
@@ -142,13 +146,13 @@ class Producer(Client):
                 return
             self._send(name, line, batch, leader)
 
-    def _due(self, batch: Pending, leader: Leader) -> int:
+    def _due(self, batch: ProducerBatch, leader: Leader) -> int:
         """When a batch may go: after linger.ms; after a pause, unless there is a new leader."""
         if not batch.tries:
             return batch.created + self.settings.linger_us
         return batch.not_before if leader[1] <= batch.epoch else 0
 
-    def _send(self, name: str, line: Line, batch: Pending, leader: Leader) -> None:
+    def _send(self, name: str, line: PartitionQueue, batch: ProducerBatch, leader: Leader) -> None:
         batch.on_its_way, batch.epoch = True, leader[1]
         values = tuple(value for _, value in batch.records)
         sequence = line.number(batch) if self.id != NO_PRODUCER else NEVER_SENT
@@ -164,7 +168,9 @@ class Producer(Client):
             line.batches.remove(batch)
             self._tell(batch, "ok", None, None)
 
-    def _answered(self, name: str, line: Line, batch: Pending, answer: Produced | None) -> None:
+    def _answered(
+        self, name: str, line: PartitionQueue, batch: ProducerBatch, answer: Produced | None
+    ) -> None:
         """completeBatch"""
         batch.on_its_way = False
         if batch in line.unresolved:  # maybeResolveSequences
@@ -185,11 +191,13 @@ class Producer(Client):
         elif answer.error in (OUT_OF_ORDER, FENCED_PRODUCER) and batch is line.batches[0]:
             line.begin_anew()
 
-    def _try_again(self, line: Line, batch: Pending) -> None:
+    def _try_again(self, line: PartitionQueue, batch: ProducerBatch) -> None:
         bounds = self.settings.retry_backoff_us, RETRY_MOST_US
         batch.not_before = self.elapsed + backoff(self.owner, bounds, batch.tries)
         batch.tries += 1
 
-    def _tell(self, batch: Pending, outcome: str, offset: int | None, error: str | None) -> None:
+    def _tell(
+        self, batch: ProducerBatch, outcome: str, offset: int | None, error: str | None
+    ) -> None:
         for place, (request, _) in enumerate(batch.records):
             self.desk.done(request, outcome, None if offset is None else offset + place, error)

@@ -41,7 +41,7 @@ RETRY_US = 20_000  # controller.quorum.retry.backoff.ms
 RECONNECT_US = (50_000, 500_000)  # KafkaRaftManager.buildNetworkClient
 
 
-class Server(Protocol):
+class QuorumListener(Protocol):
     """What the log's owner does with it."""
 
     def committed(self, offset: int, record: Record) -> None: ...
@@ -53,7 +53,7 @@ class Server(Protocol):
 class Quorum:
     """One node's part, as a voter or an observer."""
 
-    def __init__(self, owner: Replica, server: Server, settings: KafkaSettings) -> None:
+    def __init__(self, owner: Replica, server: QuorumListener, settings: KafkaSettings) -> None:
         self.owner = owner
         self.server = server
         self.settings = settings

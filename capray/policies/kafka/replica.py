@@ -16,9 +16,9 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any
 
-from capray.policies.kafka import status_text as telling
+from capray.policies.kafka import status_text
 from capray.policies.kafka.broker import Broker
-from capray.policies.kafka.connections import Connections, name_of
+from capray.policies.kafka.connections import Connections, connection_name
 from capray.policies.kafka.controller import Controller
 from capray.policies.kafka.java_client import JavaClient
 from capray.policies.kafka.messages import (
@@ -42,7 +42,7 @@ from capray.policies.kafka.messages import (
 )
 from capray.policies.kafka.metadata import Broker as Registration
 from capray.policies.kafka.metadata import Entry, Image, Partition, Record
-from capray.policies.kafka.partition import Replicated
+from capray.policies.kafka.partition import PartitionReplica
 from capray.policies.kafka.quorum import Quorum
 from capray.policies.kafka.settings import KafkaSettings
 from capray.replica import Doing, Message, Replica, Request, Stream
@@ -66,7 +66,7 @@ class Kafka(Replica):
     datagrams = False
     Settings = KafkaSettings
     MESSAGES = MESSAGES
-    REPLICATED = Replicated
+    REPLICATED = PartitionReplica
     settings: KafkaSettings
 
     def __init__(self, node: int, nodes: int, settings: KafkaSettings, stream: Stream) -> None:
@@ -128,7 +128,7 @@ class Kafka(Replica):
         )
 
     def doing(self) -> Doing:
-        return telling.doing(self)
+        return status_text.describe_status(self)
 
     # ---- a process's life ------------------------------------------------------------------------
     def _first_entries(self) -> tuple[Entry, ...]:
@@ -200,7 +200,7 @@ class Kafka(Replica):
     # ---- messages --------------------------------------------------------------------------------
     def answer(self, src: int, question: Question, kind: type[Answer], *about: Any) -> None:
         """Answer on the connection that the question came by, if that still stands."""
-        name = name_of(question.channel, src)
+        name = connection_name(question.channel, src)
         message = kind(question.channel, question.number, *about)
         if src == self.node:
             self.send(src, message)
@@ -209,7 +209,7 @@ class Kafka(Replica):
 
     def hang_up(self, src: int, question: Question) -> None:
         """Close the connection that a question came by."""
-        name = name_of(question.channel, src)
+        name = connection_name(question.channel, src)
         if src == self.node:
             self._connected(question.channel, Connections.disconnected, src)
         elif (src, name) in self.callers:

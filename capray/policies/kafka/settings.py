@@ -8,7 +8,7 @@ from typing import Annotated, ClassVar, Literal
 
 from msgspec import Meta
 
-from capray.errors import wrong
+from capray.errors import invalid_value
 from capray.replica import Settings
 
 Count = Annotated[int, Meta(ge=1)]
@@ -58,7 +58,7 @@ class ClientSettings(Settings, frozen=True):
 
     def problems(self, nodes: int) -> list[str]:
         return [
-            str(wrong(f"setting {name}", getattr(self, name), accepts))
+            str(invalid_value(f"setting {name}", getattr(self, name), accepts))
             for name, fine, accepts in self.checks(nodes)
             if not fine
         ]

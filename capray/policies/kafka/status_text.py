@@ -8,15 +8,15 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from capray.policies.kafka.metadata import NOBODY
-from capray.policies.kafka.partition import Replicated
+from capray.policies.kafka.partition import PartitionReplica
 from capray.replica import Doing
-from capray.replica.status_text import called
+from capray.replica.status_text import node_placeholder
 
 if TYPE_CHECKING:
     from capray.policies.kafka.replica import Kafka
 
 
-def doing(kafka: Kafka) -> Doing:
+def describe_status(kafka: Kafka) -> Doing:
     """The first of its partitions that waits, else that it leads, else that it copies."""
     if not kafka.running:
         return Doing("starts")
@@ -33,27 +33,29 @@ def doing(kafka: Kafka) -> Doing:
     if replicas:
         leader = replicas[0].seen.leader
         copies = f"copies {replicas[0].name}{_more(replicas)}"
-        return Doing(copies if leader == NOBODY else f"{copies} from {called(leader)}")
+        return Doing(copies if leader == NOBODY else f"{copies} from {node_placeholder(leader)}")
     return Doing("has no partition yet")
 
 
 def _follows(leader: int) -> str:
     return (
-        "looks for a controller" if leader == NOBODY else f"follows the controller {called(leader)}"
+        "looks for a controller"
+        if leader == NOBODY
+        else f"follows the controller {node_placeholder(leader)}"
     )
 
 
-def _more(replicas: list[Replicated]) -> str:
+def _more(replicas: list[PartitionReplica]) -> str:
     return f" and {len(replicas) - 1} more" if len(replicas) > 1 else ""
 
 
-def _waits(replica: Replicated) -> Doing:
+def _waits(replica: PartitionReplica) -> Doing:
     """Records are not committed before all in sync have them."""
     behind = [
         node
         for node, follower in replica.followers.items()
         if node in replica.counted and follower.end < replica.log.end
     ]
-    names = " and ".join(map(called, behind))
+    names = " and ".join(map(node_placeholder, behind))
     says = "too few are in sync" if replica.lacks_replicas or not behind else f"waits for {names}"
     return Doing(f"leads {replica.name}: {says}", tuple(behind))

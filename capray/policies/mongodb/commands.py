@@ -39,7 +39,7 @@ COMMITTED = ("majority", "snapshot")  # the read concerns that see nothing which
 Concern = tuple[int | str, bool]  # w and j
 
 
-class Waiting(NamedTuple):
+class ConcernWaiter(NamedTuple):
     """A command that is done, and its answer."""
 
     at: Position
@@ -73,7 +73,7 @@ class Commands:
         self.me = me
         self.version = 0
         self.watchers: dict[int, Watcher] = {}
-        self.waiting: dict[Concern, deque[Waiting]] = {}  # each in the oplog's order
+        self.waiting: dict[Concern, deque[ConcernWaiter]] = {}  # each in the oplog's order
         self.held: list[tuple[int, Read | Write]] = []  # what cannot be begun yet
 
     # ---- monitors --------------------------------------------------------------------------------
@@ -112,7 +112,7 @@ class Commands:
             self.held.append((src, asked))
         elif concern == "linearizable":
             value = me.oplog.read(asked.key, sees)
-            self._wait(Waiting(me.log(), src, asked, value), ("majority", False))
+            self._wait(ConcernWaiter(me.log(), src, asked, value), ("majority", False))
         else:
             self._answer(src, asked, "ok", me.oplog.read(asked.key, sees), time=sees[1])
 
@@ -138,7 +138,7 @@ class Commands:
             return
         if limit_us:
             me.later(limit_us, self._time_is_up, (w, j), src, asked.number)
-        self._wait(Waiting(me.oplog.last, src, asked, value, refusal), (w, j))
+        self._wait(ConcernWaiter(me.oplog.last, src, asked, value, refusal), (w, j))
 
     def _write(self, asked: Write) -> tuple[Any, str | None]:
         """Change the document, unless that is done already. Returns the result, or why not."""
@@ -159,7 +159,7 @@ class Commands:
         return value if asked.f == "increment" else None, None
 
     # ---- what answers wait for -------------------------------------------------------------------
-    def _wait(self, one: Waiting, concern: Concern) -> None:
+    def _wait(self, one: ConcernWaiter, concern: Concern) -> None:
         self.waiting.setdefault(concern, deque()).append(one)
         if concern[1] or concern[0] == "majority":
             self.me.oplog.flush(now=True)

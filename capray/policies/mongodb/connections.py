@@ -50,7 +50,7 @@ class Alarm:
             self.set(left)
 
 
-class Line:
+class PeerConnection:
     """One connection with one peer; the first question dials it."""
 
     __slots__ = ("alarm", "is_open", "name", "number", "owner", "peer", "since", "then", "wait_us")
@@ -114,18 +114,18 @@ class Line:
             then(why)
 
 
-class Lines:
+class PeerConnections:
     """All connections that one process has dialled."""
 
     def __init__(self, owner: Replica) -> None:
         self.owner = owner
-        self.known: dict[tuple[int, str], Line] = {}
+        self.known: dict[tuple[int, str], PeerConnection] = {}
 
-    def to(self, peer: int, purpose: str) -> Line:
+    def to(self, peer: int, purpose: str) -> PeerConnection:
         """The connection with this peer for this purpose."""
         name = f"{purpose} of {self.owner.node}"
         if (peer, name) not in self.known:
-            self.known[peer, name] = Line(self.owner, peer, name)
+            self.known[peer, name] = PeerConnection(self.owner, peer, name)
         return self.known[peer, name]
 
     def answered(self, peer: int, answer: Answer) -> None:

@@ -18,7 +18,7 @@ from collections.abc import Callable, Iterable
 from functools import partial
 from typing import Any
 
-from capray.policies.mongodb.connections import SILENT, Line, Lines
+from capray.policies.mongodb.connections import SILENT, PeerConnection, PeerConnections
 from capray.policies.mongodb.messages import (
     NOBODY,
     NOT_PRIMARY,
@@ -47,7 +47,7 @@ class Operation:
         self.request = request
         self.number = number
         self.may_retry = may_retry
-        self.line: Line | None = None  # None: it waits for a member
+        self.line: PeerConnection | None = None  # None: it waits for a member
         self.error = ""  # of its first try
         self.may_be_done = False  # whether that may have taken effect
 
@@ -55,12 +55,14 @@ class Operation:
 class Driver:
     """One MongoClient."""
 
-    def __init__(self, owner: Replica, lines: Lines, settings: ClientSettings, tell: Tell) -> None:
+    def __init__(
+        self, owner: Replica, lines: PeerConnections, settings: ClientSettings, tell: Tell
+    ) -> None:
         self.owner, self.lines, self.settings, self.tell = owner, lines, settings, tell
         self.topology = Topology(owner, lines, settings, self._place_all, self._clear_pool)
         self.operations: dict[int, Operation] = {}  # by request
         self.unplaced: dict[int, Operation] = {}  # those that wait for a member
-        self.pools: dict[int, list[Line]] = {}  # by member
+        self.pools: dict[int, list[PeerConnection]] = {}  # by member
         self.asks: Callable[[int, int], None] = lambda request, node: None  # for a history
         self.number = owner.stream.below(1 << 30) << 24  # its session, and the last write in it
         self.seen = 0  # the latest operationTime that it was told
@@ -123,7 +125,7 @@ class Driver:
         self._end(operation, "fail", None, operation.error or NO_SERVER)
 
     # ---- by which connection ---------------------------------------------------------------------
-    def _check_out(self, node: int) -> Line:
+    def _check_out(self, node: int) -> PeerConnection:
         """An idle connection, one that stands before others; else a new one."""
         pool = self.pools.setdefault(node, [])
         idle = [line for line in pool if line.then is None]
@@ -165,7 +167,7 @@ class Driver:
                 then(CLEARED)
 
     # ---- what came of it -------------------------------------------------------------------------
-    def _take(self, operation: Operation, line: Line, result: Result | str) -> None:
+    def _take(self, operation: Operation, line: PeerConnection, result: Result | str) -> None:
         operation.line = None
         monitor = self.topology.monitors.get(line.peer)
         if isinstance(result, str):

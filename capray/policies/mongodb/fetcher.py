@@ -19,7 +19,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from capray.policies.mongodb.connections import Alarm, Line
+from capray.policies.mongodb.connections import Alarm, PeerConnection
 from capray.policies.mongodb.heartbeats import Peer
 from capray.policies.mongodb.messages import (
     ARBITER,
@@ -51,7 +51,7 @@ class Fetcher:
         self.me = me
         self.idle_us = me.settings.election_timeout_us // 2  # of an empty batch, and of a report
         self.source: Peer | None = None
-        self.line: Line | None = None
+        self.line: PeerConnection | None = None
         self.may_restart = False  # oplogFetcherSteadyStateMaxFetcherRestarts: once
 
     # ---- whom it copies from ---------------------------------------------------------------------
@@ -211,7 +211,7 @@ class Cursor:
         self.idle.set(me.fetcher.idle_us)
 
 
-class Readers:
+class OplogCursors:
     """The side that is pulled from."""
 
     def __init__(self, me: MongoDB) -> None:

@@ -18,10 +18,10 @@ from collections.abc import Callable
 from typing import Any
 
 from capray.policies.mongodb.commands import Commands
-from capray.policies.mongodb.connections import Lines
+from capray.policies.mongodb.connections import PeerConnections
 from capray.policies.mongodb.driver import LEVELS, Driver
 from capray.policies.mongodb.election import Election
-from capray.policies.mongodb.fetcher import Fetcher, Readers, Reporter
+from capray.policies.mongodb.fetcher import Fetcher, OplogCursors, Reporter
 from capray.policies.mongodb.heartbeats import Peer
 from capray.policies.mongodb.messages import (
     ARBITER,
@@ -49,7 +49,7 @@ from capray.policies.mongodb.messages import (
 )
 from capray.policies.mongodb.oplog import Oplog
 from capray.policies.mongodb.settings import MongoSettings
-from capray.policies.mongodb.status_text import doing
+from capray.policies.mongodb.status_text import describe_status
 from capray.replica import Doing, Replica, Request, Stream
 
 NOOP_US = 10_000_000  # periodicNoopIntervalSecs
@@ -83,11 +83,15 @@ class MongoDB(Replica):
         self.default_w = settings.default_w(nodes)
         self.write_majority = settings.write_majority(nodes)
         self.callers: set[tuple[int, str]] = set()  # the connections that stand
-        self.lines = Lines(self)
+        self.lines = PeerConnections(self)
         self.peers = {peer: Peer(self, peer) for peer in range(nodes) if peer != node}
         self.oplog = Oplog(self, self.progressed)
         self.election = self.ELECTION(self)
-        self.fetcher, self.reporter, self.readers = Fetcher(self), Reporter(self), Readers(self)
+        self.fetcher, self.reporter, self.readers = (
+            Fetcher(self),
+            Reporter(self),
+            OplogCursors(self),
+        )
         self.commands = self.COMMANDS(self)
         self.driver = Driver(self, self.lines, settings, self._tell_client)
         self.handlers: dict[type, Callable[[int, Any], None]] = {
@@ -122,7 +126,7 @@ class MongoDB(Replica):
         return self.oplog.read(key, self.oplog.applied)
 
     def doing(self) -> Doing:
-        return doing(self)
+        return describe_status(self)
 
     # ---- a process's life ------------------------------------------------------------------------
     def on_start(self) -> None:

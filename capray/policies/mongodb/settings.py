@@ -12,7 +12,7 @@ from typing import Annotated, ClassVar, Literal
 
 from msgspec import Meta
 
-from capray.errors import Check, complaints
+from capray.errors import Check, describe_failed_checks
 from capray.replica import Settings, majority
 
 Time = Annotated[int, Meta(ge=1_000)]  # microseconds
@@ -70,7 +70,7 @@ class ClientSettings(Settings, frozen=True):
     local_threshold_us: Pause = 15_000
 
     def problems(self, nodes: int) -> list[str]:
-        return complaints(self.checks(nodes), "setting ")
+        return describe_failed_checks(self.checks(nodes), "setting ")
 
     def checks(self, nodes: int) -> Iterator[Check]:
         """A setting, its value, whether that is accepted, and what is."""
@@ -166,7 +166,7 @@ class MongoSettings(ClientSettings, frozen=True):
 
     def problems(self, nodes: int) -> list[str]:
         fits = ("nodes", nodes, nodes <= MOST_MEMBERS, f"at most {MOST_MEMBERS} for a replica set")
-        return complaints([fits]) + super().problems(nodes)
+        return describe_failed_checks([fits]) + super().problems(nodes)
 
     def checks(self, nodes: int) -> Iterator[Check]:
         yield from super().checks(nodes)

@@ -8,7 +8,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from capray.policies.mongodb.messages import ARBITER, NOBODY, PRIMARY
-from capray.replica.status_text import Doing, called
+from capray.replica.status_text import Doing, node_placeholder
 
 if TYPE_CHECKING:
     from capray.policies.mongodb.replica import MongoDB
@@ -16,7 +16,7 @@ if TYPE_CHECKING:
 LEADERLESS = "has no leader"
 
 
-def doing(me: MongoDB) -> Doing:
+def describe_status(me: MongoDB) -> Doing:
     """The first sentence that fits."""
     election = me.election
     if me.is_writable:
@@ -35,7 +35,7 @@ def doing(me: MongoDB) -> Doing:
         return Doing(says, voters, needs=election.needed, lacks=LEADERLESS)
     undone = len(me.oplog.rollback_file)
     aside = f"; {undone} of its own documents went into a rollback file" if undone else ""
-    return Doing(f"follows {called(me.primary)}{aside}", (me.primary,))
+    return Doing(f"follows {node_placeholder(me.primary)}{aside}", (me.primary,))
 
 
 def _leading(me: MongoDB) -> Doing:

@@ -16,7 +16,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable
 
-from capray.policies.mongodb.connections import CLOSED, Alarm, Lines
+from capray.policies.mongodb.connections import CLOSED, Alarm, PeerConnections
 from capray.policies.mongodb.messages import PRIMARY, SECONDARY, UNKNOWN, Greeting, Hello
 from capray.policies.mongodb.settings import ClientSettings
 from capray.replica import Replica
@@ -83,7 +83,7 @@ class Topology:
     def __init__(
         self,
         owner: Replica,
-        lines: Lines,
+        lines: PeerConnections,
         settings: ClientSettings,
         changed: Callable[[], None],
         lost: Callable[[int, bool], None],

@@ -36,7 +36,7 @@ from capray.policies.omnipaxos.paxos import ACCEPT, ASKED, FOLLOWER, LEADER, Seq
 from capray.policies.omnipaxos.sessions import Sessions
 from capray.policies.omnipaxos.settings import OmniPaxosSettings
 from capray.replica import Doing, Request
-from capray.replica.status_text import called
+from capray.replica.status_text import node_placeholder
 
 ROUND, RESEND, RECONNECTED = "round", "resend", "reconnected"  # what comes in beside messages
 ELECTIONS: dict[str, type[Election]] = {"0.2.2": Election, "paper": PaperElection}
@@ -98,7 +98,11 @@ class OmniPaxos(Sessions):
         if leader in (-1, self.node):
             says = f"{leaderless}: one must reach {needed}"
             return Doing(says, paxos.others, needs=most, lacks=leaderless)
-        says = f"has asked {called(leader)}, and waits" if self.own else f"follows {called(leader)}"
+        says = (
+            f"has asked {node_placeholder(leader)}, and waits"
+            if self.own
+            else f"follows {node_placeholder(leader)}"
+        )
         return Doing(says, (leader,))
 
     # ---- a server's life -------------------------------------------------------------------------

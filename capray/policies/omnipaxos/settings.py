@@ -11,7 +11,7 @@ from typing import Annotated, Literal
 
 from msgspec import Meta
 
-from capray.errors import show_us, wrong
+from capray.errors import invalid_value, show_us
 from capray.replica import Settings
 
 Time = Annotated[int, Meta(ge=1)]  # microseconds
@@ -51,4 +51,8 @@ class OmniPaxosSettings(Settings, frozen=True):
         if self.silence_us >= least:
             return []
         accepted = f"0, or at least two rounds of heartbeats, {show_us(least)}"
-        return [str(wrong("setting session_timeout", show_us(self.session_timeout_us), accepted))]
+        return [
+            str(
+                invalid_value("setting session_timeout", show_us(self.session_timeout_us), accepted)
+            )
+        ]

@@ -26,7 +26,7 @@ from capray.policies.patroni.etcd_member import Answered, Changed
 from capray.policies.patroni.managed_postgres import STARTING, STOPPED, Instance
 from capray.policies.patroni.members import FAILSAFE, LEADER, Look, Looked, Members
 from capray.policies.patroni.settings import PatroniSettings
-from capray.policies.patroni.synchronous import Synchronous
+from capray.policies.patroni.synchronous import SynchronousMode
 from capray.policies.postgres.backup import RECORD_BYTES, STOPPED_FOR_GOOD, Backup, Fetch, Part
 from capray.policies.postgres.server import PRIMARY, PROMOTING
 from capray.replica import Message
@@ -44,7 +44,7 @@ HEAD_START_US = 2_000_000  # demote: what a leader that gives its key up leaves 
 class Agent:
     """The Patroni beside one PostgreSQL."""
 
-    SYNCHRONOUS = Synchronous
+    SYNCHRONOUS = SynchronousMode
 
     def __init__(
         self, owner: Patroni, instance: Instance, etcd: tuple[int, ...], lease: int

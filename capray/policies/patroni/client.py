@@ -42,7 +42,7 @@ class Unreachable(Exception):
     """No answer within retry_timeout (DCSError)."""
 
 
-def timeouts(members: int, left_us: int) -> tuple[int, int, int]:
+def calculate_timeouts(members: int, left_us: int) -> tuple[int, int, int]:
     """How many members are asked in a round, for how long each, and how often
     (_calculate_timeouts)."""
     tries = 4 - min(members, 3)
@@ -146,7 +146,7 @@ class Client:
         """Ask one member after the other until one answers (api_execute). Raises Unreachable at
         about `until`."""
         pause = SECOND_US // 10
-        count, each, tries = timeouts(len(self.etcd), until - self.owner.now)
+        count, each, tries = calculate_timeouts(len(self.etcd), until - self.owner.now)
         while count:
             order = [self.base, *(member for member in self.etcd if member != self.base)]
             for member in order[:count]:
@@ -162,7 +162,7 @@ class Client:
                         return answer
                     self.owner.hang_up(member, COMMANDS)
             nap = pause + self.owner.stream.below(81) * (SECOND_US // 100)
-            count, each, tries = timeouts(len(self.etcd), until - nap - self.owner.now)
+            count, each, tries = calculate_timeouts(len(self.etcd), until - nap - self.owner.now)
             if count:
                 yield from sleep(nap)
                 pause *= 2

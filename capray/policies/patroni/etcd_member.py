@@ -1,12 +1,12 @@
 """The etcd member on a node that has other processes too, and what Patroni asks of it: etcd's own
-policy under keys.py (etcd 3.4: server/etcdserver/v3_server.go, LeaseRenew; server.go,
+policy under etcd_keyspace.py (etcd 3.4: server/etcdserver/v3_server.go, LeaseRenew; server.go,
 revokeExpiredLeases; apply.go).
 
 Decides: what a member answers to Patroni, and when a lease is revoked.
 May not know: what the keys mean, PostgreSQL.
 
 - It sends and dials as the node it is on. Its records have a name of their own there.
-- Commands go through Raft. A lease is renewed by the leader alone, without it (renewals.py).
+- Commands go through Raft. A lease is renewed by the leader alone, without it (policies/etcd/lease_renewals.py).
 - A watcher is told of each change as this member applies it, however far behind it is.
 """
 
@@ -80,7 +80,7 @@ class Changed(Call, frozen=True):
     all: bool = False
 
 
-class Store(Etcd):
+class EtcdMember(Etcd):
     """The member on `owner`'s node."""
 
     MESSAGES = (*Etcd.MESSAGES, *messages_in(__name__))

@@ -59,7 +59,7 @@ class Looked(Call, frozen=True):
 MESSAGES = messages_in(__name__)
 
 
-def key_of(node: int) -> str:
+def member_key(node: int) -> str:
     """A member's key."""
     return f"member {node}"
 
@@ -74,7 +74,7 @@ def first_keys(settings: PatroniSettings, servers: Iterable[int]) -> Keys:
     keys, members = Keys(), sorted(servers)
     for node in members:
         keys.apply(1, Grant(first_lease(node), settings.ttl_us), 0)
-        keys.apply(1, Put(key_of(node), True, first_lease(node)), 0)
+        keys.apply(1, Put(member_key(node), True, first_lease(node)), 0)
     keys.apply(1, Put(LEADER, settings.server, first_lease(settings.server)), 0)
     if settings.failsafe_mode:
         keys.apply(1, Put(FAILSAFE, members), 0)
@@ -97,7 +97,7 @@ class Members:
     def listed(self) -> set[int]:
         """The members whose keys are in the store."""
         client, servers = self.agent.client, self.agent.settings.servers(self.owner.nodes)
-        return {node for node in servers if client.value(key_of(node))}
+        return {node for node in servers if client.value(member_key(node))}
 
     @property
     def others(self) -> tuple[int, ...]:
@@ -121,7 +121,7 @@ class Members:
         client = self.agent.client
         with suppress(Unreachable):
             yield from client.keep_lease()
-            yield from client.publish(key_of(self.owner.node), True, client.lease)
+            yield from client.publish(member_key(self.owner.node), True, client.lease)
 
     def slotless(self) -> set[int]:
         """The members that have been off the list for too long (get_replication_slots,

@@ -8,7 +8,7 @@ from typing import Annotated, ClassVar, Literal
 
 from msgspec import Meta
 
-from capray.policies.postgres.server_settings import Check, ServerSettings, Time, are_nodes
+from capray.policies.postgres.server_settings import Check, ServerSettings, Time, are_distinct_nodes
 
 LEAST_TTL_US = 20_000_000  # config.py of 4.1.5, _validate_and_adjust_timeouts
 
@@ -77,7 +77,7 @@ class PatroniSettings(ServerSettings, frozen=True):
     def checks(self, nodes: int) -> Iterator[Check]:
         yield from super().checks(nodes)
         accepts = f"different nodes from 0 to {nodes - 1}, or nothing: all"
-        yield "etcd", are_nodes(self.etcd, nodes), accepts
+        yield "etcd", are_distinct_nodes(self.etcd, nodes), accepts
         fine = self.synchronous_mode or not self.synchronous_mode_strict
         yield "synchronous_mode_strict", fine, "true only beside synchronous_mode"
         fine = self.ttl_us >= LEAST_TTL_US or self.version == "3.0.2"

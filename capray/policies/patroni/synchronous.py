@@ -25,7 +25,7 @@ SETTLE_US = 2_000_000  # process_sync_replication: time for the new name to take
 ANY_STANDBY = Names(False, 1, ())
 
 
-class Synchronous:
+class SynchronousMode:
     """The choice of the synchronous standby."""
 
     def __init__(self, agent: Agent) -> None:

@@ -13,7 +13,7 @@ from capray.policies.common.lock_queues import Grant, Locks
 from capray.replica import Replica, Request
 
 
-class Advisory:
+class AdvisoryLocks:
     """The locks, and who waits for them."""
 
     def __init__(self, owner: Replica) -> None:

@@ -53,7 +53,7 @@ class Stop(Message, frozen=True):
 MESSAGES = messages_in(__name__)
 
 
-def copy_for(node: int) -> str:
+def backup_connection_name(node: int) -> str:
     """The name of the connection by which a server on this node copies another."""
     return f"copy for {node}"
 
@@ -65,7 +65,7 @@ class Backup:
         self.server = server
         self.owner = server.owner
         self.threads = threads
-        self.name = copy_for(server.owner.node)
+        self.name = backup_connection_name(server.owner.node)
         self.source = -1  # whom it copies now
         self.answered = False  # by that server
 
@@ -111,4 +111,4 @@ class Backup:
         log, part = self.server.log, Part(self.server.state == PRIMARY)
         if part.primary and message.last:
             part = Part(True, log.timeline, log.forks, tuple(log.entries[: self.server.flushed]))
-        self.owner.send_named(src, copy_for(src), part)
+        self.owner.send_named(src, backup_connection_name(src), part)

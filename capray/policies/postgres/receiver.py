@@ -16,8 +16,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from capray.policies.postgres.senders import look_again
-from capray.policies.postgres.wal import Keepalive, StartReplication, Status, log_for
+from capray.policies.postgres.senders import next_silence_check_us
+from capray.policies.postgres.wal import Keepalive, StartReplication, Status, wal_connection_name
 from capray.replica import LONG_AGO_US, Message
 
 if TYPE_CHECKING:
@@ -35,7 +35,7 @@ class Receiver:
         self.owner = server.owner
         self.settings = server.settings
         self.log = server.log
-        self.name = log_for(server.owner.node)
+        self.name = wal_connection_name(server.owner.node)
         self.state = IDLE
         self.primary = -1  # whom it dials, or streams from
         self.heard = 0
@@ -107,5 +107,5 @@ class Receiver:
                 self.lost()
             else:
                 self.report(reply=2 * silence >= limit)
-        again = min(settings.wal_receiver_status_interval_us, look_again(silence, limit))
+        again = min(settings.wal_receiver_status_interval_us, next_silence_check_us(silence, limit))
         owner.later(again + owner.stream.below(NAP_US), self.check_silence)

@@ -34,7 +34,7 @@ REPLAY_US = tuple(map(int, MEASURED.split()))
 AT_ONCE_US = REPLAY_US[:-5]  # without those that waited for a processor
 
 
-def waking_us(stream: Stream, busy: bool) -> int:
+def sample_wakeup_delay_us(stream: Stream, busy: bool) -> int:
     """How long it takes until a process that is woken has done its part."""
     times = REPLAY_US if busy else AT_ONCE_US
     return times[stream.below(len(times))]
@@ -56,7 +56,9 @@ class Replay:
         """More of the log is on disk."""
         if not self.busy and self.applied < self.server.flushed:
             self.busy, self.received_at = True, self.owner.now
-            self.owner.later(waking_us(self.owner.stream, self.settings.busy), self.advance)
+            self.owner.later(
+                sample_wakeup_delay_us(self.owner.stream, self.settings.busy), self.advance
+            )
 
     def advance(self) -> None:
         """Apply what is there, up to a record that has to wait."""

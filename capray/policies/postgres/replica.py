@@ -35,12 +35,12 @@ from capray.policies.postgres.repmgr import (
     Ping,
     Pong,
     Register,
-    look_of,
+    probe_connection_name,
 )
 from capray.policies.postgres.server import MESSAGES, PRIMARY, STANDBY, Server
 from capray.policies.postgres.settings import PostgresSettings
 from capray.replica import Change, Doing, Message, Replica, Request, Stream
-from capray.replica.status_text import called
+from capray.replica.status_text import node_placeholder
 
 CLIENT = "client"
 COPY_AGAIN_US = 1_000_000  # until an operator whose copy has failed tries again
@@ -112,9 +112,11 @@ class Postgres(Replica):
         if server.state == STANDBY:
             what = "copies" if server.streams else "asks for"
             upstream = server.upstream
-            return Doing(f"is the standby: {what} the log of {called(upstream)}", (upstream,))
+            return Doing(
+                f"is the standby: {what} the log of {node_placeholder(upstream)}", (upstream,)
+            )
         if server.sessions.waits():
-            waits = ", ".join(map(called, self.others))
+            waits = ", ".join(map(node_placeholder, self.others))
             return Doing(f"is the primary: waits for {waits} to have it too", self.others)
         return Doing("is the primary: answers writes and reads")
 
@@ -208,7 +210,7 @@ class Postgres(Replica):
 
     def on_disconnected(self, peer: int, name: str = "") -> None:
         self.driver.on_disconnected(peer, name)
-        if name == look_of(self.node):
+        if name == probe_connection_name(self.node):
             self.manager.refused(peer)
         elif name == self.backup.name:
             self.backup.lost(peer)
@@ -220,7 +222,7 @@ class Postgres(Replica):
         to follow it."""
         server = self.server
         pong = Pong(message.id, server.state == PRIMARY, server.log.lsn)
-        self.send_named(src, look_of(src), pong)
+        self.send_named(src, probe_connection_name(src), pong)
         if (
             message.primary
             and server.state in (PRIMARY, STANDBY)

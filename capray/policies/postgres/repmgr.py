@@ -82,7 +82,7 @@ class Register(Message, frozen=True):
 MESSAGES = messages_in(__name__)
 
 
-def look_of(node: int) -> str:
+def probe_connection_name(node: int) -> str:
     """The name of the connection by which a node's manager looks at another server."""
     return f"look of {node}"
 
@@ -126,12 +126,12 @@ class Manager:
         """Look at another server, on a new connection."""
         self.asked += 1
         self.asks = peer
-        self.owner.close_named(peer, look_of(self.owner.node))
+        self.owner.close_named(peer, probe_connection_name(self.owner.node))
         log, leads = self.server.log, self.server.state == PRIMARY
         self._tell(peer, Ping(self.asked, leads, log.timeline, log.forks))
 
     def _tell(self, peer: int, message: Message) -> None:
-        self.owner.send_named(peer, look_of(self.owner.node), message)
+        self.owner.send_named(peer, probe_connection_name(self.owner.node), message)
 
     def ping(self, peer: int) -> Thread[Pong | None]:
         """Ask, and wait for the answer; null: there is none."""

@@ -18,14 +18,20 @@ from typing import TYPE_CHECKING
 import msgspec
 
 from capray.policies.postgres.standby_names import Names
-from capray.policies.postgres.wal import Keepalive, StartReplication, Status, Wal, log_for
+from capray.policies.postgres.wal import (
+    Keepalive,
+    StartReplication,
+    Status,
+    Wal,
+    wal_connection_name,
+)
 from capray.replica import Message
 
 if TYPE_CHECKING:
     from capray.policies.postgres.server import Server
 
 
-def look_again(silence: int, limit: int) -> int:
+def next_silence_check_us(silence: int, limit: int) -> int:
     """How long until a peer that has been silent for so long is to be asked for an answer (half of
     the time-out), or to be hung up on (all of it)."""
     half = (limit + 1) // 2
@@ -109,7 +115,7 @@ class Senders:
         self._tell(node, Wal(log.timeline, after + 1, records, log.forks, before))
 
     def _tell(self, node: int, message: Message) -> None:
-        self.owner.send_named(node, log_for(node), message)
+        self.owner.send_named(node, wal_connection_name(node), message)
 
     def send_on(self, after: int) -> None:
         """More of the log is on disk: what comes after this record goes out to all."""
@@ -151,7 +157,7 @@ class Senders:
     def hang_up(self, node: int) -> None:
         """End a standby's connection."""
         self.lost(node)
-        self.owner.close_named(node, log_for(node))
+        self.owner.close_named(node, wal_connection_name(node))
 
     def check_silence(self) -> int:
         """Ask the silent for a word, hang up on those that were silent for too long; when to look
@@ -164,5 +170,5 @@ class Senders:
                 self.hang_up(node)
             elif 2 * silence >= limit:
                 self._tell(node, Keepalive(True))
-            again = min(again, look_again(silence, limit))
+            again = min(again, next_silence_check_us(silence, limit))
         return again

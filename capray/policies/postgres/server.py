@@ -28,7 +28,7 @@ from capray.policies.common.sql_driver import (
     Update,
 )
 from capray.policies.postgres import wal
-from capray.policies.postgres.advisory import Advisory
+from capray.policies.postgres.advisory import AdvisoryLocks
 from capray.policies.postgres.locks import Write
 from capray.policies.postgres.receiver import IDLE, STREAMS, Receiver
 from capray.policies.postgres.replay import Replay
@@ -46,10 +46,10 @@ from capray.policies.postgres.wal import (
     StartReplication,
     Status,
     Wal,
-    log_for,
+    wal_connection_name,
 )
 from capray.replica import Message, Replica, Request, messages_in
-from capray.replica.validation import tell_of_connection
+from capray.replica.validation import call_connection_handler
 
 PRIMARY, STANDBY, PROMOTING = "leader", "follower", "promoting"
 READ_WRITE = "read-write"  # a request's level: its client wants a primary (target_session_attrs)
@@ -78,7 +78,7 @@ class Server:
         self.pooled: dict[tuple[int, str], None] = {}
         self.senders = Senders(self)
         self.sessions = Sessions(self)
-        self.advisory = Advisory(owner)
+        self.advisory = AdvisoryLocks(owner)
         self.receiver = Receiver(self)
         self.replay = Replay(self)
         self.handlers: dict[type[Message], Callable[[int, Any], None]] = {
@@ -258,7 +258,7 @@ class Server:
                 owner.close_named(node, name)
 
     def _tell_own_pool(self, name: str) -> None:
-        tell_of_connection(self.owner.on_disconnected, self.owner.node, name)
+        call_connection_handler(self.owner.on_disconnected, self.owner.node, name)
 
     def hung_up(self, client: int) -> None:
         """The connection with a client on another machine is closed: its session ends."""
@@ -379,7 +379,7 @@ class Server:
         """It has ended, or was refused."""
         if name == self.receiver.name:
             self.receiver.lost()
-        elif name == log_for(peer):
+        elif name == wal_connection_name(peer):
             self.senders.lost(peer)
         else:
             self.sessions.database.disconnected(name)

@@ -8,7 +8,7 @@ from typing import Annotated, Literal
 
 from msgspec import Meta
 
-from capray.errors import complaints
+from capray.errors import describe_failed_checks
 from capray.policies.common.transactions.settings import TransactionSettings
 from capray.policies.postgres.standby_names import Names
 
@@ -100,7 +100,9 @@ class ServerSettings(TransactionSettings, frozen=True):
 
     def problems(self, nodes: int) -> list[str]:
         checks = self.checks(nodes)
-        return complaints((name, getattr(self, name), fine, takes) for name, fine, takes in checks)
+        return describe_failed_checks(
+            (name, getattr(self, name), fine, takes) for name, fine, takes in checks
+        )
 
     def checks(self, nodes: int) -> Iterator[Check]:
         """The checks before a trial."""
@@ -109,12 +111,12 @@ class ServerSettings(TransactionSettings, frozen=True):
         yield "server", 0 <= self.server < nodes, place
         fine = -1 <= one < nodes and one != self.server
         yield "standby", fine, f"-1 (none) or {place} other than the server"
-        fine = are_nodes(several, nodes) and self.server not in several
+        fine = are_distinct_nodes(several, nodes) and self.server not in several
         yield "standbys", fine, f"different nodes from 0 to {nodes - 1}, without the server"
         fine = not several or one in (-1, *several)
         yield "standbys", fine, "the nodes of all standbys, also the one that `standby` names"
 
 
-def are_nodes(named: tuple[int, ...], nodes: int) -> bool:
+def are_distinct_nodes(named: tuple[int, ...], nodes: int) -> bool:
     """Whether these are nodes, none of them twice."""
     return all(0 <= node < nodes for node in named) and len({*named}) == len(named)

@@ -21,7 +21,7 @@ from capray.policies.common.sql_driver import TERMINATED, Cancel, Result
 from capray.policies.common.transactions.database import Database
 from capray.policies.common.transactions.rows import Commit
 from capray.policies.postgres.locks import Row, Write
-from capray.policies.postgres.replay import REPLAY_US, waking_us
+from capray.policies.postgres.replay import REPLAY_US, sample_wakeup_delay_us
 from capray.policies.postgres.wal import NO_ROW
 
 if TYPE_CHECKING:
@@ -74,7 +74,8 @@ class Sessions:
             self.waking.append(write)
             if len(self.waking) == 1:
                 self.owner.later(
-                    waking_us(self.owner.stream, self.server.settings.busy), self._go_on
+                    sample_wakeup_delay_us(self.owner.stream, self.server.settings.busy),
+                    self._go_on,
                 )
 
     def _go_on(self) -> None:

@@ -61,7 +61,7 @@ class Keepalive(Message, frozen=True):
 MESSAGES = messages_in(__name__)
 
 
-def log_for(standby: int) -> str:
+def wal_connection_name(standby: int) -> str:
     """The name of the connection that a standby has dialled for the log."""
     return f"log for {standby}"
 

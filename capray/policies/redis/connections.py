@@ -17,7 +17,7 @@ COMMANDS, HELLOS, REPLICATION, SENTINEL = "commands", "hellos", "replication", "
 
 
 @cache
-def of(what: str, node: int) -> str:
+def connection_name(what: str, node: int) -> str:
     """The name of the connection that a process on `node` has dialled."""
     return f"{what} of {node}"
 
@@ -30,7 +30,7 @@ class Link:
     def __init__(self, owner: Replica, node: int, what: str, is_open: bool) -> None:
         self.owner = owner
         self.node = node
-        self.name = of(what, owner.node)
+        self.name = connection_name(what, owner.node)
         self.open = is_open
         self.dialling = False
         self.conn_time = LONG_AGO_US

@@ -17,7 +17,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Any
 
-from capray.policies.common.expiring_keys import ENDING, ENDS, alive, locked
+from capray.policies.common.expiring_keys import ENDING, ENDS, apply_lock_request, unexpired_value
 from capray.replica import Request
 
 if TYPE_CHECKING:
@@ -48,10 +48,10 @@ SENTINEL: dict[str, Callable[[Sentinel], Any]] = {
 }
 
 
-def answer(redis: Redis, request: Request) -> None:
+def handle_remote_request(redis: Redis, request: Request) -> None:
     """Answer a call at once: a server asks nobody."""
     stored = redis.server.read(request.key)
-    held, f = alive(stored, redis.now), request.f
+    held, f = unexpired_value(stored, redis.now), request.f
     if f in SENTINEL:
         redis.reply(request.id, "ok", SENTINEL[f](redis.sentinel))
         return
@@ -70,7 +70,7 @@ def answer(redis: Redis, request: Request) -> None:
     elif f == "write-for":
         value = (request.value[0], redis.now + request.value[1], ENDS)
     elif f in ("acquire", "release"):
-        value, refusal = locked(f, stored, value, redis.now)
+        value, refusal = apply_lock_request(f, stored, value, redis.now)
     error = refusal or redis.server.write(request.key, value)
     if f == "write-for" and error is None:
         redis.later(request.value[1], expire, redis, request.key)
@@ -83,7 +83,7 @@ def expire(redis: Redis, key: str) -> None:
     held = redis.server.read(key)
     if held is None:
         return
-    if alive(held, redis.now) is None:
+    if unexpired_value(held, redis.now) is None:
         redis.server.write(key, None)
     elif isinstance(held, ENDING) and held[-1] == ENDS:
         redis.later(held[1] - redis.now, expire, redis, key)

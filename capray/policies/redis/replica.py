@@ -4,13 +4,14 @@ Redis Sentinel"; replication.c and sentinel.c.
 Decides: how a node's parts act together.
 May not know: who is reachable.
 
-    file                       | what it holds
-    replication.py, history.py | a Redis: its data and their replication
-    sentinel.py, failover.py   | a Sentinel; what it knows of one process is in watched.py
-    visitors.py                | clients on other machines
-    paths.py                   | connections between nodes, and a Sentinel's links
-    members.py                 | servers that come and go
-    messages.py, settings.py   | messages; settings, with Redis 2.6's values
+    file                               | what it holds
+    replication.py, replication_ids.py | a Redis: its data and their replication
+    sentinel.py, failover.py           | a Sentinel and its failover
+    sentinel_instance.py               | what a Sentinel knows of one process
+    remote_requests.py                 | clients on other machines
+    connections.py                     | connections between nodes, and a Sentinel's links
+    members.py                         | servers that come and go
+    messages.py, settings.py           | messages; settings, with Redis 2.6's values
 
 Clients beside a node ask its Sentinel for the primary before each command. Under a cut both sides
 may have a primary: "clients ... in the same partition as the old master, may continue to write data
@@ -31,9 +32,15 @@ from typing import Any, ClassVar
 
 from mypy_extensions import mypyc_attr
 
-from capray.policies.common.expiring_keys import written
+from capray.policies.common.expiring_keys import written_value
 from capray.policies.common.sql_driver import Pool, Ready, Result, Select, Startup, Update
-from capray.policies.redis.connections import COMMANDS, HELLOS, REPLICATION, SENTINEL, of
+from capray.policies.redis.connections import (
+    COMMANDS,
+    HELLOS,
+    REPLICATION,
+    SENTINEL,
+    connection_name,
+)
 from capray.policies.redis.members import Members
 from capray.policies.redis.messages import (
     MESSAGES,
@@ -54,13 +61,13 @@ from capray.policies.redis.messages import (
     ReplicaOf,
     Subscribe,
 )
-from capray.policies.redis.remote_requests import answer
+from capray.policies.redis.remote_requests import handle_remote_request
 from capray.policies.redis.replication import ONLINE, Server
 from capray.policies.redis.sentinel import Sentinel
 from capray.policies.redis.sentinel_instance import PUBLISH_PERIOD_US
 from capray.policies.redis.settings import RedisSettings
 from capray.replica import Change, Doing, Message, Replica, Request, Stream, majority
-from capray.replica.status_text import called
+from capray.replica.status_text import node_placeholder
 
 
 @mypyc_attr(allow_interpreted_subclasses=True)
@@ -127,22 +134,22 @@ class Redis(Replica):
         return "cas", "increment", "write-for", "acquire", "release"
 
     def peek(self, key: str) -> Any:
-        return written(self.server.read(key))
+        return written_value(self.server.read(key))
 
     def doing(self) -> Doing:
         down = {each.node for each in self.sentinel.redis if each.s_down}
         alive = tuple(node for node in range(self.nodes) if node not in down)
         master, elected = self.server.master, self.sentinel.failover.promoted
         if elected != NOBODY:
-            return Doing(f"makes {called(elected)} the primary", (elected,), alive)
+            return Doing(f"makes {node_placeholder(elected)} the primary", (elected,), alive)
         if master == NOBODY:
             return Doing("is primary: answers alone, and copies later", (), alive)
         if master in down:
             votes = max(majority(self.nodes), self.settings.quorum)
             others = tuple(node for node in range(self.nodes) if node != self.node)
-            says = f"copied {called(master)}: {votes} of {self.nodes} must vote for a new primary"
+            says = f"copied {node_placeholder(master)}: {votes} of {self.nodes} must vote for a new primary"
             return Doing(says, others, alive, needs=votes, lacks="has no primary")
-        says = f"copies {called(master)}"
+        says = f"copies {node_placeholder(master)}"
         if self.pools.pending:
             says += ", and has asked it"
         return Doing(says, (master,), alive)
@@ -174,24 +181,24 @@ class Redis(Replica):
         self.pools.ask(request, self.sentinel.current_master)
 
     def on_call(self, client: int, request: Request) -> None:
-        answer(self, request)
+        handle_remote_request(self, request)
 
     def on_message(self, src: int, message: Any) -> None:
         self.handlers[type(message)](src, message)
 
     def on_connected(self, peer: int, name: str = "") -> None:
-        if name == of(REPLICATION, self.node):
+        if name == connection_name(REPLICATION, self.node):
             self.server.connected()
         else:
             self.sentinel.connected(peer, name)
 
     def on_disconnected(self, peer: int, name: str = "") -> None:
         self.pools.on_disconnected(peer, name)
-        if name == of(REPLICATION, self.node):
+        if name == connection_name(REPLICATION, self.node):
             self.server.on_reset()
-        elif name == of(REPLICATION, peer):
+        elif name == connection_name(REPLICATION, peer):
             self.server.replicas.pop(peer, None)
-        elif name == of(HELLOS, peer):
+        elif name == connection_name(HELLOS, peer):
             self.subscribers.discard(peer)
         else:
             self.sentinel.disconnected(peer, name)
@@ -201,7 +208,7 @@ class Redis(Replica):
         if node == self.node:
             self.send(node, message)
         else:
-            self.send_named(node, of(what, node), message)
+            self.send_named(node, connection_name(what, node), message)
 
     # ---- the server's commands -------------------------------------------------------------------
     def tell_client(self, send: Callable[..., None], *answer: Any) -> None:

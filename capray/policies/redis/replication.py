@@ -28,8 +28,8 @@ from typing import Any
 
 from mypy_extensions import mypyc_attr
 
-from capray.policies.common.expiring_keys import written
-from capray.policies.redis.connections import REPLICATION, of
+from capray.policies.common.expiring_keys import written_value
+from capray.policies.redis.connections import REPLICATION, connection_name
 from capray.policies.redis.messages import (
     NOBODY,
     Continue,
@@ -44,8 +44,8 @@ from capray.policies.redis.messages import (
 from capray.policies.redis.replication_ids import (
     SECOND_US,
     Attached,
-    in_touch,
-    last_offset_of,
+    count_good_replicas,
+    max_psync_offset,
     shared_offset,
 )
 from capray.policies.redis.settings import RedisSettings
@@ -108,7 +108,7 @@ class Server:
             self.replicas = {node: Attached(0, now) for node in others}
             self.good_replicas = len(self.replicas)
         else:
-            self.owner.connect_named(self.master, of(REPLICATION, self.owner.node))
+            self.owner.connect_named(self.master, connection_name(REPLICATION, self.owner.node))
         self._begin()
 
     def reboot(self, journal: list[Any]) -> None:
@@ -195,7 +195,7 @@ class Server:
         """Tell the record what a key holds now, and what it held."""
         value, was = entry.value, None if before is None else before.value
         if type(value) is not int or type(was) is not int:  # a number is what was written
-            value, was = written(value), written(was)
+            value, was = written_value(value), written_value(was)
         self.owner.applied(entry.key, value, entry.order, () if before is None else (was,))
 
     def _append(self, entry: Entry) -> None:
@@ -209,14 +209,14 @@ class Server:
             message = Feed(entries)
             for node, replica in self.replicas.items():
                 if replica.online:
-                    self.owner.send_named(node, of(REPLICATION, node), message)
+                    self.owner.send_named(node, connection_name(REPLICATION, node), message)
 
     def _stream(self, node: int, message: Message) -> None:
         """To a replica, on the connection that it has dialled."""
-        self.owner.send_named(node, of(REPLICATION, node), message)
+        self.owner.send_named(node, connection_name(REPLICATION, node), message)
 
     def _to_master(self, message: Message) -> None:
-        self.owner.send_named(self.master, of(REPLICATION, self.owner.node), message)
+        self.owner.send_named(self.master, connection_name(REPLICATION, self.owner.node), message)
 
     # ---- the primary's side ----------------------------------------------------------------------
     def on_psync(self, src: int, message: Psync) -> None:
@@ -239,7 +239,7 @@ class Server:
             # restarted without an RDB file, it has no second id: `lineage` is for the record
             return False
         oldest = max(self.base, self.offset - self.settings.repl_backlog_size // ENTRY_BYTES)
-        return oldest <= asked.offset <= last_offset_of(self.lineage, self.offset, asked.replid)
+        return oldest <= asked.offset <= max_psync_offset(self.lineage, self.offset, asked.replid)
 
     def _start_pending_fork(self) -> None:
         """replicationStartPendingFork(): idle times are differences of whole seconds, looked at
@@ -265,14 +265,14 @@ class Server:
             replica.acked_at = self.owner.now
 
     def _count_good(self) -> None:
-        self.good_replicas = in_touch(
+        self.good_replicas = count_good_replicas(
             self.replicas.values(), self.owner.now, self.settings.min_replicas_max_lag_us
         )
 
     def _detach(self, node: int) -> None:
         """Close a replica's connection; it connects again at its next cron."""
         self.replicas.pop(node, None)
-        self.owner.close_named(node, of(REPLICATION, node))
+        self.owner.close_named(node, connection_name(REPLICATION, node))
 
     def _detach_all(self) -> None:
         for node in list(self.replicas):
@@ -308,7 +308,7 @@ class Server:
     def _hang_up(self) -> None:
         """Close the connection with the primary, or stop dialling it."""
         if self.master != NOBODY:
-            self.owner.close_named(self.master, of(REPLICATION, self.owner.node))
+            self.owner.close_named(self.master, connection_name(REPLICATION, self.owner.node))
         self.link, self.dialling = CONNECT, False
 
     def _connect(self) -> None:
@@ -316,7 +316,7 @@ class Server:
         self._hang_up()
         self.heard = self.owner.now
         self.dialling = True
-        self.owner.connect_named(self.master, of(REPLICATION, self.owner.node))
+        self.owner.connect_named(self.master, connection_name(REPLICATION, self.owner.node))
 
     def connected(self) -> None:
         """The primary has answered the dial."""
@@ -365,7 +365,7 @@ class Server:
         held = [*self.at_base, *(entry for entry in self.log if entry.key)]
         dropped = {entry.order: entry for entry in held if entry.offset > keep}
         for order, entry in sorted(dropped.items()):
-            self.owner.discarded(entry.key, written(entry.value), order)
+            self.owner.discarded(entry.key, written_value(entry.value), order)
 
     def _online(self) -> None:
         self.link = ONLINE

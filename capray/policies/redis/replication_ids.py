@@ -23,7 +23,7 @@ class Attached(msgspec.Struct):
     online: bool = True
 
 
-def in_touch(replicas: Iterable[Attached], now: int, max_lag_us: int) -> int:
+def count_good_replicas(replicas: Iterable[Attached], now: int, max_lag_us: int) -> int:
     """refreshGoodSlavesCount(): how many acknowledged within the lag, both times in whole
     seconds."""
     second, lag = now // SECOND_US, max_lag_us // SECOND_US
@@ -32,7 +32,7 @@ def in_touch(replicas: Iterable[Attached], now: int, max_lag_us: int) -> int:
     )
 
 
-def last_offset_of(lineage: Lineage, length: int, replid: int) -> int:
+def max_psync_offset(lineage: Lineage, length: int, replid: int) -> int:
     """The last offset that a replica on `replid` may be at to go on from there: this history's end
     for its own id (of `length`), the offset of the promotion for the second id; -1 for any other.
     """

@@ -31,7 +31,7 @@ from typing import Any, ClassVar
 
 from mypy_extensions import mypyc_attr
 
-from capray.policies.redis.connections import SENTINEL, of
+from capray.policies.redis.connections import SENTINEL, connection_name
 from capray.policies.redis.failover import (
     MAX_DESYNC_US,
     NONE,
@@ -307,7 +307,7 @@ class Sentinel:
         if known and message.candidate != NOBODY:
             leader, epoch = self.vote(message.epoch, message.candidate)
         reply = IsMasterDownReply(down, leader, epoch)
-        self.owner.send_named(src, of(SENTINEL, src), reply)
+        self.owner.send_named(src, connection_name(SENTINEL, src), reply)
 
     def on_is_master_down_reply(self, src: int, message: IsMasterDownReply) -> None:
         """Another Sentinel's view of the primary, and its vote."""

@@ -11,7 +11,7 @@ from typing import Annotated, ClassVar, Literal
 
 from msgspec import Meta
 
-from capray.errors import complaints
+from capray.errors import describe_failed_checks
 from capray.replica import Settings
 
 Count = Annotated[int, Meta(ge=1)]
@@ -92,4 +92,4 @@ class RedisSettings(Settings, frozen=True):
             ("min_replicas_to_write", copies, 0 <= copies < most, replicas),
             ("replica_priorities", priorities, fits, f"nothing, or {nodes} whole numbers from 0"),
         ]
-        return complaints(checks)
+        return describe_failed_checks(checks)

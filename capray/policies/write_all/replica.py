@@ -68,7 +68,7 @@ from capray.policies.write_all.two_phase import (
     Vote,
 )
 from capray.replica import Doing, Replica, Request, Stream
-from capray.replica.status_text import called
+from capray.replica.status_text import node_placeholder
 
 BACKOFF_LIMIT = 4  # doublings of the pause before another attempt
 
@@ -118,7 +118,9 @@ class WriteAll(Replica):
             if write.phase == LOGGED:
                 return Doing(f"has committed {write.key}, and tells the others", missing)
         for tid, (key, _) in self.in_doubt.items():
-            return Doing(f"agreed to write {key}, and waits for {called(tid[0])}'s word", (tid[0],))
+            return Doing(
+                f"agreed to write {key}, and waits for {node_placeholder(tid[0])}'s word", (tid[0],)
+            )
         says = f"answers reads alone; a write needs all {self.nodes} nodes"
         return Doing(says, reads=1, writes=self.nodes)
 

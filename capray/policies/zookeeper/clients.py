@@ -11,7 +11,7 @@ A session is created and closed by a transaction.
 - The leader closes it when nothing was heard of its client for its time-out. Its server closes the
   connection as soon as it has applied that.
 - A session that comes back is shown to the leader, which knows whether it lives.
-- A lock is asked for once, and answered when the session is first in its line (policies/locks.py).
+- A lock is asked for once, and answered when the session is first in its line (policies/common/lock_queues.py).
 
 A node's own application has a client library beside its server, and speaks to that server only.
 - Before the first connection it waits, as kazoo's start() does. Later, what is asked without a
@@ -67,7 +67,7 @@ NO_SUCH = "unimplemented"  # KeeperException.Code.UNIMPLEMENTED
 UPDATES = {"write": SET, "cas": CHECK_AND_SET, "release": RELEASE}
 
 
-class Entry:
+class QueuedOperation:
     """An operation that waits on its session."""
 
     def __init__(self, session: Session, request: Request, done: bool) -> None:
@@ -85,7 +85,7 @@ class Session:
         self.id = 0  # 0: none yet, or expired
         self.asked_us: int | None = None  # the time-out that its client has named
         self.state = DOWN
-        self.queue: deque[Entry] = deque()
+        self.queue: deque[QueuedOperation] = deque()
         self.starting = starting  # before the first connection
         self.waiting: list[Request] = []  # for that
 
@@ -102,7 +102,7 @@ class Clients:
         self.visitors: dict[int, Session] = {}  # by the client's machine
         self.syncs = settings.read_mode == "sync"
         # request -> the entry of one that waits for the ensemble
-        self.entries: dict[int, Entry] = {}
+        self.entries: dict[int, QueuedOperation] = {}
         self.opening: dict[int, Session] = {}  # by the request for it; an own one by its place
         self.heard: set[int] = set()  # visitors' sessions heard of since the leader last asked
         self.in_line: dict[tuple[int, str], int] = {}  # session, lock -> the request that waits
@@ -157,11 +157,11 @@ class Clients:
             peer.send(self.leader, Sync(request.id))
             self._wait(session, request)
         elif session.queue:
-            session.queue.append(Entry(session, request, True))
+            session.queue.append(QueuedOperation(session, request, True))
         else:
-            self._answer(Entry(session, request, True))
+            self._answer(QueuedOperation(session, request, True))
 
-    def _answer(self, entry: Entry) -> None:
+    def _answer(self, entry: QueuedOperation) -> None:
         request = entry.request
         if entry.error:
             self.peer.reply(request.id, "fail", None, entry.error)
@@ -171,7 +171,7 @@ class Clients:
 
     def _wait(self, session: Session, request: Request) -> None:
         """Put a request behind those of its session until the ensemble has answered."""
-        entry = self.entries[request.id] = Entry(session, request, False)
+        entry = self.entries[request.id] = QueuedOperation(session, request, False)
         session.queue.append(entry)
 
     def finished(self, request: int, error: str = "") -> None:

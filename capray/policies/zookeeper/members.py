@@ -40,12 +40,12 @@ NO_LEADER = "no leader answered"
 STOPPED = "stopped: it is no member any more"
 
 
-def bits(members: tuple[int, ...]) -> int:
+def members_to_mask(members: tuple[int, ...]) -> int:
     """The members as a mask."""
     return sum(1 << member for member in members)
 
 
-def members_of(mask: int) -> tuple[int, ...]:
+def mask_to_members(mask: int) -> tuple[int, ...]:
     """The members whose bits are set."""
     return tuple(member for member in range(mask.bit_length()) if mask >> member & 1)
 
@@ -118,7 +118,7 @@ class Members:
         joining, leaving = self.wanted(change)
         ensemble = (peer.ensemble | joining) & ~leaving
         leader = peer.clients.leader
-        everyone = sorted(members_of(peer.ensemble | joining), key=lambda one: one == leader)
+        everyone = sorted(mask_to_members(peer.ensemble | joining), key=lambda one: one == leader)
         pause = peer.settings.restart_pause_us
         for place, member in enumerate(everyone):
             peer.send(member, Configure(ensemble, 0 if leaving >> member & 1 else place * pause))

@@ -11,7 +11,7 @@ from typing import Annotated, ClassVar, Literal
 
 from msgspec import Meta
 
-from capray.errors import complaints, show_us
+from capray.errors import describe_failed_checks, show_us
 from capray.replica import Settings
 
 Count = Annotated[int, Meta(ge=1)]
@@ -111,7 +111,7 @@ class ZooKeeperSettings(Settings, frozen=True):
             ("tick_phase_us", phase, phase is None or 0 <= phase < tick, below),
             ("tick_phase_width_us", width, 0 <= width <= tick, below.replace("below", "up to")),
         ]
-        return complaints(checks)
+        return describe_failed_checks(checks)
 
     def granted_session_timeout_us(self, asked_us: int = 0) -> int:
         """minSessionTimeout 2 ticks, maxSessionTimeout 20 ticks (Administrator's Guide)."""

@@ -38,7 +38,7 @@ if TYPE_CHECKING:
 VOTES = "votes"  # the connection's name
 
 
-def same(a: Notification, b: Notification) -> bool:
+def is_same_vote(a: Notification, b: Notification) -> bool:
     """Vote.equals: settled votes agree where leader and epoch do (ZOOKEEPER-1732); others in
     everything."""
     if a.leader != b.leader or a.epoch != b.epoch:
@@ -46,9 +46,9 @@ def same(a: Notification, b: Notification) -> bool:
     return (a.state != LOOKING and b.state != LOOKING) or (a.zxid == b.zxid and a.round == b.round)
 
 
-def who_says(vote: Notification, votes: dict[int, Notification]) -> int:
+def supporters_mask(vote: Notification, votes: dict[int, Notification]) -> int:
     """The servers whose vote this is, as a mask."""
-    return sum(1 << src for src, n in votes.items() if same(n, vote))
+    return sum(1 << src for src, n in votes.items() if is_same_vote(n, vote))
 
 
 class Channels:
@@ -169,7 +169,7 @@ class Election:
 
     def agreeing(self) -> int:
         """The servers that vote in this round as this one does."""
-        return who_says(self.vote, self.received)
+        return supporters_mask(self.vote, self.received)
 
     # ---- inside ----------------------------------------------------------------------------------
     def _own(self) -> Notification:
@@ -228,7 +228,7 @@ class Election:
             leads = n.round == self.round
         else:
             leads = n.leader in votes and votes[n.leader].state == LEADING
-        return leads and self.peer.is_quorum(who_says(n, votes))
+        return leads and self.peer.is_quorum(supporters_mask(n, votes))
 
     def _decide(self, n: Notification) -> None:
         self.finalizing = False

@@ -37,7 +37,7 @@ def starts_epoch(zxid: int) -> bool:
     return not zxid & COUNTER
 
 
-def quorum(voters: int, nodes: int) -> bool:
+def is_majority_mask(voters: int, nodes: int) -> bool:
     """Whether the servers whose bits are set are more than half of the ensemble (QuorumMaj)."""
     return voters.bit_count() >= majority(nodes)
 

@@ -5,7 +5,7 @@ May not know: what happened.
 
 Names are compared without capitals, signs and units: `Start time (ms)` is `starttime`. Some have
 two uses (`type: write`, `type: ok`): there the cells tell. A column that nobody took is said, and
-refused where it might change the verdict (unused.py).
+refused where it might change the verdict (unused_columns.py).
 """
 
 from __future__ import annotations
@@ -13,8 +13,8 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any
 
-from capray.errors import InputError, note, wrong
-from capray.record.importers.column_table import Table
+from capray.errors import InputError, invalid_value, warn_input
+from capray.record.importers.column_table import ColumnTable
 from capray.record.importers.field_aliases import (
     ENDS,
     EXTRAS,
@@ -29,11 +29,11 @@ from capray.record.importers.field_aliases import (
     TOLD,
     USUAL,
 )
-from capray.record.importers.operation_aliases import OUR_WORDS, usual_word
-from capray.record.importers.outcome_aliases import as_words, outcome
+from capray.record.importers.operation_aliases import OUR_WORDS, canonical_operation_name
+from capray.record.importers.outcome_aliases import parse_outcome, translate_outcome_codes
 from capray.record.importers.transactions import holds_transactions
-from capray.record.importers.unused_columns import refuse_telling
-from capray.text_files import unit_in, without_unit
+from capray.record.importers.unused_columns import check_unused_columns
+from capray.text_files import bare_column_name, unit_in
 
 _ASKS = frozenset(USUAL["f"].split())
 
@@ -45,13 +45,15 @@ def parse_columns(text: str | None) -> dict[str, str]:
         ours, equals, theirs = map(str.strip, pair.partition("="))
         if not equals or ours not in {*TOLD, *OWN, *OUR_WORDS} or not theirs:
             accepts = f"FIELD=COLUMN,..., of the fields {', '.join(TOLD)}; or read=NAME, write=NAME"
-            raise wrong("columns", pair, accepts)
+            raise invalid_value("columns", pair, accepts)
         several = ours == OTHER and OTHER in columns
         columns[ours] = f"{columns[OTHER]}|{theirs}" if several else theirs
     return columns
 
 
-def renamed(table: Table, columns: Mapping[str, str], file: str) -> tuple[Table, dict[str, str]]:
+def normalize_columns(
+    table: ColumnTable, columns: Mapping[str, str], file: str
+) -> tuple[ColumnTable, dict[str, str]]:
     """The table by our names, and what the file calls them, where that is another name. `columns`:
     those that were told. What is not looked at is said. Raises InputError."""
     there = table.columns
@@ -75,36 +77,36 @@ def renamed(table: Table, columns: Mapping[str, str], file: str) -> tuple[Table,
     others = [name for name in there if name not in {**ours, **told}]
     table, pair = _with_pairs(table, ours, others)
     others = [name for name in others if name not in pair]
-    if idle := refuse_telling(table, ours, others, file, told):
+    if idle := check_unused_columns(table, ours, others, file, told):
         way = "" if "key" in ours.values() else " (--columns key=NAME says which one is the key)"
-        note(f"fields that are not looked at: {', '.join(idle)}{way}")
+        warn_input(f"fields that are not looked at: {', '.join(idle)}{way}")
     called = {field: name for name, field in ours.items() if name != field}
     left_out = {name for name in others if name in called} | {*told} - {*ours}
     table = table.renamed({name: field for field, name in called.items()}, left_out)
     changed = {}
     if "type" in called:
-        changed["type"] = list(as_words(called["type"], table.cells("type")))
+        changed["type"] = list(translate_outcome_codes(called["type"], table.cells("type")))
     if words:
         changed["f"] = [words.get(str(f).lstrip(":"), f) for f in table.cells("f")]
     if "invoke" in fields and fields["invoke"] == fields.get("complete"):  # it took no time
         changed["invoke"], called["invoke"] = table.cells("complete"), fields["invoke"]
-    return Table(table.lines, {**table.columns, **changed}), called
+    return ColumnTable(table.lines, {**table.columns, **changed}), called
 
 
 def _with_pairs(
-    table: Table, ours: dict[str, str], others: Sequence[str]
-) -> tuple[Table, tuple[str, ...]]:
+    table: ColumnTable, ours: dict[str, str], others: Sequence[str]
+) -> tuple[ColumnTable, tuple[str, ...]]:
     """Where a compare-and-set has its old and its new value in two columns: the table with [old,
     new] as its value, which `ours` then has, and the columns that went into it."""
     fields = {field: name for name, field in ours.items()}
     old, new = (
-        next((name for word in words for name in others if without_unit(name) == word), "")
+        next((name for word in words for name in others if bare_column_name(name) == word), "")
         for words in (OLD, NEW)
     )
     if not old or "f" not in fields:
         return table, ()
     functions = [str(f).lstrip(":") for f in table.cells(fields["f"])]
-    swaps = {f for f in set(functions) if usual_word(f) == "cas"}
+    swaps = {f for f in set(functions) if canonical_operation_name(f) == "cas"}
     if not swaps:
         return table, ()
     name, values = fields.get("value", "value"), []
@@ -112,7 +114,7 @@ def _with_pairs(
         value = after if value is None else value
         values.append([before, value] if f in swaps and not isinstance(value, list) else value)
     ours[name] = "value"
-    return Table(table.lines, {**table.columns, name: values}), (old, new)
+    return ColumnTable(table.lines, {**table.columns, name: values}), (old, new)
 
 
 def _told(columns: Mapping[str, str], there: Sequence[str], file: str) -> dict[str, str]:
@@ -123,12 +125,12 @@ def _told(columns: Mapping[str, str], there: Sequence[str], file: str) -> dict[s
         for name in names.split("|") if field == OTHER else (names,):
             if name not in there:
                 accepts = "a column of " + file + ": " + ", ".join(there)
-                raise wrong(f"columns: {field}", name, accepts)
+                raise invalid_value(f"columns: {field}", name, accepts)
             told[name] = field
     return told
 
 
-def _usual_names(table: Table, told: Mapping[str, str]) -> dict[str, str]:
+def _usual_names(table: ColumnTable, told: Mapping[str, str]) -> dict[str, str]:
     """Their names -> ours, of the columns that nobody told; also where both are the same."""
     free: dict[str, str] = {}
     for name in table.columns:
@@ -143,10 +145,10 @@ def _usual_names(table: Table, told: Mapping[str, str]) -> dict[str, str]:
     return ours
 
 
-def _use_of(name: str, table: Table) -> str:
+def _use_of(name: str, table: ColumnTable) -> str:
     """The word by which a column is looked up. Where its name has two uses, its cells tell
     which."""
-    word = name if name in OWN else without_unit(name)
+    word = name if name in OWN else bare_column_name(name)
     if unit_in(name) and word not in TIMES:
         return name  # `server_ms` is no server
     if word in OUTCOME_COLUMNS and _holds_operations(table.cells(name)):
@@ -163,25 +165,27 @@ def _use_of(name: str, table: Table) -> str:
 def _holds_operations(cells: Iterable[Any]) -> bool:
     """Whether a column of outcomes holds the operations' names instead."""
     words = {cell for cell in cells if cell.__class__ is str}
-    return bool(words) and not any(map(outcome, words))
+    return bool(words) and not any(map(parse_outcome, words))
 
 
 def _holds_events(cells: Sequence[Any]) -> bool:
     """Whether a column of operations' names says instead which rows begin and end one."""
-    if not cells or not outcome(cells[0]):
+    if not cells or not parse_outcome(cells[0]):
         return False
-    kinds = set(map(outcome, set(map(str, cells))))
+    kinds = set(map(parse_outcome, set(map(str, cells))))
     return "invoke" in kinds and "" not in kinds
 
 
-def nested(cells: Mapping[str, Any]) -> dict[str, Any]:
+def normalize_nested_fields(cells: Mapping[str, Any]) -> dict[str, Any]:
     """A map within a row by our names: f, key, value, result."""
     usual = {one: field for field in FIELDS[1:5] for one in (field, *USUAL[field].split())}
     usual |= dict.fromkeys(("type", "kind", "optype"), "f")
-    return {usual.get(without_unit(name.lstrip(":")), name): cell for name, cell in cells.items()}
+    return {
+        usual.get(bare_column_name(name.lstrip(":")), name): cell for name, cell in cells.items()
+    }
 
 
-def refuse_missing(row: Mapping[str, Any], names: Iterable[str], place: str) -> None:
+def require_fields(row: Mapping[str, Any], names: Iterable[str], place: str) -> None:
     """Raise InputError where a row lacks one of these fields."""
     for name in names:
         if name in row and row[name] is None:

@@ -19,21 +19,21 @@ Numbers = npt.NDArray[np.int64]
 Column = list[Any] | Numbers
 
 
-class Table(NamedTuple):
+class ColumnTable(NamedTuple):
     """`columns` have a cell for each row: UNSET where it has none."""
 
     lines: Sequence[int]
     columns: Mapping[str, Column]
 
     @staticmethod
-    def of(rows: Sequence[Row]) -> Table:
+    def of(rows: Sequence[Row]) -> ColumnTable:
         """The same rows as columns."""
         names = dict.fromkeys(chain.from_iterable([row for _, row in rows]))
         columns = {name: [row.get(name, UNSET) for _, row in rows] for name in names}
-        return Table([line for line, _ in rows], columns)
+        return ColumnTable([line for line, _ in rows], columns)
 
     @staticmethod
-    def join(parts: Sequence[Table]) -> Table:
+    def join(parts: Sequence[ColumnTable]) -> ColumnTable:
         """The rows of several, one after the other."""
         columns: dict[str, Column] = {}
         for name in dict.fromkeys(chain.from_iterable([part.columns for part in parts])):
@@ -44,7 +44,7 @@ class Table(NamedTuple):
                 columns[name] = np.concatenate(arrays)
             else:
                 columns[name] = list(chain.from_iterable([part.given(name) for part in parts]))
-        return Table(list(chain.from_iterable([part.lines for part in parts])), columns)
+        return ColumnTable(list(chain.from_iterable([part.lines for part in parts])), columns)
 
     def given(self, name: str) -> list[Any]:
         """A column; UNSET where a row has no such cell."""
@@ -72,9 +72,9 @@ class Table(NamedTuple):
         except OverflowError:
             return None
 
-    def take(self, places: Sequence[int]) -> Table:
+    def take(self, places: Sequence[int]) -> ColumnTable:
         """Some of the rows, in this order."""
-        return Table(
+        return ColumnTable(
             [self.lines[i] for i in places],
             {
                 name: column[places]
@@ -84,14 +84,14 @@ class Table(NamedTuple):
             },
         )
 
-    def renamed(self, names: Mapping[str, str], left_out: Collection[str]) -> Table:
+    def renamed(self, names: Mapping[str, str], left_out: Collection[str]) -> ColumnTable:
         """The same by other names, without some of the columns."""
         columns = {
             names.get(name, name): column
             for name, column in self.columns.items()
             if name not in left_out
         }
-        return Table(self.lines, columns)
+        return ColumnTable(self.lines, columns)
 
     def rows(self) -> list[Row]:
         """Each row as a map."""

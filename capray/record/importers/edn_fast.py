@@ -19,7 +19,7 @@ import msgspec
 import numpy as np
 import numpy.typing as npt
 
-from capray.record.importers.column_table import Column, Numbers, Table
+from capray.record.importers.column_table import Column, ColumnTable, Numbers
 from capray.record.importers.edn import EdnError, forms
 
 _CHUNK = 1 << 20  # bytes that are read at once: a processor's cache holds them
@@ -37,11 +37,11 @@ Places = npt.NDArray[np.intp]
 Flags = npt.NDArray[np.bool_]
 
 
-class NotPlain(Exception):
+class NeedsFullParser(Exception):
     """This takes the whole reader."""
 
 
-def read_lines(text: str) -> Table | None:
+def read_lines(text: str) -> ColumnTable | None:
     """The maps of `text`, names without their colon; None where it is not written a map a line.
     They may stand in a vector, as Clojure prints one: all on its one line."""
     if text.startswith(("[{", "[#")) and text.rstrip().endswith("]"):
@@ -49,15 +49,15 @@ def read_lines(text: str) -> Table | None:
         if "\n" in inner:
             return read_lines(inner.replace("\n ", "\n"))
         table = read_lines(_NEXT_MAP.sub("}\n", inner))
-        return table and Table([1] * len(table.lines), table.columns)
+        return table and ColumnTable([1] * len(table.lines), table.columns)
     try:
-        return Table.join(list(_chunks(text)))
-    except NotPlain:
+        return ColumnTable.join(list(_chunks(text)))
+    except NeedsFullParser:
         return None
 
 
-def _chunks(text: str) -> Iterator[Table]:
-    """The lines of a text, some thousands at a time. Raises NotPlain where one is no map."""
+def _chunks(text: str) -> Iterator[ColumnTable]:
+    """The lines of a text, some thousands at a time. Raises NeedsFullParser where one is no map."""
     begin, first = 0, 1
     while begin < len(text):
         end = text.find("\n", begin + _CHUNK)
@@ -97,7 +97,7 @@ class _Lines(NamedTuple):
         return every[np.minimum(places, count - 1)]
 
 
-def _read(lines: _Lines, first: int) -> Table:
+def _read(lines: _Lines, first: int) -> ColumnTable:
     """The maps of these lines; `first` is the number of the first one."""
     is_map = (lines.begins < lines.ends) & (lines.signs[lines.begins] != ord(";"))
     is_odd = np.zeros(len(is_map), np.bool_)
@@ -108,27 +108,27 @@ def _read(lines: _Lines, first: int) -> Table:
         if len(left):
             alike, columns = _like_the_first(lines, left)
             if columns:
-                parts.append(Table((left[alike] + first).tolist(), columns))
+                parts.append(ColumnTable((left[alike] + first).tolist(), columns))
             else:
                 odd = np.append(odd, left[alike])
             left = left[~alike]
     odd = np.sort(np.append(odd, left))
     if len(odd):
-        parts.append(Table.of([(first + n, _map(lines.line(n))) for n in odd.tolist()]))
+        parts.append(ColumnTable.of([(first + n, _map(lines.line(n))) for n in odd.tolist()]))
     if len(parts) == 1:
         return parts[0]
-    joined = Table.join(parts)
+    joined = ColumnTable.join(parts)
     return joined.take(sorted(range(len(joined.lines)), key=joined.lines.__getitem__))
 
 
 def _map(line: bytes) -> dict[str, Any]:
-    """One line, by the whole reader. Raises NotPlain where it is no map."""
+    """One line, by the whole reader. Raises NeedsFullParser where it is no map."""
     try:
         ((_, body),) = forms(line.decode())
     except (EdnError, ValueError):
-        raise NotPlain from None
+        raise NeedsFullParser from None
     if body.__class__ is not dict or line.lstrip().startswith(b"["):
-        raise NotPlain
+        raise NeedsFullParser
     return {name.lstrip(":"): cell for name, cell in body.items()}
 
 
@@ -158,13 +158,13 @@ def _like_the_first(lines: _Lines, some: Places) -> tuple[Flags, dict[str, Colum
     ends = [places[fits] for places in edges[1:]]
     try:
         cells = [_column(lines, *places) for places in zip(begins, ends)]
-    except NotPlain:
+    except NeedsFullParser:
         return alike, {}
     return alike, dict(zip([name.decode() for name in names], cells))
 
 
 def _column(lines: _Lines, begins: Places, ends: Places) -> Column:
-    """What cells mean. Raises NotPlain where one is not one value."""
+    """What cells mean. Raises NeedsFullParser where one is not one value."""
     widths = ends - begins
     first, widest = chr(lines.signs[begins[0]]), int(widths.max())
     if widest <= _SHORT and (first == ":" or first.isdecimal()) and widths.min() > 0:
@@ -252,7 +252,7 @@ class _Values(dict[bytes, Any]):
         try:
             (value,) = values or [one for _, one in forms(f"[{cell.decode()}]")]
         except (EdnError, ValueError):
-            raise NotPlain from None
+            raise NeedsFullParser from None
         if value.__class__ is not list:
             self[cell] = value
         return value

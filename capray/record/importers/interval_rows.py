@@ -14,31 +14,31 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
-from capray.errors import InputError, note
-from capray.record.importers.column_roles import nested, refuse_missing
-from capray.record.importers.column_table import Table
+from capray.errors import InputError, warn_input
+from capray.record.importers.column_roles import normalize_nested_fields, require_fields
+from capray.record.importers.column_table import ColumnTable
 from capray.record.importers.edn import key_text
 from capray.record.importers.jepsen_events import (
     ASK_NOTHING,
-    Pairs,
-    add_extras,
+    EventPairs,
+    copy_optional_fields,
+    keep_client_rows,
     numbered_processes,
-    of_clients,
 )
-from capray.record.importers.outcome_aliases import outcome, outcome_of_error
-from capray.record.importers.timestamps import NS, read_lengths, read_times, since_1970
+from capray.record.importers.outcome_aliases import outcome_of_error, parse_outcome
+from capray.record.importers.timestamps import NS, detect_epoch_unit, read_durations, read_times
 from capray.record.record import Operation, Outcome
 
 _LONGEST_WORD = 24  # for an outcome
 _TIMES = ("invoke", "complete", "intended", "deadline")
 
 
-def operations_of(
-    table: Table, file: str, called: Mapping[str, str]
+def rows_to_operations(
+    table: ColumnTable, file: str, called: Mapping[str, str]
 ) -> tuple[list[Operation], Sequence[int]]:
     """The operations, in the file's order, and the line of each. `called`: our fields -> the file's
     names for them. Raises InputError."""
-    table = of_clients(_spread(table))
+    table = keep_client_rows(_spread(table))
     _refuse_strangers(table, file)
     names = ("f", "key", "value", "result", "type")
     functions, keys, values, results, types = (table.cells(name) for name in names)
@@ -65,14 +65,14 @@ def operations_of(
             op.type = _outcome(types[i], f"{file}:{table.lines[i]}")
         if errors[i] is not None and op.type == "ok" and (types[i] is None or "type" in called):
             op.type = outcome_of_error(errors[i]) or "ok"  # type: ignore[assignment]
-        end_unknown(op)
+        clear_info_completion(op)
         ops.append(op)
-    whole = Pairs([*range(len(ops))], [-1] * len(ops))
-    add_extras(ops, table, whole, file)
+    whole = EventPairs([*range(len(ops))], [-1] * len(ops))
+    copy_optional_fields(ops, table, whole, file)
     return ops, table.lines
 
 
-def _refuse_strangers(table: Table, file: str) -> None:
+def _refuse_strangers(table: ColumnTable, file: str) -> None:
     """Raise InputError for a row that lacks what each operation has."""
     needed = ("process", "f", "complete" if _tells_lengths_to_ends(table) else "invoke")
     columns = [table.numbers(name) for name in needed]
@@ -81,16 +81,16 @@ def _refuse_strangers(table: Table, file: str) -> None:
     if all(None not in table.cells(name) for name in needed):
         return
     for line, row in table.rows():
-        refuse_missing(row, needed, f"{file}:{line}")
+        require_fields(row, needed, f"{file}:{line}")
 
 
-def end_unknown(op: Operation) -> None:
+def clear_info_completion(op: Operation) -> None:
     """What is of unknown outcome was never completed."""
     if op.type == "info" and op.complete is not None:
         op.deadline, op.complete = op.complete, None
 
 
-def _spread(table: Table) -> Table:
+def _spread(table: ColumnTable) -> ColumnTable:
     """A request that is a map is f, key and value; an answer that is one has what was read."""
     if "f" in table.columns or not any(isinstance(one, dict) for one in table.cells("value")):
         return table
@@ -98,28 +98,28 @@ def _spread(table: Table) -> Table:
     for line, row in table.rows():
         asked, answered = row.get("value"), row.get("result")
         if isinstance(asked, dict):
-            row = {**row, "value": None, **nested(asked)}
+            row = {**row, "value": None, **normalize_nested_fields(asked)}
             if isinstance(answered, dict):
-                inner = nested(answered)
+                inner = normalize_nested_fields(answered)
                 row["result"] = inner.get("result", inner.get("value"))
         rows.append((line, row))
-    return _numbers_as_words(Table.of(rows))
+    return _numbers_as_words(ColumnTable.of(rows))
 
 
-def _numbers_as_words(table: Table) -> Table:
+def _numbers_as_words(table: ColumnTable) -> ColumnTable:
     """Porcupine's key-value model numbers its operations; a get asks no value."""
     numbers = table.numbers("f")
     if numbers is None or not set(numbers.tolist()) <= {0, 1, 2}:
         return table
     if any(value not in (None, "", 0) for f, value in zip(numbers, table.cells("value")) if not f):
         return table
-    note("operations 0, 1 and 2 are read as get, put and append, as Porcupine numbers them")
+    warn_input("operations 0, 1 and 2 are read as get, put and append, as Porcupine numbers them")
     words = [("get", "put", "append")[f] for f in numbers]
-    return Table(table.lines, {**table.columns, "f": words})
+    return ColumnTable(table.lines, {**table.columns, "f": words})
 
 
 def _outcome(word: Any, place: str) -> Outcome:
-    kind = outcome(word)
+    kind = parse_outcome(word)
     if kind in ("", "invoke"):
         raise InputError(
             f"{place}: type: {word!r} is not accepted; it takes ok, fail or info (unknown), or a"
@@ -132,7 +132,7 @@ def _ended_by_word(result: Any) -> str:
     """The outcome that an answer tells, such as `timeout`; "" where it tells none."""
     if result.__class__ is not str or len(result) > _LONGEST_WORD or result[-1:].isdecimal():
         return ""
-    said = outcome(result)
+    said = parse_outcome(result)
     return "" if said == "invoke" or result.lower() in ("true", "false") else said
 
 
@@ -152,7 +152,7 @@ def _by_its_end(op: Operation, written: set[str]) -> Outcome:
 
 
 def _read_times(
-    table: Table, file: str, called: Mapping[str, str]
+    table: ColumnTable, file: str, called: Mapping[str, str]
 ) -> Mapping[str, list[int | None]]:
     """Times in microseconds. What is finer keeps its order: an operation that began within the
     microsecond in which another had ended moves up."""
@@ -164,7 +164,7 @@ def _read_times(
         known, wanted, sign = ("invoke", "complete", 1)
         if _tells_lengths_to_ends(table):
             known, wanted, sign = ("complete", "invoke", -1)
-        lengths = read_lengths(table, called, known, default, file)
+        lengths = read_durations(table, called, known, default, file)
         columns[wanted] = [
             None if at is None or length is None else at + sign * length
             for at, length in zip(columns[known], lengths)
@@ -179,7 +179,7 @@ def _read_times(
     }
 
 
-def _tells_lengths_to_ends(table: Table) -> bool:
+def _tells_lengths_to_ends(table: ColumnTable) -> bool:
     """Whether operations are told by when they ended, and how long they took."""
     return "invoke" not in table.columns and {"complete", "duration"} <= table.columns.keys()
 
@@ -205,10 +205,10 @@ def _moments(columns: Mapping[str, list[int | None]]) -> Iterator[tuple[tuple[st
         yield (name, at), now
 
 
-def since_1970_us(ops: Sequence[Operation]) -> None:
+def convert_epoch_times_to_us(ops: Sequence[Operation]) -> None:
     """Times in milliseconds or nanoseconds since 1970 in place of microseconds."""
     least = min((op.invoke for op in ops), default=0)
-    unit = since_1970(least)
+    unit = detect_epoch_unit(least)
     if unit in ("ms", "ns"):
         for op in ops:
             for name in _TIMES:

@@ -25,21 +25,21 @@ import numpy as np
 import numpy.typing as npt
 from msgspec import UNSET, UnsetType
 
-from capray.errors import InputError, note, wrong
-from capray.record.importers.column_table import Numbers, Table
+from capray.errors import InputError, invalid_value, warn_input
+from capray.record.importers.column_table import ColumnTable, Numbers
 from capray.record.importers.edn import dumps, key_text
 from capray.record.importers.field_aliases import EXTRAS
-from capray.record.importers.jepsen_kafka import are_parts, one_by_one
-from capray.record.importers.operation_aliases import any_spelling
-from capray.record.importers.outcome_aliases import outcome
+from capray.record.importers.jepsen_kafka import are_kafka_micro_ops, split_sends_and_polls
+from capray.record.importers.operation_aliases import expand_spellings
+from capray.record.importers.outcome_aliases import parse_outcome
 from capray.record.importers.timestamps import read_times
 from capray.record.record import Operation
-from capray.text_files import whole
+from capray.text_files import coerce_integer
 
 # who asks these asks for an answer alone: what stands beside the invocation is that answer
-ASK_NOTHING = any_spelling(("read", "dequeue", "generate"))
+ASK_NOTHING = expand_spellings(("read", "dequeue", "generate"))
 # and here a value that the invocation lacks is what the store chose to write
-WRITE_A_VALUE = any_spelling(("write", "append", "enqueue", "add"))
+WRITE_A_VALUE = expand_spellings(("write", "append", "enqueue", "add"))
 KINDS = ("invoke", "ok", "fail", "info")
 _PLAIN_INTEGER = re.compile(r"0|-?[1-9][0-9]*")
 _NUMBERED = re.compile(r"([A-Za-z][A-Za-z_-]*)([0-9]{1,2})")
@@ -51,7 +51,7 @@ class Events(NamedTuple):
     """The clients' events as they happened, a column for each thing that they say: there may be
     millions."""
 
-    table: Table
+    table: ColumnTable
     processes: Numbers
     kinds: list[str]
     begins: npt.NDArray[np.bool_]  # is it an invocation?
@@ -59,7 +59,7 @@ class Events(NamedTuple):
     at: Numbers  # microseconds
 
 
-class Pairs(NamedTuple):
+class EventPairs(NamedTuple):
     """Of each operation where its invocation and its completion (-1: none) stand, in order of
     invocation."""
 
@@ -67,26 +67,26 @@ class Pairs(NamedTuple):
     ends: list[int]
 
 
-def operations(
-    table: Table, file: str, called: Mapping[str, str] = {}
+def events_to_operations(
+    table: ColumnTable, file: str, called: Mapping[str, str] = {}
 ) -> tuple[list[Operation], Sequence[int]]:
     """The operations of a history's events in order of invocation, and the line of each invocation.
     `called`: our fields -> the file's names for them. Raises InputError."""
-    events = _events(of_clients(table), file, called.get("time", "time"))
+    events = _events(keep_client_rows(table), file, called.get("time", "time"))
     pairs = _paired(events, file)
     ops = _operations(events, pairs)
-    add_extras(ops, events.table, pairs, file)
+    copy_optional_fields(ops, events.table, pairs, file)
     lines = [events.table.lines[begin] for begin in pairs.begins]
-    if any(op.f in ("send", "poll", "txn") and are_parts(op.value) for op in ops):
+    if any(op.f in ("send", "poll", "txn") and are_kafka_micro_ops(op.value) for op in ops):
         rewinds = events.table.cells("seek-to-beginning?")
-        return one_by_one(ops, lines, [rewinds[begin] for begin in pairs.begins])
+        return split_sends_and_polls(ops, lines, [rewinds[begin] for begin in pairs.begins])
     return ops, lines
 
 
 # ---- events --------------------------------------------------------------------------------------
 
 
-def of_clients(table: Table) -> Table:
+def keep_client_rows(table: ColumnTable) -> ColumnTable:
     """The rows but those of the one process that is no client, and remarks: nobody did what they
     tell of."""
     if table.numbers("process") is not None:
@@ -100,13 +100,15 @@ def of_clients(table: Table) -> Table:
     return table.take([i for i, is_left_out in enumerate(left_out) if not is_left_out])
 
 
-def _remarks(table: Table) -> list[bool]:
+def _remarks(table: ColumnTable) -> list[bool]:
     """Which rows name no process, no operation and no value: marks of phases, say."""
     cells = [table.cells(name) for name in ("process", "f", "value", "result")]
     remarks = [all(cell is None for cell in row) for row in zip(*cells)]
     if any(remarks):
         first = table.lines[remarks.index(True)]
-        note(f"{sum(remarks)} lines name no process and no operation: line {first} is the first")
+        warn_input(
+            f"{sum(remarks)} lines name no process and no operation: line {first} is the first"
+        )
     return remarks
 
 
@@ -115,7 +117,7 @@ def is_nemesis(process: Any) -> bool:
     return isinstance(process, str) and process.lstrip(":") == "nemesis"
 
 
-def _events(table: Table, file: str, clock: str) -> Events:
+def _events(table: ColumnTable, file: str, clock: str) -> Events:
     """The events in the order in which they happened. Raises InputError."""
     kinds = _kinds(table, file)
     processes, times = table.numbers("process"), _times(table, file, clock)
@@ -139,7 +141,7 @@ def _each(meaning: Callable[[Any], T], cells: Sequence[Any]) -> list[T]:
     return list(map(known.__getitem__, cells))
 
 
-def _kinds(table: Table, file: str) -> list[str]:
+def _kinds(table: ColumnTable, file: str) -> list[str]:
     """invoke, ok, fail or info, of each event. Raises InputError where one is no event."""
     known = {f":{kind}": kind for kind in KINDS}
     kinds = _each(lambda one: known.get(str(one), ""), table.cells("type"))
@@ -158,7 +160,7 @@ def _kind(row: Mapping[str, Any], place: str) -> str:
         raise InputError(
             f"{place}: not an event: it takes a map with :process, :type, :f and :value"
         )
-    kind = outcome(row["type"])
+    kind = parse_outcome(row["type"])
     if not kind:
         raise InputError(
             f"{place}: :type: {row['type']!r} is not accepted; it takes :invoke, :ok, :fail or "
@@ -173,7 +175,7 @@ def numbered_processes(names: Sequence[Any]) -> list[int]:
     """Processes as numbers; those that have names get the next free ones, as they appear."""
     if set(map(type, names)) <= {int}:
         return list(names)
-    given = [whole(name) for name in names]
+    given = [coerce_integer(name) for name in names]
     free = max((name for name in given if isinstance(name, int)), default=-1) + 1
     numbers: dict[str, int] = {}
     for name in given:
@@ -188,7 +190,7 @@ def numbered_processes(names: Sequence[Any]) -> list[int]:
 # ---- order ---------------------------------------------------------------------------------------
 
 
-def _times(table: Table, file: str, clock: str) -> Numbers:
+def _times(table: ColumnTable, file: str, clock: str) -> Numbers:
     """When each event happened, in nanoseconds; -1 where none has a time. Raises InputError."""
     numbers = table.numbers("time")
     if numbers is not None and numbers.min() < _DAYS_NS:
@@ -237,14 +239,14 @@ def _instants(times: Numbers, begins: npt.NDArray[np.bool_], given: Sequence[Any
     return np.maximum.accumulate(at - later) + later
 
 
-def _paired(events: Events, file: str) -> Pairs:
+def _paired(events: Events, file: str) -> EventPairs:
     """Each invocation with its completion. Raises InputError."""
     begins, functions, former = events.begins, events.functions, _former(events.processes)
     is_open = (former >= 0) & begins[former]  # its process had asked, and was not answered yet
     completions = np.flatnonzero(is_open & ~begins)
     ends = np.full(len(former), -1)
     ends[former[completions]] = completions
-    pairs = Pairs(np.flatnonzero(begins).tolist(), ends[begins].tolist())
+    pairs = EventPairs(np.flatnonzero(begins).tolist(), ends[begins].tolist())
     others = [end for begin, end in zip(*pairs) if end >= 0 and functions[begin] != functions[end]]
     for i in sorted([*np.flatnonzero(begins == is_open).tolist(), *others]):
         _refuse_unpaired(events, i, former[i] if is_open[i] else -1, file)
@@ -276,7 +278,7 @@ def _refuse_unpaired(events: Events, i: int, opened: int, file: str) -> None:
 # ---- what was asked, what was answered -----------------------------------------------------------
 
 
-def _operations(events: Events, pairs: Pairs) -> list[Operation]:
+def _operations(events: Events, pairs: EventPairs) -> list[Operation]:
     """An `info` keeps the time of its event as the deadline, since nothing was completed then."""
     table, begins = events.table, events.begins
     cells, keys, results = table.cells("value"), table.cells("key"), table.given("result")
@@ -285,7 +287,7 @@ def _operations(events: Events, pairs: Pairs) -> list[Operation]:
     asked, answers = [cells[i] for i in pairs.begins], [cells[i] for i in pairs.ends]
     if "cas" in functions and "key" not in table.columns:
         asked, answers = _cas_of_pairs(functions, asked), _cas_of_pairs(functions, answers)
-    if "key" not in table.columns and are_tuples(functions, asked):
+    if "key" not in table.columns and are_independent_tuples(functions, asked):
         keys, asked = [key for key, _ in asked], [value for _, value in asked]
         answers = [one[1] if one.__class__ is list and len(one) == 2 else one for one in answers]
     else:
@@ -332,14 +334,14 @@ def _cas_of_pairs(functions: Sequence[str], values: Sequence[Any]) -> list[Any]:
     ]
 
 
-def are_tuples(functions: Sequence[str], asked: Sequence[Any]) -> bool:
+def are_independent_tuples(functions: Sequence[str], asked: Sequence[Any]) -> bool:
     """Are the values of invocations Jepsen's independent tuples `[k v]`? Yes if each is a pair,
     unless they are all compare-and-sets of plain pairs, or transactions, or sends and polls."""
     if set(map(type, asked)) != {list} or set(map(len, asked)) != {2} or "txn" in functions:
         return False
     if not {dict, type(None)}.isdisjoint([type(key) for key, _ in asked]):
         return False
-    if any(map(are_parts, asked)):
+    if any(map(are_kafka_micro_ops, asked)):
         return False
     swapped = zip(functions, asked) if "cas" in functions else ()
     return all(isinstance(pair[1], list) and len(pair[1]) == 2 for f, pair in swapped if f == "cas")
@@ -367,7 +369,9 @@ _SCALARS = frozenset((int, str, type(None), bool))
 # ---- what may be left out ------------------------------------------------------------------------
 
 
-def add_extras(ops: Sequence[Operation], table: Table, pairs: Pairs, file: str) -> None:
+def copy_optional_fields(
+    ops: Sequence[Operation], table: ColumnTable, pairs: EventPairs, file: str
+) -> None:
     """The fields that may be left out: as the completion has them, else the invocation. Raises
     InputError."""
     for name in ("final?", *EXTRAS):
@@ -392,10 +396,10 @@ _NOTHING = (type(None), UnsetType)
 
 def _nodes(cells: Sequence[Any], file: str) -> list[Any]:
     """Nodes as numbers, whether they have names or not. Raises InputError."""
-    nodes = [whole(cell) for cell in cells]
+    nodes = [coerce_integer(cell) for cell in cells]
     for node in nodes:
         if not isinstance(node, (int, str, *_NOTHING)):
-            raise InputError(f"{file}: " + str(wrong("node", node, "a number or a name")))
+            raise InputError(f"{file}: " + str(invalid_value("node", node, "a number or a name")))
     numbers = numbered_nodes([node for node in nodes if isinstance(node, str)])
     return [numbers[node] if isinstance(node, str) else node for node in nodes]
 
@@ -414,8 +418,8 @@ def numbered_nodes(names: Iterable[str]) -> dict[str, int]:
 # ---- operations as events ------------------------------------------------------------------------
 
 
-def events_of(ops: Sequence[Operation]) -> str:
-    """The operations as Jepsen's EDN, a map a line, in time's order; `operations` gives them back.
+def format_edn_history(ops: Sequence[Operation]) -> str:
+    """The operations as Jepsen's EDN, a map a line, in time's order; `events_to_operations` gives them back.
     At one instant invocations come before completions, except behind their own process's former
     event; those say `:at`, or their order would move them up."""
     explicit = _needs_keys(ops)
@@ -462,7 +466,7 @@ def _needs_keys(ops: Sequence[Operation]) -> bool:
     if not tuples and any(op.key is not None for op in ops):
         return True
     asked = [[_key(op.key), op.value] if tuples else op.value for op in ops]
-    return are_tuples([op.f for op in ops], asked) != tuples
+    return are_independent_tuples([op.f for op in ops], asked) != tuples
 
 
 def _key(key: str | None) -> int | str | None:

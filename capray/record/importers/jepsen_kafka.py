@@ -26,7 +26,7 @@ from capray.record.record import Operation
 _BESIDE = frozenset(("assign", "subscribe", "crash", "debug-topic-partitions"))
 
 
-def are_parts(value: Any) -> bool:
+def are_kafka_micro_ops(value: Any) -> bool:
     """Whether a value is a list of this workload's micro-operations."""
     return isinstance(value, list) and bool(value) and all(map(_is_part, value))
 
@@ -43,7 +43,7 @@ def _is_part(one: Any) -> bool:
     )
 
 
-def one_by_one(
+def split_sends_and_polls(
     ops: Sequence[Operation], lines: Sequence[int], rewinds: Sequence[Any]
 ) -> tuple[list[Operation], list[int]]:
     """The sends and polls of these operations, and the line of each. `rewinds`: by operation
@@ -70,10 +70,10 @@ def one_by_one(
 def _parts(op: Operation) -> Iterator[Operation]:
     """The parts of an operation, as far as their answers are known. A poll that found nothing names
     no partition."""
-    if not are_parts(op.value):
+    if not are_kafka_micro_ops(op.value):
         yield op
         return
-    is_ok = op.type == "ok" and are_parts(op.result)
+    is_ok = op.type == "ok" and are_kafka_micro_ops(op.result)
     for name, *rest in op.result if is_ok else op.value:
         if str(name).endswith("send"):
             key, value = rest

@@ -15,7 +15,7 @@ import msgspec
 from capray.errors import InputError
 from capray.record.importers.column_table import Row
 from capray.record.importers.field_aliases import USUAL
-from capray.text_files import without_unit
+from capray.text_files import bare_column_name
 
 _LISTS = ("history", "operations", "ops", "events", "data")  # of several, the likeliest first
 _ASKED = frozenset(("f", "type", "input", *USUAL["f"].split()))
@@ -42,10 +42,10 @@ def rows_of_object(text: str, path: str | Path) -> list[Row] | None:
     except msgspec.MsgspecError:
         return None
     whole = {name: msgspec.json.decode(part) for name, part in parts.items()}
-    if any(without_unit(name) in _ASKED and isinstance(whole[name], str) for name in whole):
+    if any(bare_column_name(name) in _ASKED and isinstance(whole[name], str) for name in whole):
         return [(1, whole)]
     lists = [name for name, part in whole.items() if _is_list_of(part, dict)]
-    known = [name for word in _LISTS for name in lists if without_unit(name) == word]
+    known = [name for word in _LISTS for name in lists if bare_column_name(name) == word]
     if known or len(lists) == 1:
         return rows_of_array(text, bytes(parts[(known or lists)[0]]))
     if lists:
@@ -65,7 +65,7 @@ def _of_pandas(whole: dict[str, Any]) -> list[dict[str, Any]]:
         return [dict(zip(whole, row)) for row in zip(*parts)]
     if not _is_list_of(parts, dict):
         return []
-    if not any(without_unit(name) in _ASKED for name in whole):
+    if not any(bare_column_name(name) in _ASKED for name in whole):
         return parts
     if any(part.keys() != parts[0].keys() for part in parts):
         return []

@@ -12,7 +12,7 @@ from collections import defaultdict
 from collections.abc import Mapping, Sequence
 from typing import Any
 
-from capray.record.importers.column_table import Table
+from capray.record.importers.column_table import ColumnTable
 from capray.record.importers.field_aliases import LOG_LEVELS
 from capray.record.importers.jepsen_events import ASK_NOTHING
 
@@ -24,7 +24,9 @@ _NO_OBJECTS = LOG_LEVELS | frozenset(
 _MOST_STRAY = 0.1  # the share of reads that may have found another object's value
 
 
-def second_object(word: str, cells: Sequence[Any], table: Table, fields: Mapping[str, str]) -> int:
+def find_second_key_row(
+    word: str, cells: Sequence[Any], table: ColumnTable, fields: Mapping[str, str]
+) -> int:
     """The first row in which a column names another object than before; -1 where it names none.
     `word`: its name; `fields`: ours -> the columns that were taken for them."""
     if word in _NO_OBJECTS or "f" not in fields or not set(map(type, cells)) <= _NAMES:
@@ -48,7 +50,7 @@ _NAMES = frozenset((int, str, type(None)))
 
 
 def _sources(
-    cells: Sequence[Any], functions: Sequence[Any], table: Table, fields: Mapping[str, str]
+    cells: Sequence[Any], functions: Sequence[Any], table: ColumnTable, fields: Mapping[str, str]
 ) -> tuple[int, int]:
     """How many reads found what was written under their own cell, and how many what was written
     under others alone."""

@@ -38,10 +38,10 @@ _GROUPS = {word: words for words in _ALIKE for word in words}
 OUR_WORDS = frozenset(words[0] for words in _ALIKE) | {"get", "put"}
 
 
-def usual_words(ops: Sequence[Operation]) -> list[Operation]:
+def normalize_operation_names(ops: Sequence[Operation]) -> list[Operation]:
     """The operations by the names that built-in models have, so that one of those can be found."""
     functions = {op.f for op in ops}
-    words = {f: usual_word(f) for f in functions}
+    words = {f: canonical_operation_name(f) for f in functions}
     if functions == {"insert"}:  # Jepsen's adya; SQL has something else beside it
         return list(ops)
     if "append" in words.values():  # to text, which is `put`
@@ -51,7 +51,7 @@ def usual_words(ops: Sequence[Operation]) -> list[Operation]:
     return _renamed(ops, words)
 
 
-def in_words_of(ops: Sequence[Operation], functions: Collection[str]) -> list[Operation]:
+def rename_for_model(ops: Sequence[Operation], functions: Collection[str]) -> list[Operation]:
     """The operations by a model's own names, where those that the file has stand for them."""
     words = {}
     for f in {op.f for op in ops} - {*functions}:
@@ -69,7 +69,7 @@ def _renamed(ops: Sequence[Operation], words: Mapping[str, str]) -> list[Operati
     return [msgspec.structs.replace(op, f=words.get(op.f, op.f)) for op in ops]
 
 
-def usual_word(f: str) -> str:
+def canonical_operation_name(f: str) -> str:
     """Our word for an operation; its own where we have none."""
     word = _letters(f)
     return word if word in OUR_WORDS else _GROUPS.get(word, (f,))[0]
@@ -80,7 +80,7 @@ def _letters(f: str) -> str:
     return re.sub(r"[\W_]", "", f).lower()
 
 
-def any_spelling(words: Iterable[str]) -> frozenset[str]:
+def expand_spellings(words: Iterable[str]) -> frozenset[str]:
     """These words and those that stand for them, as people write them: get, Get, GET."""
     alike = {one for word in words for one in (word, *_GROUPS.get(word, ()))}
     return frozenset(form(one) for one in alike for form in (str.lower, str.capitalize, str.upper))

@@ -14,7 +14,7 @@ from collections.abc import Sequence
 from typing import Any
 
 from capray.record.importers.field_aliases import LOG_LEVELS
-from capray.text_files import whole, without_unit
+from capray.text_files import bare_column_name, coerce_integer
 
 _WORDS = {
     "invoke": "invoke invocation call request start begin req",
@@ -48,30 +48,38 @@ _GRAVE = frozenset(("error", "err", "fatal", "critical", "severe", "panic"))  # 
 _TIMED_OUT = (408, 499)  # of HTTP's 4xx: the server or the client gave up
 
 
-def outcome(word: Any) -> str:
+def parse_outcome(word: Any) -> str:
     """invoke, ok, fail or info, by whichever word; "" for another one."""
-    return OUTCOMES.get(without_unit(str(word)), "")
+    return OUTCOMES.get(bare_column_name(str(word)), "")
 
 
 def outcome_of_error(error: Any) -> str:
     """fail or info, by what a column of errors says; "" where it tells of none."""
-    word = without_unit(str(error))
+    word = bare_column_name(str(error))
     if error is None or word in _NO_ERROR or OUTCOMES.get(word) == "ok":
         return ""
     return "fail" if word in _REFUSALS else "info"
 
 
-def as_words(name: str, cells: Sequence[Any]) -> Sequence[Any]:
+def translate_outcome_codes(name: str, cells: Sequence[Any]) -> Sequence[Any]:
     """The cells of a column of outcomes, with words in place of codes, and of 1 and 0."""
-    plain, numbers = without_unit(name), set(map(whole, cells)) if _are_plain(cells) else set()
+    plain, numbers = (
+        bare_column_name(name),
+        set(map(coerce_integer, cells)) if _are_plain(cells) else set(),
+    )
     if plain in LOG_LEVELS:
         return ["info" if str(cell).lower() in _GRAVE else "ok" for cell in cells]
     if plain in FLAGS and numbers <= {0, 1, None}:
-        return [None if cell is None else "ok" if whole(cell) else "info" for cell in cells]
+        return [
+            None if cell is None else "ok" if coerce_integer(cell) else "info" for cell in cells
+        ]
     codes = [one for one in numbers if one.__class__ is int]
     is_http = bool(codes) and all(100 <= code < 600 for code in codes)
     if codes and (is_http or plain in CODES):
-        return [_of_code(one) if (one := whole(cell)).__class__ is int else cell for cell in cells]
+        return [
+            _of_code(one) if (one := coerce_integer(cell)).__class__ is int else cell
+            for cell in cells
+        ]
     return cells
 
 

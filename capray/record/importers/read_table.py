@@ -20,12 +20,18 @@ from typing import Any
 import msgspec
 import numpy as np
 
-from capray.errors import InputError, note
-from capray.record.importers.column_table import Column, Row, Table
+from capray.errors import InputError, warn_input
+from capray.record.importers.column_table import Column, ColumnTable, Row
 from capray.record.importers.edn import EdnError, forms
 from capray.record.importers.edn_fast import read_lines
 from capray.record.importers.json_documents import rows_of_array, rows_of_object
-from capray.text_files import as_typed, ending, is_title, separator_of, unframed
+from capray.text_files import (
+    file_extension,
+    is_title,
+    normalize_typography,
+    separator_of,
+    strip_table_borders,
+)
 
 READS = "it takes JSON Lines, a table (CSV) or a Jepsen history.edn, either gzipped or not"
 _BEGINS_AS_EDN = re.compile(r"(?:[\s,]|;[^\n]*\n)*(?:[\[(]\s*)?(?:\{\s*:|#[a-z_])")
@@ -63,18 +69,18 @@ _OTHERS = (
 )
 
 
-def read_table(text: str, path: str | Path) -> Table:
+def read_table(text: str, path: str | Path) -> ColumnTable:
     """What stands in a file. Raises InputError naming the line, and the form where it is
     another."""
     if _BEGINS_AS_EDN.match(text):
-        return read_lines(text) or Table.of(_edn(text, path))
+        return read_lines(text) or ColumnTable.of(_edn(text, path))
     if '"' not in text and text.lstrip().startswith(("{", "[")):
-        text = as_typed(text)
+        text = normalize_typography(text)
     rows = _rows(text, path)
-    return rows if isinstance(rows, Table) else Table.of(rows)
+    return rows if isinstance(rows, ColumnTable) else ColumnTable.of(rows)
 
 
-def _rows(text: str, path: str | Path) -> list[Row] | Table:
+def _rows(text: str, path: str | Path) -> list[Row] | ColumnTable:
     if _VECTORS.match(text.lstrip()):
         return list(_log(_VECTORS.sub(r"\1", text)))
     for begin, kind in _OTHERS:
@@ -86,13 +92,13 @@ def _rows(text: str, path: str | Path) -> list[Row] | Table:
         return _edn(text, path) if _is_only_edn(text, path) else _json(text, path)
     if ":invoke" in text and _COLUMNS.search(text):
         return list(_log(text))
-    if ending(path) == ".edn":
+    if file_extension(path) == ".edn":
         return _edn(text, path)
-    return _table(unframed(text), path)
+    return _table(strip_table_borders(text), path)
 
 
 def _is_only_edn(text: str, path: str | Path) -> bool:
-    return ending(path) == ".edn" and not _BEGINS_AS_JSON.match(text)
+    return file_extension(path) == ".edn" and not _BEGINS_AS_JSON.match(text)
 
 
 # ---- EDN, and Jepsen's columns -------------------------------------------------------------------
@@ -181,7 +187,7 @@ def _no_row(line: str, place: str, problem: str) -> InputError:
 # ---- tables --------------------------------------------------------------------------------------
 
 
-def _table(text: str, path: str | Path) -> Table:
+def _table(text: str, path: str | Path) -> ColumnTable:
     """A CSV file by the names of its columns, which stand above them; some thousand lines at a
     time, since it may have millions."""
     first = list(islice(filter(str.strip, io.StringIO(text)), 20))
@@ -208,7 +214,7 @@ def _table(text: str, path: str | Path) -> Table:
         rows = _without_cut_end(rows, len(names), path)
     while some := list(islice(rows, _LINES_AT_ONCE)):
         parts.append(_part(names, some, known, path))
-    return Table.join(parts)
+    return ColumnTable.join(parts)
 
 
 def _without_cut_end(
@@ -222,7 +228,9 @@ def _without_cut_end(
         yield last
         last = row
     if last is not None and before and len(last[1]) < width:
-        note(f"{path}:{last[0]}: the last line is cut off, as while it is written: passed over")
+        warn_input(
+            f"{path}:{last[0]}: the last line is cut off, as while it is written: passed over"
+        )
     elif last is not None:
         yield last
 
@@ -242,7 +250,7 @@ def _part(
     rows: Sequence[tuple[int, list[str]]],
     known: dict[str, Any],
     path: str | Path,
-) -> Table:
+) -> ColumnTable:
     """Some lines as columns. Raises InputError for one that has more cells than there are names."""
     columns = list(zip_longest(*(cells for _, cells in rows), fillvalue=""))
     if any(map(any, columns[len(names) :])):
@@ -255,7 +263,7 @@ def _part(
     meant = {name: _column(cells, known) for name, cells in zip(names, filled)}
     if "" in meant and not any(cell is not None for cell in meant[""]):
         del meant[""]
-    return Table([number for number, _ in rows], meant)
+    return ColumnTable([number for number, _ in rows], meant)
 
 
 def _column(cells: Sequence[str], known: dict[str, Any]) -> Column:

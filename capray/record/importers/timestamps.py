@@ -15,9 +15,15 @@ from collections.abc import Mapping, Sequence
 from datetime import UTC, datetime
 from typing import Any
 
-from capray.errors import InputError, note, wrong
-from capray.record.importers.column_table import Table
-from capray.text_files import has_decimal_commas, split_unit, unit_in, whole, with_point
+from capray.errors import InputError, invalid_value, warn_input
+from capray.record.importers.column_table import ColumnTable
+from capray.text_files import (
+    coerce_integer,
+    has_decimal_commas,
+    replace_decimal_comma,
+    split_unit,
+    unit_in,
+)
 
 NS = {"ns": 1, "us": 1_000, "ms": 1_000_000, "s": 1_000_000_000}
 _FIRST_S, _LAST_S = 1_200_000_000, 2_500_000_000
@@ -27,7 +33,7 @@ DAY_NS = 86_400 * NS["s"]
 _CLOCKS = ("invoke", "complete", "time", "duration")
 
 
-def since_1970(least: float) -> str:
+def detect_epoch_unit(least: float) -> str:
     """The unit in which `least` is a time of our days; "" where it is none."""
     for unit, ns in NS.items():
         scale = NS["s"] // ns
@@ -36,7 +42,7 @@ def since_1970(least: float) -> str:
     return ""
 
 
-def nanoseconds(cells: Sequence[Any], name: str, default: str) -> list[int | None]:
+def parse_times_ns(cells: Sequence[Any], name: str, default: str) -> list[int | None]:
     """What the cells of the column `name` mean; None where there is nothing. Raises ValueError with
     the cell that is no time."""
     if set(map(type, cells)) == {int} and max(map(abs, cells)) < 1 << 63:
@@ -53,20 +59,22 @@ def nanoseconds(cells: Sequence[Any], name: str, default: str) -> list[int | Non
 
 
 def _unit(numbers: Sequence[int | float], name: str, default: str) -> str:
-    unit = since_1970(min(numbers)) or unit_in(name)
+    unit = detect_epoch_unit(min(numbers)) or unit_in(name)
     if not unit and any(isinstance(one, float) for one in numbers):
-        note(f"{name}: times with fractions, and without a unit, are read as seconds")
+        warn_input(f"{name}: times with fractions, and without a unit, are read as seconds")
         unit = "s"
     return unit or default
 
 
-def read_times(table: Table, name: str, called: str, default: str, file: str) -> list[int | None]:
+def read_times(
+    table: ColumnTable, name: str, called: str, default: str, file: str
+) -> list[int | None]:
     """The column `name`, which the file calls `called`, in nanoseconds. Raises InputError."""
     if name not in table.columns:
         return [None] * len(table.lines)
     cells = _with_points(table, name)
     try:
-        times = nanoseconds(cells, called, default)
+        times = parse_times_ns(cells, called, default)
     except ValueError as error:
         place = f"{file}:{table.lines[cells.index(error.args[0])]}"
         raise InputError(
@@ -74,13 +82,13 @@ def read_times(table: Table, name: str, called: str, default: str, file: str) ->
             "and time as 2026-01-31T23:59:59.125Z or 23:59:59.125"
         ) from None
     first = next(filter(None, cells), None)
-    if not is_of_a_day(first):
+    if not is_time_of_day(first):
         return times
     begin = next(filter(None, table.cells("invoke")), first)
-    return _over_midnight(times, int(_number(begin if is_of_a_day(begin) else first) or 0))
+    return _over_midnight(times, int(_number(begin if is_time_of_day(begin) else first) or 0))
 
 
-def is_of_a_day(cell: Any) -> bool:
+def is_time_of_day(cell: Any) -> bool:
     """Whether a cell is a time without its date."""
     return isinstance(cell, str) and bool(_OF_A_DAY.fullmatch(cell.strip()))
 
@@ -95,17 +103,17 @@ def _over_midnight(times: Sequence[int | None], last: int) -> list[int | None]:
     return days
 
 
-def _with_points(table: Table, name: str) -> list[Any]:
+def _with_points(table: ColumnTable, name: str) -> list[Any]:
     """A column, with decimal points where the table's times have decimal commas."""
     cells = table.cells(name)
     if not any(cell.__class__ is str and "," in cell for cell in cells):
         return cells
     has_commas = any(has_decimal_commas(table.cells(clock)) for clock in _CLOCKS)
-    return list(map(with_point, cells)) if has_commas else cells
+    return list(map(replace_decimal_comma, cells)) if has_commas else cells
 
 
-def read_lengths(
-    table: Table, called: Mapping[str, str], clock: str, default: str, file: str
+def read_durations(
+    table: ColumnTable, called: Mapping[str, str], clock: str, default: str, file: str
 ) -> list[int | None]:
     """How long each operation took, in nanoseconds: the column `duration`, in the unit that its
     name or its cells have, else in that of the column `clock`. Raises InputError."""
@@ -125,7 +133,7 @@ def read_lengths(
             takes = (
                 "how long the operation took, with a unit here or in the column's name (took_ms)"
             )
-            raise InputError(f"{file}:{line}: {wrong(name, cell, takes)}")
+            raise InputError(f"{file}:{line}: {invalid_value(name, cell, takes)}")
         else:
             lengths.append(round(number * NS[own or unit]))
     return lengths
@@ -147,7 +155,7 @@ class _Stamp(int):
 def _number(cell: Any) -> int | float | None:
     if cell is None:
         return None
-    value = whole(cell)
+    value = coerce_integer(cell)
     if value == "":
         return None
     if isinstance(value, (int, float)) and not isinstance(value, bool) and abs(value) < 1 << 63:

@@ -10,9 +10,9 @@ from __future__ import annotations
 
 from typing import Any
 
-from capray.errors import note
-from capray.record.importers.column_table import Table
-from capray.record.importers.outcome_aliases import outcome
+from capray.errors import warn_input
+from capray.record.importers.column_table import ColumnTable
+from capray.record.importers.outcome_aliases import parse_outcome
 
 _VERBS = frozenset(("r", "w", "append", "read", "write"))
 
@@ -29,23 +29,25 @@ def is_transaction(value: Any) -> bool:
     )
 
 
-def holds_transactions(table: Table, name: str) -> bool:
+def holds_transactions(table: ColumnTable, name: str) -> bool:
     """Whether a column has transactions, by its first rows."""
     return any(map(is_transaction, table.columns.get(name, [])[:100]))
 
 
-def completed(table: Table) -> Table:
+def fill_transaction_columns(table: ColumnTable) -> ColumnTable:
     """A table of transactions with the columns that it may lack; another one as it is."""
     if not holds_transactions(table, "value"):
         return table
     columns, count = dict(table.columns), len(table.lines)
     columns["f"] = ["txn" if f is None else f for f in table.cells("f")]
     has_times = "invoke" in columns or "complete" in columns or "duration" in columns
-    is_paired = any(outcome(kind) == "invoke" for kind in table.given("type"))
+    is_paired = any(parse_outcome(kind) == "invoke" for kind in table.given("type"))
     if "process" not in columns:
         columns["process"] = [0] * count if is_paired else list(range(count))
     if not has_times and not is_paired:
-        note("transactions without a beginning are taken to have run at once, so no time counts")
+        warn_input(
+            "transactions without a beginning are taken to have run at once, so no time counts"
+        )
         columns["invoke"] = columns["complete"] = [0] * count
         columns.pop("time", None)
-    return Table(table.lines, columns)
+    return ColumnTable(table.lines, columns)

@@ -16,8 +16,8 @@ import numpy as np
 import numpy.typing as npt
 from msgspec import UNSET
 
-from capray.errors import InputError, Note
-from capray.record.importers.column_table import Table
+from capray.errors import InputError, InputWarning
+from capray.record.importers.column_table import ColumnTable
 from capray.record.importers.field_aliases import (
     ANSWERS,
     CLOCKS,
@@ -25,10 +25,14 @@ from capray.record.importers.field_aliases import (
     LOG_LEVELS,
     OUTCOME_COLUMNS,
 )
-from capray.record.importers.key_column import second_object
-from capray.record.importers.outcome_aliases import as_words, outcome, outcome_of_error
-from capray.record.importers.timestamps import nanoseconds
-from capray.text_files import unit_in, without_unit
+from capray.record.importers.key_column import find_second_key_row
+from capray.record.importers.outcome_aliases import (
+    outcome_of_error,
+    parse_outcome,
+    translate_outcome_codes,
+)
+from capray.record.importers.timestamps import parse_times_ns
+from capray.text_files import bare_column_name, unit_in
 
 # What says nothing about an operation: Jepsen's and Knossos' own, a table's index.
 IDLE = frozenset(("index", "", "id", "metadata", "opindex", "n", "no", "row", "line", "seq"))
@@ -38,8 +42,8 @@ Cells = Sequence[Any]
 Times = npt.NDArray[np.float64]
 
 
-def refuse_telling(
-    table: Table,
+def check_unused_columns(
+    table: ColumnTable,
     ours: Mapping[str, str],
     others: Sequence[str],
     file: str,
@@ -50,7 +54,7 @@ def refuse_telling(
     one that might change the verdict."""
     fields = {field: name for name, field in ours.items()}
     for name in others:
-        word, cells = without_unit(name), table.cells(name)
+        word, cells = bare_column_name(name), table.cells(name)
         if all(cell is None for cell in cells):
             continue
         field, at = _telling(word, name, cells, table, fields)
@@ -63,11 +67,13 @@ def refuse_telling(
                 f"not looked at: --columns {takes}{so_far}other={name} passes it over"
             )
     known = {*IDLE, "exception"}
-    return [name for name in others if name not in _OF_POLLS and without_unit(name) not in known]
+    return [
+        name for name in others if name not in _OF_POLLS and bare_column_name(name) not in known
+    ]
 
 
 def _telling(
-    word: str, name: str, cells: Cells, table: Table, fields: Mapping[str, str]
+    word: str, name: str, cells: Cells, table: ColumnTable, fields: Mapping[str, str]
 ) -> tuple[str, int]:
     """The field that a column may be, and the first line where it tells something new; "" where it
     tells nothing."""
@@ -86,7 +92,7 @@ def _telling(
         field = "invoke" if "invoke" in fields else "time"
         at = _first_in_another_order(name, cells, table, fields)
     elif "key" not in fields:
-        field, at = "key", second_object(word, cells, table, fields)
+        field, at = "key", find_second_key_row(word, cells, table, fields)
     return (field, at) if at >= 0 else ("", -1)
 
 
@@ -98,12 +104,12 @@ def _are_outcomes(cells: Cells) -> bool:
         bool(words)
         and not ("info" in (small := set(map(str.lower, words))) and small <= {"info", "error"})
         and all(cell is None or cell.__class__ is str for cell in cells)
-        and all(outcome(word) in ("ok", "fail", "info") for word in words)
+        and all(parse_outcome(word) in ("ok", "fail", "info") for word in words)
     )
 
 
 def _first_failure(
-    field: str, name: str, cells: Cells, table: Table, fields: Mapping[str, str]
+    field: str, name: str, cells: Cells, table: ColumnTable, fields: Mapping[str, str]
 ) -> int:
     """Where this column tells of a failure, and the one that was taken does not."""
     if field == "error":
@@ -111,10 +117,13 @@ def _first_failure(
             return -1
         fails = [bool(outcome_of_error(cell)) for cell in cells]
     else:
-        fails = [cell is not None and outcome(cell) != "ok" for cell in as_words(name, cells)]
+        fails = [
+            cell is not None and parse_outcome(cell) != "ok"
+            for cell in translate_outcome_codes(name, cells)
+        ]
     if "type" in fields:
-        known = as_words(fields["type"], table.cells(fields["type"]))
-        fails = [fail and outcome(one) == "ok" for fail, one in zip(fails, known)]
+        known = translate_outcome_codes(fields["type"], table.cells(fields["type"]))
+        fails = [fail and parse_outcome(one) == "ok" for fail, one in zip(fails, known)]
     elif "error" in fields:
         known = table.cells(fields["error"])
         fails = [fail and not outcome_of_error(one) for fail, one in zip(fails, known)]
@@ -122,7 +131,7 @@ def _first_failure(
 
 
 def _first_other(
-    cells: Cells, table: Table, fields: Mapping[str, str], known: Collection[str]
+    cells: Cells, table: ColumnTable, fields: Mapping[str, str], known: Collection[str]
 ) -> int:
     """Where a second answer is another one than those that were taken."""
     taken = [table.given(fields[field]) for field in known if field in fields]
@@ -135,7 +144,7 @@ def _first_other(
 
 
 def _first_in_another_order(
-    name: str, cells: Cells, table: Table, fields: Mapping[str, str]
+    name: str, cells: Cells, table: ColumnTable, fields: Mapping[str, str]
 ) -> int:
     """Where a second clock has the operations in another order than those that were taken; where
     none was taken, its first line. A column of short times is no clock but a length."""
@@ -146,7 +155,7 @@ def _first_in_another_order(
     known = [one for clock in clocks if (one := _as_times(table.cells(clock), clock)) is not None]
     if not known:
         return int(np.flatnonzero(~np.isnan(times))[0])
-    if without_unit(name) not in CLOCKS and 2 * _spread(times) < max(map(_spread, known)):
+    if bare_column_name(name) not in CLOCKS and 2 * _spread(times) < max(map(_spread, known)):
         return -1
     firsts = [_first_back(times, one) for one in known]
     return -1 if -1 in firsts else firsts[0]
@@ -167,8 +176,8 @@ def _spread(times: Times) -> float:
 def _as_times(cells: Cells, name: str) -> Times | None:
     """A column of times, nan where it has none; None where it holds something else."""
     with warnings.catch_warnings():
-        warnings.simplefilter("ignore", Note)  # how a column that is not taken is read
+        warnings.simplefilter("ignore", InputWarning)  # how a column that is not taken is read
         try:
-            return np.array(nanoseconds(cells, name, "us"), np.float64)
+            return np.array(parse_times_ns(cells, name, "us"), np.float64)
         except ValueError:
             return None

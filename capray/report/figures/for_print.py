@@ -11,23 +11,31 @@ from collections.abc import Mapping, Sequence
 from io import StringIO
 from typing import Any
 
-from capray.report.figures.interactive.sweep_figures import figures
-from capray.report.figures.static.by_duration import by_length, sheet, what_copies_allow
-from capray.report.figures.static.canvas import four_looks
-from capray.report.figures.static.headline_dots import draw_cut
+from capray.report.figures.interactive.sweep_figures import plot_sweep_figures
+from capray.report.figures.static.by_duration import (
+    draw_bound_panels,
+    draw_duration_panels,
+    tile_panels,
+)
+from capray.report.figures.static.canvas import render_svg_versions
+from capray.report.figures.static.headline_dots import draw_headline_dots
 from capray.report.pages.labels_and_captions import CAPTIONS, SUMMARY
-from capray.report.pages.sweep_page import variants_of, with_names
-from capray.report.partition_summary import cut_at, every_cut, opens_with
+from capray.report.pages.sweep_page import add_display_names, variants_of
+from capray.report.partition_summary import (
+    default_size_and_duration,
+    durations_by_size,
+    summarize_partition,
+)
 from capray.report.plot_series import (
     MEMBERS,
     Row,
     best_estimate,
-    called,
+    build_series,
     deadline_of,
-    line,
-    ordered,
+    names_by_label,
+    normalize_rows,
     sizes,
-    tidy,
+    sort_rows,
 )
 from capray.theme import LIGHT
 
@@ -52,31 +60,33 @@ KEYS = {
 COLUMNS = {name: one.columns for name, one in CAPTIONS.items()}
 
 
-def printed_figures(
+def build_print_figures(
     rows: Sequence[Row], manifest: Mapping[str, Any], width: int = 0
 ) -> tuple[dict[str, Any], dict[str, str]]:
     """The figures by name (plotly's, or SVG), and by the same names what they show as CSV. `width`:
     pixels that there are for each; without it the headline comes light and dark, wide and
     narrow."""
     deadline_us, names = deadline_of(manifest), variants_of(manifest)
-    tidied = tidy(with_names(ordered(rows, names), manifest))
-    nodes, length = opens_with(manifest, tidied)
-    cut = cut_at(tidied, nodes, length, deadline_us)
+    tidied = normalize_rows(add_display_names(sort_rows(rows, names), manifest))
+    nodes, length = default_size_and_duration(manifest, tidied)
+    cut = summarize_partition(tidied, nodes, length, deadline_us)
     looks = {
         name.removesuffix(".svg"): svg
-        for name, svg in four_looks("headline", lambda *look: draw_cut(cut, *look)).items()
+        for name, svg in render_svg_versions(
+            "headline", lambda *look: draw_headline_dots(cut, *look)
+        ).items()
     }
     if width:  # a paper says the sentence in its caption
-        looks = {"headline": draw_cut(cut, width >= NARROW_PX, titled=False)}
-    drawn: dict[str, Any] = figures(tidied, deadline_us, names, width)
-    lengths = every_cut(tidied)[nodes]
-    cuts = [cut_at(tidied, nodes, one, deadline_us) for one in lengths]
+        looks = {"headline": draw_headline_dots(cut, width >= NARROW_PX, titled=False)}
+    drawn: dict[str, Any] = plot_sweep_figures(tidied, deadline_us, names, width)
+    lengths = durations_by_size(tidied)[nodes]
+    cuts = [summarize_partition(tidied, nodes, one, deadline_us) for one in lengths]
     own = [row for row in tidied if row["nodes"] == nodes]
     for name, panels in (
-        ("answered", by_length(cuts, LIGHT) if len(cuts) > 1 else []),
-        ("allowed", what_copies_allow(own, lengths, LIGHT)),
+        ("answered", draw_duration_panels(cuts, LIGHT) if len(cuts) > 1 else []),
+        ("allowed", draw_bound_panels(own, lengths, LIGHT)),
     ):
-        drawn |= {name: sheet(panels, KEYS[name])} if panels else {}
+        drawn |= {name: tile_panels(panels, KEYS[name])} if panels else {}
     at = [row for row in tidied if (row["nodes"], row["duration"]) == (nodes, length)]
     named = dict.fromkeys(name for row in at for name in row if MEMBERS.match(name))
     numbers = {"headline": as_csv(at, [*DOTS, *named])}
@@ -94,9 +104,9 @@ def as_csv(rows: Sequence[Row], columns: Sequence[str]) -> str:
     table = csv.writer(out, lineterminator="\n")
     table.writerow(HEAD)
     for nodes in sizes(rows):
-        stores = called(row for row in rows if row["nodes"] == nodes)
+        stores = names_by_label(row for row in rows if row["nodes"] == nodes)
         for label, name in stores.items():
-            for point in line(rows, label, nodes):
+            for point in build_series(rows, label, nodes):
                 for column in columns:
                     if estimate := best_estimate(point.rows, column):
                         place = (name, label, nodes, point.duration, column)

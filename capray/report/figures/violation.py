@@ -1,9 +1,9 @@
 """An invalid history as a figure: who asked what when, and what contradicts the rest.
 
-Decides: colours, marks, the axis. `draw_told` is what `capray check --figure` writes, a row for
+Decides: colours, marks, the axis. `draw_violation` is what `capray check --figure` writes, a row for
 each request: left to right stands what came first, and not how long it took, so that a millisecond
 and a minute can be read side by side. `timeline` has the formal window on an axis of seconds.
-May not know: how the window was found (checkers/evidence.py), the command line.
+May not know: how the window was found (checkers/linearizability/evidence.py), the command line.
 """
 
 from __future__ import annotations
@@ -17,25 +17,25 @@ import plotly.graph_objects as go
 
 from capray.atomic_write import write_file
 from capray.checkers.check import infer_initial
-from capray.checkers.linearizability.check import linearizable
+from capray.checkers.linearizability.check import check_linearizable
 from capray.checkers.linearizability.evidence import (
     NO_NAMES,
     Names,
     explain,
-    named,
-    say_operation,
+    format_evidence,
+    format_operation,
     shown_operations,
-    text,
+    substitute_process_names,
 )
 from capray.checkers.specs.builtin import MODELS
 from capray.checkers.verdict import Evidence, end_of
 from capray.errors import InputError
 from capray.record.record import Operation, Record
 from capray.report.figures.files import write_pictures
-from capray.report.figures.interactive.style import as_text, style
-from capray.report.figures.static.canvas import PAGE, Drawing, even_lines
-from capray.report.figures.static.transaction_cycle import draw_circle
-from capray.report.prose.violation import Request, Told, tell
+from capray.report.figures.interactive.style import apply_common_layout, escape_for_plotly
+from capray.report.figures.static.canvas import PAGE, Drawing, wrap_evenly
+from capray.report.figures.static.transaction_cycle import draw_transaction_cycle
+from capray.report.prose.violation import NarratedRequest, RequestLine, narrate_violation
 from capray.theme import LIGHT, css
 
 REGISTER = MODELS["cas-register"]
@@ -56,10 +56,10 @@ NARROW_LEFT, NARROW_RIGHT = 12, 216
 _DOTTED = 'stroke-dasharray="2 4"'
 
 
-def write_told(told: Told, file: str, count: int, path: Path) -> None:
+def write_violation_figure(told: NarratedRequest, file: str, count: int, path: Path) -> None:
     """Write the figure as its file's name says: a page has one for a telephone too, light and dark.
     `count`: the requests of the whole history. Raises InputError."""
-    draw = draw_circle if told.requests[0].parts else draw_told
+    draw = draw_transaction_cycle if told.requests[0].parts else draw_violation
     if path.suffix.lower() in (".png", ".pdf"):
         if problem := write_pictures({path: draw(told, file, count)}):
             raise InputError(f"figure: {problem}")
@@ -84,8 +84,8 @@ svg {{ width: 100%; height: auto }}
 """
 
 
-def draw_told(
-    told: Told,
+def draw_violation(
+    told: NarratedRequest,
     file: str,
     count: int,
     is_wide: bool = True,
@@ -97,7 +97,7 @@ def draw_told(
         f'<path d="M0 0h{figure.width:g}v9999h-{figure.width:g}z" fill="{colours["paper"]}"/>'
     )
     for words, size, colour in ((told.problem, 23, "ink"), (told.one_copy, 18, "said")):
-        for line in even_lines(words, 62 if is_wide else 34) if words else ():
+        for line in wrap_evenly(words, 62 if is_wide else 34) if words else ():
             figure.y += size + 3 if is_wide else size
             figure.text(0, line, size if is_wide else size - 4, colour, 700)
     figure.y += 20
@@ -122,7 +122,7 @@ def draw_told(
     return figure.svg(f"{told.problem} {told.one_copy}")
 
 
-def _places(told: Told, is_wide: bool) -> dict[int, float]:
+def _places(told: NarratedRequest, is_wide: bool) -> dict[int, float]:
     """Where each instant stands: they follow one another at one distance."""
     left, right = (LEFT, RIGHT) if is_wide else (NARROW_LEFT, NARROW_RIGHT)
     times = {at for one in told.requests for at in (one.begin, one.end) if at is not None}
@@ -132,7 +132,11 @@ def _places(told: Told, is_wide: bool) -> dict[int, float]:
 
 
 def _draw_request(
-    figure: Drawing, request: Request, is_guilty: bool, places: Mapping[int, float], is_wide: bool
+    figure: Drawing,
+    request: RequestLine,
+    is_guilty: bool,
+    places: Mapping[int, float],
+    is_wide: bool,
 ) -> None:
     """A row: when, who asked what, the stroke from the question to the answer, the answer."""
     high = 40 if is_wide else 58
@@ -170,7 +174,7 @@ def _cut(text: str, most: float) -> str:
     return text if len(text) <= most else text[: int(most) - 1] + "\u2026"
 
 
-def told_of(record: Record) -> tuple[Told, str] | None:
+def explain_record_violation(record: Record) -> tuple[NarratedRequest, str] | None:
     """Why a record's history is not one truth, in words, and the formal evidence as text; None for
     one that is, or that cannot be decided."""
     evidence = _evidence(record)
@@ -179,10 +183,10 @@ def told_of(record: Record) -> tuple[Told, str] | None:
     initial = infer_initial(record.history, REGISTER)
 
     def is_valid(some: Sequence[Operation]) -> bool:
-        return linearizable(some, REGISTER, initial, QUICK).status == "valid"
+        return check_linearizable(some, REGISTER, initial, QUICK).status == "valid"
 
-    told = tell(record.history, evidence, REGISTER.name, initial, is_valid)
-    return told, text(record.history, evidence)
+    told = narrate_violation(record.history, evidence, REGISTER.name, initial, is_valid)
+    return told, format_evidence(record.history, evidence)
 
 
 def _evidence(record: Record) -> Evidence | None:
@@ -190,11 +194,11 @@ def _evidence(record: Record) -> Evidence | None:
     if not {op.f for op in record.history} <= set(REGISTER.functions):
         return None
     initial = infer_initial(record.history, REGISTER)
-    verdict = linearizable(record.history, REGISTER, initial)
+    verdict = check_linearizable(record.history, REGISTER, initial)
     return explain(record.history, REGISTER, initial, verdict)
 
 
-def evidence_of(record: Record, title: str) -> tuple[Any, str] | None:
+def plot_record_violation(record: Record, title: str) -> tuple[Any, str] | None:
     """(figure, text) for a record whose history is not linearizable; None for one that is, or that
     cannot be decided."""
     evidence = _evidence(record)
@@ -202,14 +206,16 @@ def evidence_of(record: Record, title: str) -> tuple[Any, str] | None:
         return None
     figure = timeline(record.history, evidence)
     processes = len({name for trace in figure.data for name in trace.y})
-    said = as_text(f"key {evidence.key}; " if evidence.key is not None else "")
+    said = escape_for_plotly(f"key {evidence.key}; " if evidence.key is not None else "")
     said += (
         f"the {len(evidence.operations)} operations that prove it, by process, from invocation to "
         "completion; dotted: by then it could not be linearized"
     )
-    words = "Why it was not linearizable: " + as_text(title)
-    style(figure, words, said, 190 + 44 * max(2, processes))
-    return figure.update_layout(margin={"t": 84, "b": 96}), text(record.history, evidence)
+    words = "Why it was not linearizable: " + escape_for_plotly(title)
+    apply_common_layout(figure, words, said, 190 + 44 * max(2, processes))
+    return figure.update_layout(margin={"t": 84, "b": 96}), format_evidence(
+        record.history, evidence
+    )
 
 
 def timeline(
@@ -233,9 +239,11 @@ def timeline(
         start, until, colour = (low - pad) / 1e6, evidence.end_us / 1e6, _LOOKS["prefix"][1]
         figure.add_vrect(x0=start, x1=until, fillcolor=colour, opacity=0.10, line_width=0)
         figure.add_vline(x=until, line_color=_LOOKS["offending"][1], line_dash="dot")
-    processes = list(dict.fromkeys(named(f"process {ops[i].process}", names) for i in shown))
+    processes = list(
+        dict.fromkeys(substitute_process_names(f"process {ops[i].process}", names) for i in shown)
+    )
     return figure.update_layout(
-        title=title or named(evidence.problem, names)[:120],
+        title=title or substitute_process_names(evidence.problem, names)[:120],
         xaxis={"title": "virtual time (s)", "range": [(low - pad) / 1e6, (high + 2 * pad) / 1e6]},
         yaxis={"categoryarray": processes[::-1], "range": [-0.6, len(processes) - 0.4]},
         template="plotly_white",
@@ -253,7 +261,7 @@ def _bars(
 ) -> list[Any]:
     """The operations of one kind: strokes from invocation to completion (to the end of `span` where
     there was none), and a mark with its words at each beginning, on the side that has more room."""
-    lane = [named(f"process {ops[i].process}", names) for i in group]
+    lane = [substitute_process_names(f"process {ops[i].process}", names) for i in group]
     begin = [ops[i].invoke / 1e6 for i in group]
     end = [(span[1] if ops[i].complete is None else end_of(ops[i])) / 1e6 for i in group]
     lasts = [
@@ -263,7 +271,7 @@ def _bars(
         for i in group
     ]
     told = [
-        f"{say_operation(ops[i], names)}<br>from {ops[i].invoke / 1e6:.6f} s, {last}"
+        f"{format_operation(ops[i], names)}<br>from {ops[i].invoke / 1e6:.6f} s, {last}"
         for i, last in zip(group, lasts)
     ]
     stroke = go.Scatter(
@@ -279,7 +287,7 @@ def _bars(
         x=begin,
         y=lane,
         mode="markers+text",
-        text=[say_operation(ops[i], {}).split(" ", 2)[2] for i in group],
+        text=[format_operation(ops[i], {}).split(" ", 2)[2] for i in group],
         textposition=["top left" if at > sum(span) / 2e6 else "top right" for at in begin],
         textfont={"size": 11},
         name=legend,

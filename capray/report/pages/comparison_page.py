@@ -11,14 +11,14 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
-from capray.report.figures.interactive.sweep_figures import further_figures
-from capray.report.figures.static.canvas import PAGE, for_any_window
-from capray.report.figures.static.headline_dots import draw_cut
-from capray.report.pages.html import folded, write_page
+from capray.report.figures.interactive.sweep_figures import plot_detail_figures
+from capray.report.figures.static.canvas import PAGE, render_responsive
+from capray.report.figures.static.headline_dots import draw_headline_dots
+from capray.report.pages.html import collapsible_section, write_page
 from capray.report.pages.sections import definitions_section, figure_section
 from capray.report.pages.trial_table import trials_table
-from capray.report.plot_series import DEFAULT_DEADLINE_US, OF_RESULT, Row, ordered, tidy
-from capray.report.prose.comparison import Versus
+from capray.report.plot_series import DEFAULT_DEADLINE_US, OF_RESULT, Row, normalize_rows, sort_rows
+from capray.report.prose.comparison import NarratedComparison
 
 MOST_DIFFERENCES = 500
 COLUMNS = (
@@ -39,13 +39,16 @@ def write_comparison(
     second_name: str,
     table: Sequence[Mapping[str, Any]],
     path: Path,
-    told: Versus | None = None,
+    told: NarratedComparison | None = None,
 ) -> None:
     """One page about two results: what differs, then all that was compared, and each measure of
     both in one figure (capray.commands.compare); each line twice, named after its directory."""
     both = [
-        (ordered(first), first_name),
-        (ordered(second), second_name if second_name != first_name else second_name + " (second)"),
+        (sort_rows(first), first_name),
+        (
+            sort_rows(second),
+            second_name if second_name != first_name else second_name + " (second)",
+        ),
     ]
     rows = sorted(
         (
@@ -60,7 +63,7 @@ def write_comparison(
     said = f"{compared}, and none is told apart by its interval."
     if apart:
         said = f"{compared}; {len(apart):,} are told apart by their intervals:"
-    drawn = further_figures(tidy(rows))
+    drawn = plot_detail_figures(normalize_rows(rows))
     drawn.pop("allowed", None)
     write_page(
         path,
@@ -68,11 +71,12 @@ def write_comparison(
         html.escape(f"{first_name} and {second_name}" if told is None else told.ran),
         [],
         [
-            *([] if told is None else [versus_section(told)]),
+            *([] if told is None else [comparison_section(told)]),
             ANSWER.format(said=said, apart=_lines(apart) if apart else "")
             if told is None
-            else folded("apart", "All that differs", f"<p>{said}</p>{_lines(apart)}") * bool(apart),
-            folded("differences", "All that was compared", _all(table)),
+            else collapsible_section("apart", "All that differs", f"<p>{said}</p>{_lines(apart)}")
+            * bool(apart),
+            collapsible_section("differences", "All that was compared", _all(table)),
             *(figure_section(name, figure, fold=True) for name, figure in drawn.items()),
             trials_table(rows, {}, DEFAULT_DEADLINE_US),
             definitions_section(),
@@ -81,12 +85,14 @@ def write_comparison(
     )
 
 
-def versus_section(told: Versus) -> str:
+def comparison_section(told: NarratedComparison) -> str:
     """What changed: both results as dots, and the changes with their ranges."""
     drawn = ""
     if told.cut is not None:
         cut = told.cut._replace(forced=False)
-        drawn = for_any_window(lambda is_wide: draw_cut(cut, is_wide, PAGE, titled=False))
+        drawn = render_responsive(
+            lambda is_wide: draw_headline_dots(cut, is_wide, PAGE, titled=False)
+        )
     one, other = map(html.escape, told.names)
     body = "".join(
         f"<tr><td>{html.escape(change.name)}<td class=n>{change.first}<td class=n>{change.second}"

@@ -13,15 +13,15 @@ from textwrap import wrap
 from typing import Any
 
 from capray.report.figures.interactive.style import legend_room
-from capray.report.figures.static.canvas import even_lines
-from capray.report.pages.html import data_of, height_of, page_text, plot
+from capray.report.figures.static.canvas import wrap_evenly
+from capray.report.pages.html import embed_plot, figure_to_dict, height_of, page_text
 
 TITLE, LINE = 52, 44  # pixels that a title of two lines takes, and a legend of one
 WHOLE = 900  # a higher figure is not seen whole
 PHONE = 360
 
 
-def alone(figure: Any, narrow: Any = None) -> str:
+def figure_to_standalone_html(figure: Any, narrow: Any = None) -> str:
     """A figure as a page of its own that opens offline, on a telephone too."""
     title, drawn = figure_as_html("alone", figure, narrow)
     return page_text(title or "A figure", "", (), [drawn])
@@ -30,13 +30,13 @@ def alone(figure: Any, narrow: Any = None) -> str:
 def figure_as_html(name: str, figure: Any, narrow: Any = None) -> tuple[str, str]:
     """A figure's title, which a heading says, and the figure in its box, with what stood below its
     title as a caption. `narrow`: what stands in its place on a telephone."""
-    made, title, subtitle = untitled(figure)
-    other = narrowed(made) if narrow is None else untitled(narrow, PHONE)[0]
-    drawn = plot(name, made, other, made["layout"].get("width", 0))
+    made, title, subtitle = split_off_title(figure)
+    other = adapt_for_phone(made) if narrow is None else split_off_title(narrow, PHONE)[0]
+    drawn = embed_plot(name, made, other, made["layout"].get("width", 0))
     return title, f"{drawn}<p class=caption>{html.escape(subtitle)}</p>"
 
 
-def narrowed(made: Mapping[str, Any]) -> dict[str, Any] | None:
+def adapt_for_phone(made: Mapping[str, Any]) -> dict[str, Any] | None:
     """What a telephone changes of a figure without its title: the legend stands below the plot, an
     entry a line, in lines that fit. None for one of several panels, which scrolls."""
     layout = made["layout"]
@@ -47,7 +47,7 @@ def narrowed(made: Mapping[str, Any]) -> dict[str, Any] | None:
         for trace in made["data"]
     ]
     x, y, margin = layout.get("xaxis", {}), layout.get("yaxis", {}), layout["margin"]
-    below = even_lines((x.get("title") or {}).get("text") or " ", 24)
+    below = wrap_evenly((x.get("title") or {}).get("text") or " ", 24)
     entries = _legend_lines(data) if layout.get("showlegend") is not False else 0
     room = 60 + 20 * entries + 17 * (len(below or "-") - 1)
     high, left = layout["height"] - margin["t"] - margin.get("b", 80), 50
@@ -82,11 +82,11 @@ def _legend_lines(data: Sequence[Mapping[str, Any]]) -> int:
     )
 
 
-def untitled(figure: Any, wide: int = 1000) -> tuple[dict[str, Any], str, str]:
+def split_off_title(figure: Any, wide: int = 1000) -> tuple[dict[str, Any], str, str]:
     """A figure as plotly.js reads it, without its title and the room for that. A legend of one
     line, or of a figure that no window shows whole, stands above the plot, where it is seen before
     the marks. Then both lines of the title, as plain text."""
-    made = data_of(figure)
+    made = figure_to_dict(figure)
     layout, high = dict(made["layout"]), height_of(made)
     text = str(layout.pop("title", {}).get("text") or "")
     title, _, subtitle = ("", "", text) if text.startswith("<span") else text.partition("<br>")
@@ -105,10 +105,10 @@ def untitled(figure: Any, wide: int = 1000) -> tuple[dict[str, Any], str, str]:
     layout["height"] = high - saved
     if above:
         layout["legend"] = {**legend, "y": 1, "yanchor": "top"}
-    return {**made, "layout": layout}, plain(title), plain(subtitle)
+    return {**made, "layout": layout}, strip_markup(title), strip_markup(subtitle)
 
 
-def plain(text: str) -> str:
+def strip_markup(text: str) -> str:
     """The text of a figure's title without its marks, its lines apart."""
     text = re.sub("(?<=[^;:,])<br>", "; ", text)
     return " ".join(html.unescape(re.sub("<[^>]+>", " ", text)).split())

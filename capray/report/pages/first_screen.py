@@ -12,14 +12,20 @@ from html import escape
 from typing import Any, NamedTuple
 
 from capray.errors import duration_us
-from capray.report.figures.static.by_duration import by_length
+from capray.report.figures.static.by_duration import draw_duration_panels
 from capray.report.figures.static.canvas import PAGE
-from capray.report.figures.static.headline_dots import draw_cut, draw_narrow
-from capray.report.pages.html import embedded, folded
-from capray.report.pages.summary_table import numbers
-from capray.report.partition_summary import Cut, at_each_size, cut_at, every_cut, opens_with
+from capray.report.figures.static.headline_dots import draw_headline_dots, draw_narrow
+from capray.report.pages.html import collapsible_section, embed_json
+from capray.report.pages.summary_table import render_summary_table
+from capray.report.partition_summary import (
+    PartitionSummary,
+    default_size_and_duration,
+    durations_by_size,
+    summarize_each_size,
+    summarize_partition,
+)
 from capray.report.plot_series import Row, deadline_of, labels
-from capray.report.prose.headline import headline, in_words
+from capray.report.prose.headline import headline, spell_out_duration
 
 MOST_CUTS = 60  # that a page holds drawn; of more, some lengths are left out of its menu
 FIRST = """
@@ -41,11 +47,11 @@ MENUS = """<p class=menus><label{uncut}>Cut for <select id=length>{lengths}</sel
 <span id=instead class=faint role=status></span></p>"""
 
 
-class Answer(NamedTuple):
+class SweepOverview(NamedTuple):
     """What a sweep says. `pieces`: for each size and length of the cut the HTML that stands in the
     page, by the id of its place; `shown`: of which of them the page opens with."""
 
-    cuts: Mapping[tuple[int, str], Cut]
+    cuts: Mapping[tuple[int, str], PartitionSummary]
     pieces: Mapping[tuple[int, str], Mapping[str, str]]
     shown: tuple[int, str]
 
@@ -75,7 +81,7 @@ class Answer(NamedTuple):
     def numbers(self) -> str:
         """The table of the chosen cut."""
         body = NUMBERS.format(numbers=self.pieces[self.shown]["numbers-at"])
-        return folded("numbers", "The numbers", body)
+        return collapsible_section("numbers", "The numbers", body)
 
     def _menus(self) -> str:
         if len(self.cuts) < 2:
@@ -86,8 +92,8 @@ class Answer(NamedTuple):
         every = [own, *([one for at, one in self.cuts if at == size] for size in sizes)]
         return MENUS.format(
             lengths="".join(
-                _option(one, in_words(one), one == length, one not in own)
-                for one in in_order(every)
+                _option(one, spell_out_duration(one), one == length, one not in own)
+                for one in merge_durations(every)
             ),
             sizes="".join(_option(str(one), f"{one} machines", one == nodes) for one in sizes),
             uncut="" if any(cut.length for cut in self.cuts.values()) else " hidden",
@@ -102,11 +108,11 @@ class Answer(NamedTuple):
         for (nodes, length), pieces in self.pieces.items():
             at = by_size.setdefault(nodes, {"pieces": {"panels": pieces["panels"]}, "lengths": {}})
             own = {name: piece for name, piece in pieces.items() if name != "panels"}
-            at["lengths"][length] = {"said": in_words(length), "pieces": own}
-        return embedded("cuts", by_size)
+            at["lengths"][length] = {"said": spell_out_duration(length), "pieces": own}
+        return embed_json("cuts", by_size)
 
 
-def in_order(lists: Sequence[Sequence[str]]) -> list[str]:
+def merge_durations(lists: Sequence[Sequence[str]]) -> list[str]:
     """All lengths of the cut that some size has, the shortest first; named ones come last."""
     lengths = dict.fromkeys(one for own in lists for one in own)
     measured = [one for one in lengths if one[:1].isdigit()]
@@ -119,35 +125,39 @@ def _option(value: str, said: str, chosen: bool, missing: bool = False) -> str:
     return f"<option value='{escape(value)}'{state}>{escape(said)}</option>"
 
 
-def answer(rows: Sequence[Row], manifest: Mapping[str, Any]) -> Answer:
+def build_sweep_overview(rows: Sequence[Row], manifest: Mapping[str, Any]) -> SweepOverview:
     """The answer of a sweep at every length of the cut and every size. `rows`: tidied."""
-    shown = opens_with(manifest, rows)
-    sizes, deadline_us, alone = every_cut(rows), deadline_of(manifest), len(labels(rows)) == 1
-    cuts: dict[tuple[int, str], Cut] = {}
+    shown = default_size_and_duration(manifest, rows)
+    sizes, deadline_us, alone = (
+        durations_by_size(rows),
+        deadline_of(manifest),
+        len(labels(rows)) == 1,
+    )
+    cuts: dict[tuple[int, str], PartitionSummary] = {}
     pieces: dict[tuple[int, str], dict[str, str]] = {}
     for nodes, lengths in sizes.items():
         step = -(-len(lengths) * len(sizes) // MOST_CUTS)
         kept = [one for i, one in enumerate(lengths) if not i % step or (nodes, one) == shown]
-        own = [cut_at(rows, nodes, one, deadline_us) for one in kept]
-        drawn = "".join(by_length(own)) if len(own) > 1 else ONE_LENGTH
+        own = [summarize_partition(rows, nodes, one, deadline_us) for one in kept]
+        drawn = "".join(draw_duration_panels(own)) if len(own) > 1 else ONE_LENGTH
         for length, cut in zip(kept, own):
             at = [row for row in rows if (row["nodes"], row["duration"]) == (nodes, length)]
             cuts[nodes, length] = cut
             pieces[nodes, length] = {
-                **_pieces_of(cut, at_each_size(rows, length, deadline_us) if alone else ()),
-                "numbers-at": numbers(at, cut),
+                **_pieces_of(cut, summarize_each_size(rows, length, deadline_us) if alone else ()),
+                "numbers-at": render_summary_table(at, cut),
                 "panels": drawn,
             }
-    return Answer(cuts, pieces, shown)
+    return SweepOverview(cuts, pieces, shown)
 
 
-def _pieces_of(cut: Cut, sizes: Sequence[Cut]) -> dict[str, str]:
+def _pieces_of(cut: PartitionSummary, sizes: Sequence[PartitionSummary]) -> dict[str, str]:
     """The sentence, its proof and the figure."""
     bold, proof = headline(cut, sizes)
     first, others = draw_narrow(cut, PAGE)
     return {
         "heading": escape(bold),
         "proof": "".join(f"<span>{escape(line)}</span>" for line in proof.splitlines()),
-        "dots": draw_cut(cut, True, PAGE, titled=False),
+        "dots": draw_headline_dots(cut, True, PAGE, titled=False),
         "dots-narrow": first + OTHERS.format(others=others) * bool(others),
     }

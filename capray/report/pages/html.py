@@ -25,7 +25,7 @@ from pathlib import Path
 from string import Template
 from typing import Any, NamedTuple
 
-from capray import theme as look
+from capray import theme
 from capray.atomic_write import replace_file
 
 LESSON = "lesson.html"  # that of `capray play`, beside a sweep's page
@@ -101,13 +101,13 @@ def page_text(
         else "",
         policy=POLICY,
         title=html.escape(title),
-        css=f"{look.css()}\n{CSS}",
+        css=f"{theme.css()}\n{CSS}",
         heading=html.escape(heading or title),
         said=said,
         status="" if status is None else f"<p class=status id=status>{status.said}</p>",
         links="".join(f"<a href='#{anchor}'>{html.escape(name)}</a>" for anchor, name in nav),
         sections=EMBEDDED.sub("", text),
-        data=packed("packed-data", lines),
+        data=embed_compressed("packed-data", lines),
         library=_library(),
         js=JS,
     )
@@ -115,24 +115,28 @@ def page_text(
 
 @cache
 def _library() -> str:
-    return packed("packed-plotly", plotly_js())
+    return embed_compressed("packed-plotly", plotly_js())
 
 
-def plot(name: str, figure: Any, narrow: Any = None, width: int = 0) -> str:
+def embed_plot(name: str, figure: Any, narrow: Any = None, width: int = 0) -> str:
     """A figure in its box; `narrow` is drawn in its place in a narrow window. Without it, a narrow
     window scrolls."""
-    made, kind, place = data_of(figure), "plot", f"data-figure='data-{name}'"
+    made, kind, place = figure_to_dict(figure), "plot", f"data-figure='data-{name}'"
     style = f"--high:{height_of(made)}px" + (f";--wide:{width}px" if width else "")
-    data = embedded(f"data-{name}", made)
+    data = embed_json(f"data-{name}", made)
     if narrow is not None:
-        other, kind, place = data_of(narrow), "plot two", f"{place} data-narrow='narrow-{name}'"
+        other, kind, place = (
+            figure_to_dict(narrow),
+            "plot two",
+            f"{place} data-narrow='narrow-{name}'",
+        )
         style += f";--high-narrow:{height_of(other)}px"
-        data += embedded(f"narrow-{name}", other)
+        data += embed_json(f"narrow-{name}", other)
     box = f"<div class='{kind}' id='fig-{name}' {place} style='{style}'></div>"
     return f"<div class=scroll>{box}</div>{data}"
 
 
-def data_of(figure: Any) -> Mapping[str, Any]:
+def figure_to_dict(figure: Any) -> Mapping[str, Any]:
     """A figure (plotly's, its JSON, or plain data) as plotly.js reads it."""
     if isinstance(figure, Mapping):
         return figure
@@ -150,7 +154,7 @@ FOLDED = """
 {body}</details></section>"""
 
 
-def folded(anchor: str, heading: str, body: str, inside: str = "") -> str:
+def collapsible_section(anchor: str, heading: str, body: str, inside: str = "") -> str:
     """A section that opens when its heading is clicked, or when a link leads into it. `inside`:
     what is in it, in half a line."""
     said = html.escape(inside or INSIDE.get(anchor, ""))
@@ -165,7 +169,7 @@ def folded(anchor: str, heading: str, body: str, inside: str = "") -> str:
 EMBEDDED = re.compile(r"<script type='application/json' id='([^']+)'>([^<]*)</script>")
 
 
-def embedded(name: str, value: Any) -> str:
+def embed_json(name: str, value: Any) -> str:
     """A value as JSON in a section, safe inside a script element and without a line break;
     `write_page` takes it out and packs it."""
     text = value if isinstance(value, str) else as_json(value)
@@ -178,14 +182,14 @@ def as_json(value: Any) -> str:
     return json.dumps(value, separators=(",", ":"), ensure_ascii=False)
 
 
-def packed(name: str, text: str) -> str:
+def embed_compressed(name: str, text: str) -> str:
     """A text as an element that shows nothing."""
     small = base64.b64encode(zlib.compress(text.encode(), 6)).decode()
     return f"<script type='text/plain' id='{name}'>{small}</script>"
 
 
-def unpacked(page: str) -> dict[str, Any]:
-    """What a page holds, by name: what `embedded` put in."""
+def extract_embedded_data(page: str) -> dict[str, Any]:
+    """What a page holds, by name: what `embed_json` put in."""
     match = re.search(r"<script type='text/plain' id='packed-data'>(.*?)</script>", page)
     lines = zlib.decompress(base64.b64decode(match[1])).decode().split("\n") if match else []
     return {name: json.loads(text) for name, _, text in (line.partition("\t") for line in lines)}

@@ -12,12 +12,12 @@ from typing import Any, NamedTuple
 from capray.measures.definition import Definition
 from capray.measures.measure import DEFINITIONS, definition_of
 from capray.report.plot_series import BROKE, OF_RESULT
-from capray.sweep.user_measures import is_own
+from capray.sweep.user_measures import is_user_measure
 
 __all__ = ["DEFINITIONS", "Definition", "definition_of"]
 
 
-class Measured(NamedTuple):
+class MeasureColumn(NamedTuple):
     """A column of the table by its name for readers; `how`: `share`, `us` (a duration) or
     `count`."""
 
@@ -27,7 +27,7 @@ class Measured(NamedTuple):
 
 
 SUMMARY = tuple(
-    Measured(*one)
+    MeasureColumn(*one)
     for one in (
         ("answered", "availability_during", "share"),
         ("on the smaller side", "availability_during_minority", "share"),
@@ -52,17 +52,17 @@ BOUNDS = {
 }
 
 
-def numbers_of(rows: Sequence[Mapping[str, Any]]) -> list[Measured]:
+def select_measure_columns(rows: Sequence[Mapping[str, Any]]) -> list[MeasureColumn]:
     """The lines of SUMMARY that these trials have, and one for each measure of the user's own."""
     columns = dict.fromkeys(name for row in rows for name in row)
     own = [
-        Measured(
+        MeasureColumn(
             name.removesuffix("_us").replace("_", " "),
             name,
             "us" if name.endswith("_us") else "count",
         )
         for name in columns
-        if name not in (OF_RESULT, BROKE) and is_own(name)
+        if name not in (OF_RESULT, BROKE) and is_user_measure(name)
     ]
     lines = [*SUMMARY, *own]
     known = {one.column for one in lines if any(row.get(one.column) is not None for row in rows)}

@@ -13,14 +13,14 @@ from typing import Any, NamedTuple
 
 from capray.record.record import Record
 from capray.report.figures.interactive.style import show_value
-from capray.report.pages.html import LESSON, folded, write_page
+from capray.report.pages.html import LESSON, collapsible_section, write_page
 from capray.report.pages.labels_and_captions import definition_of
 from capray.report.pages.sections import run_section
-from capray.report.pages.trial_section import single_section
+from capray.report.pages.trial_section import trial_section
 from capray.report.plot_series import Row
-from capray.report.prose.trial import in_words, trial_of
-from capray.report.prose.trial_faults import UNASKED, Asked
-from capray.theme import bound
+from capray.report.prose.trial import describe_trial, summarize_trial
+from capray.report.prose.trial_faults import UNASKED, FaultDetails
+from capray.theme import make_units_nonbreaking
 
 KICKER = "{title}. <a href={lesson}>New to this? Play the lesson</a>"
 MEASURED = """
@@ -28,7 +28,7 @@ MEASURED = """
 </thead><tbody>{lines}</tbody></table></div>"""
 
 
-class ToldStory(NamedTuple):
+class StorySection(NamedTuple):
     """A story's title, what happened in a sentence, and its steps in HTML."""
 
     title: str
@@ -42,23 +42,25 @@ def write_run(
     trial: tuple[str, Record],
     path: Path,
     notes: Sequence[str] = (),
-    asked: Asked = UNASKED,
-    story: ToldStory | None = None,
+    asked: FaultDetails = UNASKED,
+    story: StorySection | None = None,
     why: str = "",
 ) -> None:
     """Write the page. `trial`: the database's name, and the record; `notes`: what must be known of
     its faults, `asked`: what its scenario says of them; `why`: a section on why it ended badly."""
     name, record = trial
-    said = bound(f"{name}. {in_words(trial_of(record, asked))}")
+    said = make_units_nonbreaking(f"{name}. {describe_trial(summarize_trial(record, asked))}")
     title, heading, first = f"One run, seed {row['seed']}", said, ""
     if story is not None:
         title, heading = story.title or title, story.line
         first = f"<section id=story><p>{escape(said)}</p>{story.steps}</section>"
     sections = [
         first,
-        single_section([trial], notes=notes, asked=[asked], alone=True),
+        trial_section([trial], notes=notes, asked=[asked], alone=True),
         why,
-        folded("measures", "All that was measured", _measures(row), "each with what it is"),
+        collapsible_section(
+            "measures", "All that was measured", _measures(row), "each with what it is"
+        ),
         run_section([row], manifest),
     ]
     kicker = KICKER.format(title=escape(title.rstrip(".")), lesson=LESSON)

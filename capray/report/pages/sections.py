@@ -13,10 +13,10 @@ from collections.abc import Mapping, Sequence
 from typing import Any
 
 from capray.report.figures.interactive.sweep_figures import length_axis
-from capray.report.pages.figure_html import figure_as_html, narrowed
-from capray.report.pages.html import folded, plot
+from capray.report.pages.figure_html import adapt_for_phone, figure_as_html
+from capray.report.pages.html import collapsible_section, embed_plot
 from capray.report.pages.labels_and_captions import CAPTIONS, DEFINITIONS, definition_of
-from capray.report.plot_series import Row, tidy
+from capray.report.plot_series import Row, normalize_rows
 
 CAPTION = """
 <p class=caption>{text}</p>
@@ -53,11 +53,15 @@ KINDS = {
 def figure_section(name: str, figure: Mapping[str, Any], fold: bool = False) -> str:
     """A figure with its heading and caption, folded if asked for."""
     titled = figure["layout"]["title"]["text"]
-    drawn = figure_as_html(name, figure)[1] if titled else plot(name, figure, narrowed(figure))
+    drawn = (
+        figure_as_html(name, figure)[1]
+        if titled
+        else embed_plot(name, figure, adapt_for_phone(figure))
+    )
     body = drawn + caption(name)
     heading = CAPTIONS[name].heading
     if fold:
-        return folded(name, heading, body)
+        return collapsible_section(name, heading, body)
     return f"<section id={name}><h2>{html.escape(heading)}</h2>{body}</section>"
 
 
@@ -81,7 +85,7 @@ def run_section(rows: Sequence[Row], manifest: Mapping[str, Any]) -> str:
         plain = isinstance(value, (str, int, float)) and value != ""
         if plain and name not in {*first, "command", "trials", "format"}:
             known[name] = value
-    filled = tidy(rows)
+    filled = normalize_rows(rows)
     shapes = dict.fromkeys(row["shape"] for row in filled if row["shape"] != "none")
     known["lengths of the cut"] = ", ".join(length_axis(filled).values)
     known["shapes of the cut"] = ", ".join(shapes) or "none"
@@ -107,4 +111,4 @@ def definitions_section() -> str:
         f"<td>{html.escape(one.text)}</td><td>{html.escape(one.source)}</td></tr>"
         for one in DEFINITIONS
     )
-    return folded("definitions", "What the words mean", MEANINGS.format(lines=lines))
+    return collapsible_section("definitions", "What the words mean", MEANINGS.format(lines=lines))

@@ -11,11 +11,15 @@ import json
 from collections.abc import Sequence
 from html import escape
 
-from capray.report.figures.interactive.style import brief, of_trials
-from capray.report.pages.labels_and_captions import Measured, definition_of, numbers_of
-from capray.report.partition_summary import Cut, Store
+from capray.report.figures.interactive.style import format_estimate_briefly, format_trial_coverage
+from capray.report.pages.labels_and_captions import (
+    MeasureColumn,
+    definition_of,
+    select_measure_columns,
+)
+from capray.report.partition_summary import DatabaseSummary, PartitionSummary
 from capray.report.plot_series import Estimate, Row, best_estimate
-from capray.report.prose.headline import what_broke
+from capray.report.prose.headline import describe_conditions
 
 SEEN = (  # of these columns, those that were measured
     "availability_during",
@@ -32,20 +36,22 @@ TRUTH = "<th class=n><a href='#def-linearizable'>told one truth</a></th>"
 OTHERS = "<details><summary>{count} more measures</summary>{table}</details>"
 
 
-def numbers(rows: Sequence[Row], cut: Cut) -> str:
+def render_summary_table(rows: Sequence[Row], cut: PartitionSummary) -> str:
     """`rows`: the trials of that cut."""
-    columns = numbers_of(rows)
+    columns = select_measure_columns(rows)
     seen = [one for one in columns if one.column in SEEN]
     others = [one for one in columns if one not in seen]
     more = OTHERS.format(count=len(others), table=_table(rows, cut, others, truth=False))
     return WHOLE.format(
-        said=escape(f"With {what_broke(cut)}"),
+        said=escape(f"With {describe_conditions(cut)}"),
         seen=_table(rows, cut, seen, truth=True),
         others=more if others else "",
     )
 
 
-def _table(rows: Sequence[Row], cut: Cut, columns: Sequence[Measured], truth: bool) -> str:
+def _table(
+    rows: Sequence[Row], cut: PartitionSummary, columns: Sequence[MeasureColumn], truth: bool
+) -> str:
     """`truth`: with a column that says in how many runs one truth was told."""
     head = "".join(f"<th class=n>{_heading(one)}</th>" for one in columns)
     lines = []
@@ -59,7 +65,7 @@ def _table(rows: Sequence[Row], cut: Cut, columns: Sequence[Measured], truth: bo
     return TABLE.format(head=TRUTH * truth + head, lines="".join(lines))
 
 
-def _heading(one: Measured) -> str:
+def _heading(one: MeasureColumn) -> str:
     """What a column is called, with a link to its definition where it has one."""
     definition = definition_of(one.column)
     if definition is None:
@@ -67,7 +73,7 @@ def _heading(one: Measured) -> str:
     return f"<a href='#def-{definition.measure}'>{escape(one.title)}</a>"
 
 
-def _truth(store: Store, cut: Cut, own: Sequence[Row]) -> str:
+def _truth(store: DatabaseSummary, cut: PartitionSummary, own: Sequence[Row]) -> str:
     """`8 of 8 runs`, with a link to them; of those that have a verdict."""
     verdicts = [row.get("linearizable") for row in own]
     told, known = verdicts.count("valid"), verdicts.count("valid") + verdicts.count("invalid")
@@ -82,7 +88,7 @@ def _estimated(estimate: Estimate | None, how: str, rows: Sequence[Row]) -> str:
     where others have no value."""
     if estimate is None:
         return "\N{EN DASH}"
-    mean, _, interval = brief(estimate, how).partition(" [")
+    mean, _, interval = format_estimate_briefly(estimate, how).partition(" [")
     below = [f"[{interval}"] if interval else []
-    below += [] if estimate.trials == len(rows) else [f"in {of_trials(estimate, rows)}"]
+    below += [] if estimate.trials == len(rows) else [f"in {format_trial_coverage(estimate, rows)}"]
     return escape(mean) + "".join(f"<br><span class=ci>{escape(text)}</span>" for text in below)

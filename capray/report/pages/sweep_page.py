@@ -18,22 +18,50 @@ from typing import Any
 from capray.record.record import Record
 from capray.report.cap_points import LARGEST
 from capray.report.figures.interactive import sweep_figures as plots
-from capray.report.figures.interactive.measure_vs_setting import against_settings
-from capray.report.figures.interactive.outage_vs_timeout import asks_for_times, times_figure
-from capray.report.figures.static.by_duration import what_copies_allow
+from capray.report.figures.interactive.measure_vs_setting import plot_measures_vs_settings
+from capray.report.figures.interactive.outage_vs_timeout import (
+    is_timeout_sweep,
+    plot_outage_vs_timeout,
+)
+from capray.report.figures.static.by_duration import draw_bound_panels
 from capray.report.pages.figure_html import figure_as_html
-from capray.report.pages.first_screen import Answer, answer
-from capray.report.pages.html import INSIDE, LESSON, Status, folded, plot, write_page
+from capray.report.pages.first_screen import SweepOverview, build_sweep_overview
+from capray.report.pages.html import (
+    INSIDE,
+    LESSON,
+    Status,
+    collapsible_section,
+    embed_plot,
+    write_page,
+)
 from capray.report.pages.labels_and_captions import CAPTIONS
 from capray.report.pages.sections import caption, definitions_section, figure_section, run_section
 from capray.report.pages.theory_section import theorem_section
-from capray.report.pages.trial_section import single_section
-from capray.report.pages.trial_table import COORDINATES, FIRST, MOST_ROWS, points, trials_table
-from capray.report.partition_summary import Cut, at_each_size, opens_with
-from capray.report.plot_series import BROKE, Row, deadline_of, labels, narrow, ordered, tidy
-from capray.report.prose.sweep_faults import own_faults
-from capray.report.prose.trial_faults import Asked
-from capray.sweep.grid import plain_names
+from capray.report.pages.trial_section import trial_section
+from capray.report.pages.trial_table import (
+    COORDINATES,
+    FIRST,
+    MOST_ROWS,
+    average_rows_by_point,
+    trials_table,
+)
+from capray.report.partition_summary import (
+    PartitionSummary,
+    default_size_and_duration,
+    summarize_each_size,
+)
+from capray.report.plot_series import (
+    BROKE,
+    Row,
+    deadline_of,
+    labels,
+    normalize_rows,
+    project_columns,
+    sort_rows,
+)
+from capray.report.prose.sweep_faults import describe_sweep_faults
+from capray.report.prose.trial_faults import FaultDetails
+from capray.sweep.grid import variant_display_names
 from capray.theme import database_name
 
 DRAWN_FROM = (  # what figures, sentences and tables read of a row, beside who was served
@@ -67,7 +95,7 @@ def write_report(
     own: Sequence[tuple[str, str]] = (),
     notes: Sequence[str] = (),
     at_last: Callable[[], Mapping[str, Any]] | None = None,
-    asked: Sequence[Asked] = (),
+    asked: Sequence[FaultDetails] = (),
 ) -> None:
     """Write the page. `rows` is the sweep's table, `manifest` what its directory says about it,
     `trials` single records to draw, with titles; `own` figures of the script that asked for the
@@ -77,18 +105,18 @@ def write_report(
     many are read one by one (twice), and only what the figures are drawn from is kept of each."""
     deadline_us, names = deadline_of(manifest), variants_of(manifest)
     if len(rows) > MOST_ROWS:
-        means = ordered(points(rows, manifest), names)
+        means = sort_rows(average_rows_by_point(rows, manifest), names)
         table = trials_table(means, manifest, deadline_us, len(rows))
-        rows = ordered(narrow(rows, DRAWN_FROM), names)
+        rows = sort_rows(project_columns(rows, DRAWN_FROM), names)
     else:
-        rows = ordered(rows, names)
+        rows = sort_rows(rows, names)
         table = trials_table(rows, manifest, deadline_us)
-    tidied = tidy(with_names(rows, manifest))
-    answered = answer(tidied, manifest)
-    further = plots.further_figures(tidied, answered.shown)
+    tidied = normalize_rows(add_display_names(rows, manifest))
+    answered = build_sweep_overview(tidied, manifest)
+    further = plots.plot_detail_figures(tidied, answered.shown)
     sections = {
         **_first(tidied, manifest, answered),
-        "single": single_section(
+        "single": trial_section(
             _named(trials, manifest), notes=notes, asked=asked, among=_among(rows)
         ),
         "theorem": theorem_section(tidied, manifest, answered.shown),
@@ -110,12 +138,12 @@ def write_early_report(
     status: Status,
 ) -> None:
     """Write the page of a sweep that is not complete: the answer so far, cheap to draw."""
-    rows = ordered(rows, variants_of(manifest))
-    tidied = tidy(with_names(rows, manifest))
-    answered = answer(tidied, manifest)
+    rows = sort_rows(rows, variants_of(manifest))
+    tidied = normalize_rows(add_display_names(rows, manifest))
+    answered = build_sweep_overview(tidied, manifest)
     sections = {
         **_first(tidied, manifest, answered),
-        "single": single_section(trials, light=True),
+        "single": trial_section(trials, light=True),
         "numbers": answered.numbers(),
         "run": run_section(rows, manifest),
     }
@@ -129,35 +157,37 @@ def _among(rows: Sequence[Row]) -> dict[str, int]:
     return {str(row.get("record")): runs[place] for row, place in zip(rows, places)}
 
 
-def _first(tidied: Sequence[Row], manifest: Mapping[str, Any], answered: Answer) -> dict[str, str]:
+def _first(
+    tidied: Sequence[Row], manifest: Mapping[str, Any], answered: SweepOverview
+) -> dict[str, str]:
     """What follows the first screen: the figure that a sweep over time-outs asks for, and what
     becomes of each store as the cut gets longer."""
     at = [row for row in tidied if (row["nodes"], row["duration"]) == answered.shown]
     swept = {
-        f"by-{i}": BY.format(i=i, name=html.escape(name), drawn=plot(f"by-{i}", figure))
-        for i, (name, figure) in enumerate(against_settings(at).items())
+        f"by-{i}": BY.format(i=i, name=html.escape(name), drawn=embed_plot(f"by-{i}", figure))
+        for i, (name, figure) in enumerate(plot_measures_vs_settings(at).items())
     }
     sections = {**swept, "longer": answered.longer()}
     deadline_us = deadline_of(manifest)
-    times = times_figure(tidied, deadline_us) if asks_for_times(manifest) else None
+    times = plot_outage_vs_timeout(tidied, deadline_us) if is_timeout_sweep(manifest) else None
     return sections if times is None else {"times": figure_section("times", times), **sections}
 
 
-def _allowed(tidied: Sequence[Row], answered: Answer) -> str:
+def _allowed(tidied: Sequence[Row], answered: SweepOverview) -> str:
     """What ring and cut allow; empty where each machine has every copy."""
     nodes, _ = answered.shown
     lengths = [length for size, length in answered.cuts if size == nodes]
     own = [row for row in tidied if row["nodes"] == nodes]
-    drawn = "".join(what_copies_allow(own, lengths))
+    drawn = "".join(draw_bound_panels(own, lengths))
     if not drawn:
         return ""
     body = f"<div class=panels>{drawn}</div>{caption('allowed')}"
-    return folded("allowed", CAPTIONS["allowed"].heading, body)
+    return collapsible_section("allowed", CAPTIONS["allowed"].heading, body)
 
 
 def _write(
     path: Path,
-    answered: Answer,
+    answered: SweepOverview,
     sections: Mapping[str, str],
     rows: Sequence[Row],
     manifest: Mapping[str, Any],
@@ -193,7 +223,7 @@ def _write(
 
 def _kicker(rows: Sequence[Row], manifest: Mapping[str, Any]) -> str:
     """`9 set-ups of 4 databases, 1,224 runs`."""
-    setups = len(labels(tidy(rows)))
+    setups = len(labels(normalize_rows(rows)))
     databases = len({row.get("policy", row.get("label")) for row in rows})
     counted = ((setups, "set-up"), (databases, "database"), (len(rows), "run"))
     one, other, runs = (f"{count:,} {what}{'s' * (count != 1)}" for count, what in counted)
@@ -201,23 +231,31 @@ def _kicker(rows: Sequence[Row], manifest: Mapping[str, Any]) -> str:
     return html.escape(f"{one} of {other}, {runs}{note}")
 
 
-def shown_cut(rows: Sequence[Row], manifest: Mapping[str, Any]) -> Cut:
+def summarize_default_partition(
+    rows: Sequence[Row], manifest: Mapping[str, Any]
+) -> PartitionSummary:
     """The databases at the size and the length of the cut that a sweep's page opens with."""
-    return shown_cuts(rows, manifest)[0]
+    return summarize_default_and_sizes(rows, manifest)[0]
 
 
-def shown_cuts(rows: Iterable[Row], manifest: Mapping[str, Any]) -> tuple[Cut, list[Cut]]:
+def summarize_default_and_sizes(
+    rows: Iterable[Row], manifest: Mapping[str, Any]
+) -> tuple[PartitionSummary, list[PartitionSummary]]:
     """The same, and that cut in clusters of each size."""
-    tidied = tidy(with_names(ordered(narrow(rows, DRAWN_FROM), variants_of(manifest)), manifest))
-    nodes, length = opens_with(manifest, tidied)
-    sizes = at_each_size(tidied, length, deadline_of(manifest))
+    tidied = normalize_rows(
+        add_display_names(
+            sort_rows(project_columns(rows, DRAWN_FROM), variants_of(manifest)), manifest
+        )
+    )
+    nodes, length = default_size_and_duration(manifest, tidied)
+    sizes = summarize_each_size(tidied, length, deadline_of(manifest))
     return next(cut for cut in sizes if cut.nodes == nodes), sizes
 
 
-def with_names(rows: Sequence[Row], manifest: Mapping[str, Any]) -> list[Row]:
+def add_display_names(rows: Sequence[Row], manifest: Mapping[str, Any]) -> list[Row]:
     """The rows with what their stores are called in clusters of their size, where that tells them
     apart; and with what broke beside the cut."""
-    names, broke = {}, own_faults(manifest)
+    names, broke = {}, describe_sweep_faults(manifest)
     for nodes in {row.get("nodes") or 0 for row in rows}:
         by_label = _names(manifest, nodes)
         called = list(by_label.values())
@@ -237,7 +275,7 @@ def _names(manifest: Mapping[str, Any], nodes: int) -> dict[str, str]:
     """What the stores of a sweep, or of a single run, are called in clusters of so many nodes."""
     ran = (manifest.get("spec") or {}).get("scenario") if manifest.get("kind") == "run" else None
     if not isinstance(ran, dict) or not isinstance(policy := ran.get("policy"), str):
-        return plain_names({"kind": "", **manifest}, nodes)
+        return variant_display_names({"kind": "", **manifest}, nodes)
     return {policy: database_name(policy, ran.get("settings") or {}, nodes)}
 
 
@@ -252,5 +290,5 @@ def variants_of(manifest: Mapping[str, Any]) -> list[str]:
     """The labels of a sweep's variants, in its order; empty for anything else."""
     spec = manifest.get("spec") or {}
     if any(isinstance(one, dict) and one.get("over") for one in spec.get("grids") or ()):
-        return list(plain_names(dict(manifest), 0))  # a line for each value
+        return list(variant_display_names(dict(manifest), 0))  # a line for each value
     return [str(one.get("label")) for one in spec.get("variants") or () if isinstance(one, dict)]

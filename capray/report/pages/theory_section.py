@@ -13,17 +13,17 @@ from html import escape
 from typing import Any
 
 from capray.report.cap_points import counterexamples
-from capray.report.figures.interactive.cap_plane import NARROW, WIDE, plane
-from capray.report.figures.interactive.style import brief, of_trials
+from capray.report.figures.interactive.cap_plane import NARROW, WIDE, build_cap_plane_dict
+from capray.report.figures.interactive.style import format_estimate_briefly, format_trial_coverage
 from capray.report.pages.figure_html import figure_as_html
-from capray.report.pages.html import folded
+from capray.report.pages.html import collapsible_section
 from capray.report.pages.sections import caption
 from capray.report.plot_series import (
     Estimate,
     Row,
     best_estimate,
     deadline_of,
-    partitioned,
+    partitioned_rows,
     share_linearizable,
 )
 
@@ -57,20 +57,20 @@ def theorem_section(
     deadline_us = deadline_of(manifest)
     of_size = [row for row in tidied if row["nodes"] == nodes]
     drawn = [row for row in of_size if not row["duration_us"] or row["duration"] == length]
-    wide = plane(drawn, deadline_us, WIDE)
+    wide = build_cap_plane_dict(drawn, deadline_us, WIDE)
     parts = []
     if wide is not None:
-        narrow = plane(drawn, deadline_us, NARROW)
+        narrow = build_cap_plane_dict(drawn, deadline_us, NARROW)
         parts += [figure_as_html("signature", wide, narrow)[1], caption("signature")]
-    parts.append(theorem(tidied, deadline_us))
+    parts.append(render_theorem_verdict(tidied, deadline_us))
     own = [row for row in tidied if (row["nodes"], row["duration"]) == (nodes, length)]
-    parts.append(expectations(own, manifest))
-    return folded("theorem", "The theorem", "".join(parts))
+    parts.append(render_expectations(own, manifest))
+    return collapsible_section("theorem", "The theorem", "".join(parts))
 
 
-def theorem(tidied: Sequence[Row], deadline_us: int) -> str:
+def render_theorem_verdict(tidied: Sequence[Row], deadline_us: int) -> str:
     """What the theorem says, held against the rows."""
-    cut = partitioned(tidied, deadline_us)
+    cut = partitioned_rows(tidied, deadline_us)
     if not cut:
         return NOT_TESTED
     if against := counterexamples(tidied, deadline_us):
@@ -79,7 +79,7 @@ def theorem(tidied: Sequence[Row], deadline_us: int) -> str:
     return HOLDS.format(groups=groups, trials=f"{len(cut):,}")
 
 
-def expectations(rows: Sequence[Row], manifest: Mapping[str, Any]) -> str:
+def render_expectations(rows: Sequence[Row], manifest: Mapping[str, Any]) -> str:
     """One paragraph a variant: what is expected and why, then its numbers. `rows`: of one size and
     one length of the cut. Empty where no variant carries a note."""
     spec = manifest.get("spec") or {}
@@ -92,12 +92,12 @@ def expectations(rows: Sequence[Row], manifest: Mapping[str, Any]) -> str:
     for label, note in notes:
         own = [row for row in rows if row["label"] == label]
         numbers_told = [
-            f"{text} {brief(value, how)}{some_of(value, own)}"
+            f"{text} {format_estimate_briefly(value, how)}{format_coverage_note(value, own)}"
             for text, column, how in MEASURED
             if (value := best_estimate(own, column)) is not None
         ]
         if (linear := share_linearizable(own)) is not None:
-            numbers_told.append(f"runs that told one truth {brief(linear)}")
+            numbers_told.append(f"runs that told one truth {format_estimate_briefly(linear)}")
         numbers = (
             f"<br><span class=note>Measured: {escape('; '.join(numbers_told))}; "
             f"{len(own)} runs.</span>"
@@ -108,10 +108,10 @@ def expectations(rows: Sequence[Row], manifest: Mapping[str, Any]) -> str:
     return EXPECTED.format(nodes=rows[0]["nodes"], length=rows[0]["duration"], lines="".join(lines))
 
 
-def some_of(value: Estimate, rows: Sequence[Row]) -> str:
+def format_coverage_note(value: Estimate, rows: Sequence[Row]) -> str:
     """` (in 3 of 8 trials)` where the others have no value: a mean over the trials that got there,
     and so said; else nothing."""
-    return "" if value.trials == len(rows) else f" (in {of_trials(value, rows)})"
+    return "" if value.trials == len(rows) else f" (in {format_trial_coverage(value, rows)})"
 
 
 def _marked(note: str) -> str:

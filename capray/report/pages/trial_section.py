@@ -17,15 +17,15 @@ from math import log
 from typing import Any, NamedTuple
 
 from capray.record.record import Record
-from capray.report.figures.interactive.spacetime import plain_spacetime
-from capray.report.figures.interactive.timeline import plain_timeline
+from capray.report.figures.interactive.spacetime import build_spacetime_dict
+from capray.report.figures.interactive.timeline import build_timeline_dict
 from capray.report.figures.static.canvas import PAGE
 from capray.report.figures.static.request_strips import draw_trial
-from capray.report.figures.violation import draw_told, told_of
-from capray.report.pages.figure_html import narrowed, untitled
-from capray.report.pages.html import as_json, embedded, height_of
-from capray.report.prose.trial import Trial, trial_of
-from capray.report.prose.trial_faults import UNASKED, Asked
+from capray.report.figures.violation import draw_violation, explain_record_violation
+from capray.report.pages.figure_html import adapt_for_phone, split_off_title
+from capray.report.pages.html import as_json, embed_json, height_of
+from capray.report.prose.trial import TrialSummary, summarize_trial
+from capray.report.prose.trial_faults import UNASKED, FaultDetails
 
 TRIAL_BYTES = 4_000_000
 KEPT = 32  # trials: the pages of a sweep under way show the same again and again
@@ -52,7 +52,7 @@ WHY = """
 
 
 @dataclass(frozen=True)
-class Shown:
+class DisplayedTrial:
     """A trial that is shown: what was drawn of it once is known by its title and digest. `asked`:
     what its scenario says of its fault; `alone`: the page's heading has its name and its words;
     `among`: the runs of its point."""
@@ -60,16 +60,16 @@ class Shown:
     title: str
     digest: str
     record: Record = field(compare=False)
-    asked: Asked = UNASKED
+    asked: FaultDetails = UNASKED
     alone: bool = False
     among: int = 1
 
 
-def single_section(
+def trial_section(
     trials: Sequence[tuple[str, Record]],
     light: bool = False,
     notes: Sequence[str] = (),
-    asked: Sequence[Asked] = (),
+    asked: Sequence[FaultDetails] = (),
     alone: bool = False,
     among: Mapping[str, int] = {},
 ) -> str:
@@ -80,10 +80,10 @@ def single_section(
     if not trials:
         return ""
     shown = [
-        Shown(title, digest := record.digest(), record, own, alone, among.get(digest, 1))
+        DisplayedTrial(title, digest := record.digest(), record, own, alone, among.get(digest, 1))
         for (title, record), own in zip(trials, chain(asked, repeat(UNASKED)))
     ]
-    first = max(range(len(shown)), key=lambda i: (variety(_told_trial(shown[i])), -i))
+    first = max(range(len(shown)), key=lambda i: (outcome_entropy(_told_trial(shown[i])), -i))
     if light:
         shown, first = [shown[first]], 0
     pages = _pages(shown, first, light)
@@ -116,20 +116,20 @@ class TrialPage(NamedTuple):
     words: str
 
 
-def _pages(shown: Sequence[Shown], first: int, light: bool) -> dict[int, TrialPage]:
+def _pages(shown: Sequence[DisplayedTrial], first: int, light: bool) -> dict[int, TrialPage]:
     """As many trials as fit, by their number; the first one always."""
     out: dict[int, TrialPage] = {}
     spent, most = 0, TRIAL_BYTES // len(shown) // 110  # operations whose hover text fits
     for i in sorted(range(len(shown)), key=lambda i: i != first):
-        trial, strips = shown[i], strips_of(shown[i])
-        figures: dict[str, Figure] = {}
+        trial, strips = shown[i], draw_request_strips(shown[i])
+        figures: dict[str, SerializedFigure] = {}
         why = ""
         if not light:
-            figures = closer_look(trial, len(trial.record.history) <= most)
-            drawn, why = evidence_drawn(trial)
+            figures = plot_trial_details(trial, len(trial.record.history) <= most)
+            drawn, why = draw_trial_violation(trial)
             strips = {**strips, **drawn}
-        data = "".join(embedded(f"{kind}-{i}", one.json) for kind, one in figures.items())
-        data += embedded(f"strips-{i}", strips) if len(shown) > 1 else ""
+        data = "".join(embed_json(f"{kind}-{i}", one.json) for kind, one in figures.items())
+        data += embed_json(f"strips-{i}", strips) if len(shown) > 1 else ""
         if spent + len(data) > TRIAL_BYTES and i != first:
             continue
         spent += len(data)
@@ -149,7 +149,7 @@ def _closer(page: TrialPage, words: str) -> str:
     return CLOSER.format(boxes=boxes, words=words, wide=wide, narrow=narrow)
 
 
-class Figure(NamedTuple):
+class SerializedFigure(NamedTuple):
     """A figure as it stands in the page."""
 
     json: str
@@ -157,7 +157,7 @@ class Figure(NamedTuple):
 
 
 @lru_cache(maxsize=KEPT)
-def strips_of(trial: Shown) -> dict[str, str]:
+def draw_request_strips(trial: DisplayedTrial) -> dict[str, str]:
     """Every request of a trial as a stroke, by the id of the place in the page."""
     told, name = _told_trial(trial), "" if trial.alone else trial.title
     return {
@@ -167,45 +167,45 @@ def strips_of(trial: Shown) -> dict[str, str]:
 
 
 @lru_cache(maxsize=KEPT)
-def closer_look(trial: Shown, hover: bool) -> dict[str, Figure]:
+def plot_trial_details(trial: DisplayedTrial, hover: bool) -> dict[str, SerializedFigure]:
     """A trial's timeline and its messages, each for a narrow window too."""
     record, title = trial.record, trial.title
     drawn: dict[str, Any] = {
-        "timeline": plain_timeline(record, title, hover, _told_trial(trial).wrong)
+        "timeline": build_timeline_dict(record, title, hover, _told_trial(trial).wrong)
     }
     if record.trace:
-        drawn["spacetime"] = plain_spacetime(record, title=title)
+        drawn["spacetime"] = build_spacetime_dict(record, title=title)
     figures = {}
     for kind, figure in drawn.items():
-        made, *said = untitled(figure)
+        made, *said = split_off_title(figure)
         made["layout"]["meta"] = ": ".join(said)  # the page writes it above, in lines that fit
-        for name, one in ((kind, made), (f"narrow-{kind}", narrowed(made) or made)):
-            figures[name] = Figure(as_json(one), height_of(one))
+        for name, one in ((kind, made), (f"narrow-{kind}", adapt_for_phone(made) or made)):
+            figures[name] = SerializedFigure(as_json(one), height_of(one))
     return figures
 
 
 @lru_cache(maxsize=KEPT)
-def evidence_drawn(trial: Shown) -> tuple[dict[str, str], str]:
+def draw_trial_violation(trial: DisplayedTrial) -> tuple[dict[str, str], str]:
     """Why a trial was not one truth: the requests that show it, as `capray check` draws them, by
     the id of the place in the page; and as text. Empty where it was."""
-    explained = told_of(trial.record)
+    explained = explain_record_violation(trial.record)
     if explained is None:
         return dict.fromkeys(EVIDENCE, ""), ""
     told, text = explained
     count = len(trial.record.history)
     drawn = {
-        place: draw_told(told, trial.title, count, is_wide, PAGE)
+        place: draw_violation(told, trial.title, count, is_wide, PAGE)
         for place, is_wide in EVIDENCE.items()
     }
     return drawn, text
 
 
 @lru_cache(maxsize=KEPT)
-def _told_trial(trial: Shown) -> Trial:
-    return trial_of(trial.record, trial.asked)
+def _told_trial(trial: DisplayedTrial) -> TrialSummary:
+    return summarize_trial(trial.record, trial.asked)
 
 
-def variety(trial: Trial) -> float:
+def outcome_entropy(trial: TrialSummary) -> float:
     """How much there is to see of a fault: the entropy of what became of the requests due in it."""
     since, until = trial.during
     seen = Counter(one.mark for one in trial.requests if since <= one.at < until)

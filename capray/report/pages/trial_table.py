@@ -12,7 +12,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from itertools import chain, groupby
 from typing import Any
 
-from capray.report.pages.html import embedded, folded
+from capray.report.pages.html import collapsible_section, embed_json
 from capray.report.pages.labels_and_captions import CAPTIONS, DEFINITIONS, SUMMARY, definition_of
 from capray.report.plot_series import Row
 from capray.sweep.replay import replay_command
@@ -81,8 +81,10 @@ def trials_table(
         "titles": {name: one.text for name in packed if (one := definition_of(name))},
     }
     note = f" {left} columns that do not fit are in the directory's table.csv and table.parquet."
-    data = embedded("rows", {"count": len(shown), "columns": packed}) + embedded("meta", meta)
-    return folded("trials", "Every run", SECTION.format(note=note * bool(left), data=data))
+    data = embed_json("rows", {"count": len(shown), "columns": packed}) + embed_json("meta", meta)
+    return collapsible_section(
+        "trials", "Every run", SECTION.format(note=note * bool(left), data=data)
+    )
 
 
 def _template(manifest: Mapping[str, Any], row: Row) -> str:
@@ -92,7 +94,7 @@ def _template(manifest: Mapping[str, Any], row: Row) -> str:
     return command.replace(seed, "--seed {seed} ", 1) if command.count(seed) == 1 else command
 
 
-def points(rows: Iterable[Row], manifest: Mapping[str, Any]) -> list[Row]:
+def average_rows_by_point(rows: Iterable[Row], manifest: Mapping[str, Any]) -> list[Row]:
     """One row a point, for sweeps of more trials than a page should hold: of the columns that come
     first. Rows of one point stand together."""
     out = []

@@ -15,10 +15,14 @@ from typing import Any, NamedTuple
 
 from capray.errors import duration_us, show_us
 from capray.measures.measure import DEFINITIONS
-from capray.report.partition_summary import Cut, cut_at, opens_with
+from capray.report.partition_summary import (
+    PartitionSummary,
+    default_size_and_duration,
+    summarize_partition,
+)
 from capray.report.plot_series import DEFAULT_DEADLINE_US, Row
 from capray.sweep.compare import Line, Place
-from capray.theme import LOOK, percent, took
+from capray.theme import LOOK, format_duration, percent
 
 Both = tuple[Sequence[Row], Sequence[Row]]  # the rows of the first result, and of the second
 NOBODY = 0.02  # a side of which so few were answered counts as not answered
@@ -50,30 +54,30 @@ class Change(NamedTuple):
     between: str
 
 
-class Versus(NamedTuple):
+class NarratedComparison(NamedTuple):
     """`names`: of the first result and the second; `cut`: both as stores of one figure, None where
     their rows do not tell of requests; `same`: how many measures did not change there; `ran`: what
     was run."""
 
     names: tuple[str, str]
     said: str
-    cut: Cut | None
+    cut: PartitionSummary | None
     changes: list[Change]
     same: int
     ran: str
 
 
-def tell(
+def narrate_comparison(
     rows: Both,
     manifests: tuple[Mapping[str, Any], Mapping[str, Any]],
     folders: tuple[str, str],
     table: Sequence[Line],
-) -> Versus:
+) -> NarratedComparison:
     """Two results in words. `table`: what `compare_rows` found of them."""
-    names = names_of(manifests, folders)
+    names = name_compared_results(manifests, folders)
     if not any(map(_is_seen, table)):
         return _nothing(rows, names, table)
-    place = _place(table, opens_with(manifests[0], rows[0]))
+    place = _place(table, default_size_and_duration(manifests[0], rows[0]))
     here = [line for line in table if _place_of(line) == place]
     cut = _both(rows, place, names)
     sides = cut.stores[0].sides if cut is not None else ()
@@ -83,7 +87,9 @@ def tell(
     labels = {line["label"] for line in table}
     said = f"{place[0]}: {said}" if len(labels) > 1 else said
     changes = [_change(line, few, many) for line in apart if not _is_part(line, apart)]
-    return Versus(names, said, cut, changes, len(here) - len(apart), _ran(rows, place, table, here))
+    return NarratedComparison(
+        names, said, cut, changes, len(here) - len(apart), _ran(rows, place, table, here)
+    )
 
 
 def _is_seen(line: Line) -> bool:
@@ -92,7 +98,7 @@ def _is_seen(line: Line) -> bool:
     return bool(line["told_apart"]) and first != second
 
 
-def _nothing(rows: Both, names: tuple[str, str], table: Sequence[Line]) -> Versus:
+def _nothing(rows: Both, names: tuple[str, str], table: Sequence[Line]) -> NarratedComparison:
     """Two results that are alike wherever both were measured."""
     small = sum(line["told_apart"] is True for line in table)
     said = f"{names[0]} and {names[1]}: no difference that these runs can show."
@@ -103,7 +109,7 @@ def _nothing(rows: Both, names: tuple[str, str], table: Sequence[Line]) -> Versu
     if len(places) > 1:
         runs = max(line["trials"] for line in table)
         ran = f"{len(places)} points, {runs} run{'s' * (runs > 1)} of each."
-    return Versus(names, said, None, [], len(table), ran)
+    return NarratedComparison(names, said, None, [], len(table), ran)
 
 
 # ---- which point, and what it is called ----------------------------------------------------------
@@ -118,7 +124,7 @@ def _place(table: Sequence[Line], opened: tuple[int, str]) -> Place:
     return max(places, key=lambda place: (bool(apart[place]), place[1:] == opened, apart[place]))
 
 
-def names_of(
+def name_compared_results(
     manifests: tuple[Mapping[str, Any], Mapping[str, Any]], folders: tuple[str, str]
 ) -> tuple[str, str]:
     """What the two are called: by their databases, by the setting in which they differ, else by
@@ -147,7 +153,7 @@ def _time(name: str, value: str) -> str:
     return show_us(int(value)) if name.endswith("_us") and value.isdecimal() else value
 
 
-def _both(rows: Both, place: Place, names: tuple[str, str]) -> Cut | None:
+def _both(rows: Both, place: Place, names: tuple[str, str]) -> PartitionSummary | None:
     """That point of both results as two stores of one cut, the first one first."""
     stores = []
     for own, name in zip(rows, names):
@@ -155,7 +161,7 @@ def _both(rows: Both, place: Place, names: tuple[str, str]) -> Cut | None:
         there = [row for row in at if row["label"] == place[0]] or at
         if not there or not {"shape", "duration_us", "availability_during"} <= there[0].keys():
             return None
-        cut = cut_at(there, place[1], place[2], DEFAULT_DEADLINE_US)
+        cut = summarize_partition(there, place[1], place[2], DEFAULT_DEADLINE_US)
         stores.append(cut.stores[0]._replace(name=name, label=name))
     return cut._replace(stores=tuple(stores))
 
@@ -169,7 +175,7 @@ def _ran(rows: Both, place: Place, table: Sequence[Line], here: Sequence[Line]) 
     } - {None}
     if len({line["label"] for line in table}) == 1:  # of two databases neither is named
         label = LOOK.names.get(str(next(iter(policies), "")), label) * (len(policies) < 2)
-    length = took(duration_us(duration)) if duration[:1].isdigit() else ""
+    length = format_duration(duration_us(duration)) if duration[:1].isdigit() else ""
     cut = f", cut for {length}" if duration[:1].isdigit() and duration != "0s" else ""
     runs = max((line["trials"] for line in here), default=0)
     others = {_place_of(line) for line in table} - {place}
@@ -234,7 +240,9 @@ def _answered(where: str) -> Callable[[float, float, int], str]:
 
 
 def _later(what: str) -> Callable[[float, float, int], str]:
-    return lambda was, now, few: f"{what} after {took(now)} instead of {took(was)}"
+    return lambda was, now, few: (
+        f"{what} after {format_duration(now)} instead of {format_duration(was)}"
+    )
 
 
 _SAID: Mapping[str, Callable[[float, float, int], str]] = {
@@ -295,7 +303,7 @@ def _value(value: float | None, measure: str, signed: bool = False) -> str:
     sign = ("+" if value > 0 else MINUS if value < 0 else "") if signed else ""
     size = abs(value) if signed else value
     if measure.endswith("_us"):
-        return sign + took(size)
+        return sign + format_duration(size)
     if "share" in measure or measure.startswith(
         ("availability", "p_fresh", "p_within", "linearizable")
     ):

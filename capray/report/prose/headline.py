@@ -11,16 +11,16 @@ from __future__ import annotations
 import re
 from collections.abc import Sequence
 
-from capray.report.partition_summary import ALL, BOTH, Cut, Store
-from capray.report.prose.sweep_faults import parted
-from capray.theme import listed, percent
+from capray.report.partition_summary import ALL, BOTH, DatabaseSummary, PartitionSummary
+from capray.report.prose.sweep_faults import describe_partition
+from capray.theme import join_names, percent
 
 NONE = 0.02  # a side of which so few were answered counts as not answered
 UNITS = {"us": "microsecond", "ms": "millisecond", "s": "second", "min": "minute", "h": "hour"}
 MINUTE = ("60s", "1min")
 
 
-def headline(cut: Cut, sizes: Sequence[Cut] = ()) -> tuple[str, str]:
+def headline(cut: PartitionSummary, sizes: Sequence[PartitionSummary] = ()) -> tuple[str, str]:
     """The answer in one bold sentence, and what proves it, a line for each database. `sizes`: the
     same cut in clusters of each size; of a single database the others stand below the sentence."""
     bold, proof = _headline(cut)
@@ -34,17 +34,17 @@ def headline(cut: Cut, sizes: Sequence[Cut] = ()) -> tuple[str, str]:
     return _spelled(bold), _spelled(proof)
 
 
-def what_broke(cut: Cut) -> str:
+def describe_conditions(cut: PartitionSummary) -> str:
     """What follows "with": `2 of 5 machines cut off for a minute`."""
     if not cut.length:
         return cut.broke or f"{cut.nodes} machine{'s' * (cut.nodes > 1)} and nothing cut"
     whole = all(len(store.sides) == 1 for store in cut.stores)
-    what = parted(() if whole else cut.sides or (cut.nodes,), cut.nodes)
-    return f"{what} for {in_words(cut.length)}" + f", and {cut.broke}" * bool(cut.broke)
+    what = describe_partition(() if whole else cut.sides or (cut.nodes,), cut.nodes)
+    return f"{what} for {spell_out_duration(cut.length)}" + f", and {cut.broke}" * bool(cut.broke)
 
 
-def _headline(cut: Cut) -> tuple[str, str]:
-    stores, how = cut.stores, what_broke(cut)
+def _headline(cut: PartitionSummary) -> tuple[str, str]:
+    stores, how = cut.stores, describe_conditions(cut)
     if len(stores) == 1:
         return f"{stores[0].name}, with {how}: {_fared(stores[0])}.", ""
     when = f"With {how}, "
@@ -72,18 +72,20 @@ def _headline(cut: Cut) -> tuple[str, str]:
     return bold, "\n".join(["None told one truth."] * (not one_truth) + lines)
 
 
-def _some_did(when: str, did_both: Sequence[Store], stores: Sequence[Store]) -> tuple[str, str]:
+def _some_did(
+    when: str, did_both: Sequence[DatabaseSummary], stores: Sequence[DatabaseSummary]
+) -> tuple[str, str]:
     """The theorem allows it only where the cut kept no client from the copies that it needs."""
     count = len(did_both)
     many = "every database" if count == len(stores) else f"{count} of {len(stores)} databases"
     whose = "its" if count == 1 else "their"
     why = f"the cut kept none of {whose} clients from the copies that they need"
-    names = listed([one.name for one in did_both])
+    names = join_names([one.name for one in did_both])
     seen = "" if all(one.truth for one in did_both) else ", as far as was seen"
     return f"{when}{many} answered everybody and told one truth{seen}.", f"{names}: {why}."
 
 
-def _uncut(when: str, stores: Sequence[Store]) -> tuple[str, str]:
+def _uncut(when: str, stores: Sequence[DatabaseSummary]) -> tuple[str, str]:
     least = min(one.answered for one in stores)
     two = [one for one in stores if one.truth is False]
     many = "everybody" if least >= 0.995 else f"at least {percent(least)} of all requests"
@@ -94,7 +96,7 @@ def _uncut(when: str, stores: Sequence[Store]) -> tuple[str, str]:
     return f"{said}.", f"Not all told one truth.\n{two[0].name}: {_wrongs(two[0])[0]}."
 
 
-def _fared(store: Store) -> str:
+def _fared(store: DatabaseSummary) -> str:
     """`93% of requests from both sides got an answer, but 46% of reads were out of date`."""
     if store.truth is False:
         where = {1: "", 2: " from both sides"}.get(len(store.sides), " from all sides")
@@ -109,13 +111,13 @@ def _fared(store: Store) -> str:
     return f"{truth}, but {_left_out(store)} got an answer"
 
 
-def _wrongs(store: Store) -> list[str]:
+def _wrongs(store: DatabaseSummary) -> list[str]:
     """What was wrong with its answers, the worst first."""
     said = [f"{percent(share)} {what} were {how}" for share, what, how in store.wrongs]
     return said or ["some answers contradicted one another"]
 
 
-def _left_out(store: Store) -> str:
+def _left_out(store: DatabaseSummary) -> str:
     """`nobody on the side with 2 machines`, or how many it answered."""
     if store.answered <= NONE:
         return "nobody"
@@ -133,7 +135,7 @@ def _spelled(said: str) -> str:
     return re.sub(r">(?=\d+%)", "more than ", re.sub(r"<(?=\d+%)", "less than ", said))
 
 
-def in_words(length: str) -> str:
+def spell_out_duration(length: str) -> str:
     """`20s`: 20 seconds. A length that was drawn from the field goes by its name."""
     match = re.fullmatch(r"([\d.]+)(us|ms|s|min|h)", length)
     if match is None:

@@ -15,7 +15,12 @@ from capray.checkers.transactions.micro_ops import APPEND, READ, Step, steps_of,
 from capray.checkers.value_equality import canonical
 from capray.checkers.verdict import Evidence, Link
 from capray.record.record import Operation
-from capray.report.prose.requests import Told, requests_of, shown, who
+from capray.report.prose.requests import (
+    NarratedRequest,
+    build_request_lines,
+    describe_value,
+    process_name,
+)
 
 MOST_SHOWN = 8  # transactions
 _MOST_STEPS = 4  # of one
@@ -41,13 +46,13 @@ _FOUND = {
 }
 
 
-def tell_transactions(
+def narrate_isolation_violation(
     ops: Sequence[Operation],
     evidence: Evidence,
     strongest: str,
     names: Mapping[int, str] = {},
     timed: bool = True,
-) -> Told:
+) -> NarratedRequest:
     """An anomaly in words. `strongest`: the level that holds; `names`: of processes; `timed`:
     whether the times are times."""
     circle = evidence.circle
@@ -57,17 +62,22 @@ def tell_transactions(
     guilty = {link.before for link in circle if link.why == RW} or set(evidence.offending)
     if evidence.anomaly in _FOUND:
         said = _FOUND[evidence.anomaly]
-        remarks = {at: said[at not in guilty].format(value=shown(evidence.value)) for at in places}
+        remarks = {
+            at: said[at not in guilty].format(value=describe_value(evidence.value)) for at in places
+        }
     some = places[:MOST_SHOWN]
-    requests = requests_of(ops, some, remarks, guilty, names, timed)
+    requests = build_request_lines(ops, some, remarks, guilty, names, timed)
     for number, at in enumerate(some):
         keys = {str(link.key) for link in circle if at in link[:2]} | {str(evidence.key)}
-        steps, name = _steps(ops[at], keys, evidence), f"{labels[at]} {who(ops[at], names)}"
+        steps, name = (
+            _steps(ops[at], keys, evidence),
+            f"{labels[at]} {process_name(ops[at], names)}",
+        )
         line = f"{name} {'; '.join(steps)}"
         requests[number] = requests[number]._replace(asked=line, parts=(name, *steps))
     more = f" The first {len(some)} of {len(places):,} are shown." * (len(places) > len(some))
     first = next((number for number, at in enumerate(some) if at in guilty), 0)
-    return Told(
+    return NarratedRequest(
         f"{evidence.problem}.", _holds(strongest) + more, requests, first, circle=len(circle)
     )
 
@@ -104,17 +114,17 @@ def _step(step: Step, wanted: Any) -> str:
     key, verb, value = _key(step[1]), verb_of(step), step[2] if len(step) > 2 else None
     if verb != READ:
         return (
-            f"appends {shown(value)} to {key}"
+            f"appends {describe_value(value)} to {key}"
             if verb == APPEND
-            else f"writes {key} = {shown(value)}"
+            else f"writes {key} = {describe_value(value)}"
         )
     if not isinstance(value, list) or len(value) <= _TAIL:
-        return f"reads {key}: {shown(value)}"
+        return f"reads {key}: {describe_value(value)}"
     end = max(_TAIL, len(value) - value[::-1].index(wanted)) if wanted in value else len(value)
-    around = "\u2026, " * (end > _TAIL) + shown(value[end - _TAIL : end])
+    around = "\u2026, " * (end > _TAIL) + describe_value(value[end - _TAIL : end])
     return f"reads {key}: {around}" + ", \u2026" * (end < len(value))
 
 
 def _key(key: Any) -> str:
     """A key that is a number would be taken for a value."""
-    return "it" if key is None else f"key {key}" if isinstance(key, int) else shown(key)
+    return "it" if key is None else f"key {key}" if isinstance(key, int) else describe_value(key)

@@ -17,14 +17,19 @@ from capray.checkers.append_only_logs import (
     TWICE,
     UNKNOWN,
     UNSENT,
-    Fault,
+    LogAnomaly,
+    find_worst_violation,
     offset_of,
     partitions,
-    worst_of,
 )
 from capray.checkers.value_equality import canonical
 from capray.record.record import Operation
-from capray.report.prose.violation import Told, answered, requests_of, shown
+from capray.report.prose.violation import (
+    NarratedRequest,
+    build_request_lines,
+    describe_response,
+    describe_value,
+)
 
 # what a log would have done that keeps what it is told
 _ONE_LOG = {
@@ -38,20 +43,22 @@ _ONE_LOG = {
 }
 
 
-def tell_log(ops: Sequence[Operation], names: Mapping[int, str] = {}, timed: bool = True) -> Told:
+def narrate_log_violation(
+    ops: Sequence[Operation], names: Mapping[int, str] = {}, timed: bool = True
+) -> NarratedRequest:
     """A log that did not keep what it should, in words. `names`: of processes; `timed`: whether the
     times are times."""
-    judged = worst_of(partitions(ops).values())
+    judged = find_worst_violation(partitions(ops).values())
     assert judged is not None, "nothing is wrong with this log"
     fault = judged.fault
     about = ops[fault.at]
     value = about.value if about.f == "append" else _at(about, fault.offset)
     places = sorted(judged.partition.proof(fault), key=lambda i: (ops[i].invoke, i))
     answers = {i: _answer(ops[i], value, fault) for i in places}
-    requests = requests_of(ops, places, answers, [fault.at], names, timed)
+    requests = build_request_lines(ops, places, answers, [fault.at], names, timed)
     problem = f"{judged.problem[0].upper()}{judged.problem[1:]}."
-    one_log = _ONE_LOG[fault.how].format(record=shown(value))
-    return Told(problem, one_log, requests, places.index(fault.at))
+    one_log = _ONE_LOG[fault.how].format(record=describe_value(value))
+    return NarratedRequest(problem, one_log, requests, places.index(fault.at))
 
 
 def _at(poll: Operation, offset: int) -> object:
@@ -59,17 +66,17 @@ def _at(poll: Operation, offset: int) -> object:
     return dict(poll.result)[offset]
 
 
-def _answer(op: Operation, value: object, fault: Fault) -> str:
+def _answer(op: Operation, value: object, fault: LogAnomaly) -> str:
     """What somebody was told, as far as it is about the record with the fault."""
     if op.f == "append":
-        said = "ok" if op.type == "ok" else answered(op)
+        said = "ok" if op.type == "ok" else describe_response(op)
         where = f", at {offset_of(op)}" * (offset_of(op) != UNKNOWN)
         return said + where + ", but lost" * (fault.how == LOST)
     had = [offset for offset, one in op.result if canonical(one) == canonical(value)]
     if had:
-        return f"{shown(value)} at {' and '.join(map(str, had))}"
+        return f"{describe_value(value)} at {' and '.join(map(str, had))}"
     behind = [(offset, one) for offset, one in op.result if offset >= fault.offset]
     if not behind:
         return f"nothing behind {max([offset for offset, _ in op.result], default='the beginning')}"
     offset, other = min(behind, key=lambda one: one[0])
-    return f"{shown(other)} at {offset}"
+    return f"{describe_value(other)} at {offset}"

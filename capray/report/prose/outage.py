@@ -12,16 +12,16 @@ from __future__ import annotations
 import numpy as np
 
 from capray.measures.inputs.history_columns import with_columns
-from capray.measures.inputs.leadership_spans import reigns_of
-from capray.measures.inputs.phases import Calendar
+from capray.measures.inputs.leadership_spans import leadership_spans
+from capray.measures.inputs.phases import FaultTimeline
 from capray.record.record import Record
-from capray.theme import took
+from capray.theme import format_duration
 
 
-def unserved(record: Record, kind: str, gap_us: int) -> str:
+def describe_outage(record: Record, kind: str, gap_us: int) -> str:
     """`For 32 s the side with 3 machines could not write, until another machine led.` `gap_us`: the
     trial's `gap` of that kind of request."""
-    calendar, ops = Calendar(record.faults, record.nodes), with_columns(record.history)
+    calendar, ops = FaultTimeline(record.faults, record.nodes), with_columns(record.history)
     side, begins = calendar.serving_side(), calendar.begins or 0
     there, answered = np.isin(ops.node, list(side)), ops.of[kind] & ops.ok
     ends = np.sort(ops.complete[answered & there & (ops.complete >= begins)])
@@ -31,7 +31,7 @@ def unserved(record: Record, kind: str, gap_us: int) -> str:
     meanwhile = answered & ~there & (ops.invoke >= since) & (ops.complete < until)
     who = f"{_named(record, side)} could not" if meanwhile.any() else "nobody could"
     ended = until in ends and _led_anew(record, (since + until) // 2, until)
-    return f"For {took(gap_us)} {who} {kind}{', until another machine led' * ended}."
+    return f"For {format_duration(gap_us)} {who} {kind}{', until another machine led' * ended}."
 
 
 def _named(record: Record, side: frozenset[int]) -> str:
@@ -47,5 +47,5 @@ def _named(record: Record, side: frozenset[int]) -> str:
 
 def _led_anew(record: Record, since: int, until: int) -> bool:
     """Whether somebody else than at first began to lead in that time."""
-    first, *others = sorted(reigns_of(record)) or [(0, 0, 0)]
+    first, *others = sorted(leadership_spans(record)) or [(0, 0, 0)]
     return any(node != first[2] and since <= begins <= until for begins, _, node in others)

@@ -11,14 +11,14 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import NamedTuple
 
-from capray.theme import took
+from capray.theme import format_duration
 
 ALL, NOBODY = 0.99, 0.02  # a share from which on, and up to which, that is said
 MINUTE_US = 60_000_000  # longer than any lease
 LONG_US = 1_000_000  # a shorter time without a leader explains nothing
 
 
-class Facts(NamedTuple):
+class PartitionFacts(NamedTuple):
     """What was measured of a database while its network was cut, means over seeds."""
 
     truth: bool | None  # could one copy have given all answers?
@@ -30,10 +30,10 @@ class Facts(NamedTuple):
     oldest_us: float  # by how much the oldest answer was out of date
 
 
-Line = tuple[str, Callable[[Facts], bool], str]
+Line = tuple[str, Callable[[PartitionFacts], bool], str]
 
 
-def always(_: Facts) -> bool:
+def always(_: PartitionFacts) -> bool:
     """For a policy's last line."""
     return True
 
@@ -64,9 +64,12 @@ LINES: tuple[Line, ...] = (
 )  # fmt: skip
 
 
-def reason(policy: str, facts: Facts) -> str:
+def explain_behaviour(policy: str, facts: PartitionFacts) -> str:
     """The line for a policy; empty where there is none."""
     for policies, fits, says in LINES:
         if policy in policies.split() and fits(facts):
-            return says.format(no_leader=took(facts.no_leader_us), oldest=took(facts.oldest_us))
+            return says.format(
+                no_leader=format_duration(facts.no_leader_us),
+                oldest=format_duration(facts.oldest_us),
+            )
     return ""

@@ -41,7 +41,7 @@ _ASKED = {
 _NAMELESS = {"dequeue": "the queue", "enqueue": "the queue"}  # where there is one object
 
 
-class Request(NamedTuple):
+class RequestLine(NamedTuple):
     """One line: when, who asks what, what they were told. `wrong`: they were told something that
     does not fit. `end` is None where no answer came. `parts`: of a transaction, who asked and each
     step."""
@@ -55,37 +55,37 @@ class Request(NamedTuple):
     parts: tuple[str, ...] = ()
 
 
-class Told(NamedTuple):
+class NarratedRequest(NamedTuple):
     """`one_copy`: what it would have said; "" where nobody knows. `guilty`: which of the requests
     is marked. `since`: from when on what was known that the guilty answer lacks. `circle`: of how
     many transactions each must come before the next."""
 
     problem: str
     one_copy: str
-    requests: list[Request]
+    requests: list[RequestLine]
     guilty: int
     since: tuple[int, str] | None = None
     circle: int = 0
 
 
-def requests_of(
+def build_request_lines(
     ops: Sequence[Operation],
     places: Sequence[int],
     answers: Mapping[int, str],
     wrong: Container[int],
     names: Mapping[int, str],
     timed: bool,
-) -> list[Request]:
+) -> list[RequestLine]:
     """Some requests as lines. `answers`: what is said in place of what they were told; `wrong`:
     those that do not fit."""
     times = [op.invoke for op in ops]
     counted = not timed or max(times) <= 2 * len(ops)  # a clock that counts the events
-    clocks = clocks_of([ops[i].invoke for i in places], min(times), not counted)
+    clocks = format_request_times([ops[i].invoke for i in places], min(times), not counted)
     return [
-        Request(
+        RequestLine(
             clock,
-            f"{who(ops[i], names)} {asked(ops[i])}",
-            answers.get(i, answered(ops[i])),
+            f"{process_name(ops[i], names)} {describe_invocation(ops[i])}",
+            answers.get(i, describe_response(ops[i])),
             ops[i].invoke,
             ops[i].complete,
             i in wrong,
@@ -94,42 +94,49 @@ def requests_of(
     ]
 
 
-def shown(value: Any) -> str:
+def describe_value(value: Any) -> str:
     """A value as a person says it; one that is long is cut off."""
     if value is None:
         return "nothing"
     if isinstance(value, dict):
-        return shown([f"{str(name).lstrip(':')} {shown(one)}" for name, one in value.items()])
+        return describe_value(
+            [f"{str(name).lstrip(':')} {describe_value(one)}" for name, one in value.items()]
+        )
     if isinstance(value, (list, tuple)):
-        some = ", ".join(map(shown, value[:_ITEMS])) or "nothing"
+        some = ", ".join(map(describe_value, value[:_ITEMS])) or "nothing"
         return some + (f" and {len(value) - _ITEMS:,} more" if len(value) > _ITEMS else "")
     text = " ".join(str(value).split()) or '""'
     text = text[1:] if _KEYWORD.fullmatch(text) else text
     return text if len(text) <= _LONGEST else text[: _LONGEST - 1] + "\u2026"
 
 
-def quoted(value: Any) -> str:
+def quote_value(value: Any) -> str:
     """The same at the beginning of a sentence."""
-    return f'"{shown(value)}"' if isinstance(value, str) else shown(value)
+    return f'"{describe_value(value)}"' if isinstance(value, str) else describe_value(value)
 
 
-def asked(op: Operation) -> str:
+def describe_invocation(op: Operation) -> str:
     """What somebody asked, behind their name: `writes x = 1`."""
     if isinstance(op.value, dict) and op.f == "transfer":
-        parts = {str(name).lstrip(":"): shown(one) for name, one in op.value.items()}
+        parts = {str(name).lstrip(":"): describe_value(one) for name, one in op.value.items()}
         if parts.keys() == {"from", "to", "amount"}:
             return "moves {amount} from {from} to {to}".format(**parts)
     pair = op.value if isinstance(op.value, (list, tuple)) and len(op.value) == 2 else (None, None)
     form = _ASKED.get(op.f, f"asks {op.f}" + ("" if op.value is None else " {value}"))
     if op.key is None and op.f in _NAMELESS:
-        return form.format(key=_NAMELESS[op.f], value=shown(op.value))
-    told = form.format(key="\0", value=shown(op.value), old=shown(pair[0]), new=shown(pair[1]))
+        return form.format(key=_NAMELESS[op.f], value=describe_value(op.value))
+    told = form.format(
+        key="\0",
+        value=describe_value(op.value),
+        old=describe_value(pair[0]),
+        new=describe_value(pair[1]),
+    )
     if op.key is not None:
-        return told.replace("\0", shown(op.key))
+        return told.replace("\0", describe_value(op.key))
     return told.replace("\0 = ", "").replace(" to \0", "").replace(" \0", "").replace("\0", "it")
 
 
-def answered(op: Operation) -> str:
+def describe_response(op: Operation) -> str:
     """What somebody was told."""
     if op.type == "info" or op.complete is None:
         return "no answer"
@@ -138,15 +145,15 @@ def answered(op: Operation) -> str:
     return (
         "ok"
         if op.result is None and op.f not in (*READS, "dequeue") or op.result is True
-        else shown(op.result)
+        else describe_value(op.result)
     )
 
 
-def who(op: Operation, names: Mapping[int, str]) -> str:
+def process_name(op: Operation, names: Mapping[int, str]) -> str:
     return names.get(op.process, f"client {op.process}")
 
 
-def clocks_of(times: Sequence[int], first: int, timed: bool) -> list[str]:
+def format_request_times(times: Sequence[int], first: int, timed: bool) -> list[str]:
     """When each request was made, exactly enough to tell them apart; since the history's beginning,
     where its clock counts from long ago."""
     if not timed:

@@ -13,7 +13,7 @@ from itertools import permutations
 import msgspec
 
 from capray.measures.consistency.wrong_answers import LOST
-from capray.measures.story_expectations import Judged
+from capray.measures.story_expectations import ExpectationResult
 from capray.record.record import FaultWindow
 
 MOST_LINKS = 6  # that a cut's line names
@@ -26,7 +26,7 @@ ACROSS = {
 }  # lines that are one sentence, and how they look
 
 
-class Line(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
+class StoryLine(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     """One line of a told story.
 
     `kind`: `request` of a story's client; `fault`: something breaks or mends; `leader`: a node
@@ -45,22 +45,24 @@ class Line(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     took_us: int | None = None
     held: Mapping[str, str] | None = None
     leaders: Sequence[str] = ()
-    judged: Judged | None = None
+    judged: ExpectationResult | None = None
 
 
-class Told(msgspec.Struct, frozen=True, kw_only=True):
+class NarratedStory(msgspec.Struct, frozen=True, kw_only=True):
     """A whole story: its lines, and the sentences about all of it. `truth`: yes, no or open,
     whether one truth was told; `wrong`: what spoke against it; `verdict`: the story's last line."""
 
-    lines: list[Line]
-    expect: list[Judged]
+    lines: list[StoryLine]
+    expect: list[ExpectationResult]
     truth: str = ""
     wrong: str = ""
     verdict: str = ""
 
-    def failed(self) -> list[tuple[str, Judged]]:
+    def failed(self) -> list[tuple[str, ExpectationResult]]:
         """What did not come as expected, each with where it was expected: a step, or nothing."""
-        judged = [(f"{seconds(line.at_us)} {line.said}", line.judged) for line in self.lines]
+        judged = [
+            (f"{format_story_time(line.at_us)} {line.said}", line.judged) for line in self.lines
+        ]
         judged += [("", one) for one in self.expect]
         return [(words, one) for words, one in judged if one is not None and not one.holds]
 
@@ -74,7 +76,7 @@ class Told(msgspec.Struct, frozen=True, kw_only=True):
         return f"not as expected: {line}: {one.found}{more}"
 
 
-def cut_words(fault: FaultWindow, names: Sequence[str]) -> str:
+def format_partition(fault: FaultWindow, names: Sequence[str]) -> str:
     """`A | B,C`: the sides of a cut; `A-C, B>C`: its links, where the sides still touch."""
     if not is_partial(fault):
         return " | ".join(",".join(names[node] for node in group) for group in fault.groups)
@@ -92,7 +94,7 @@ def is_partial(fault: FaultWindow) -> bool:
     return any(link not in blocked for link in apart)
 
 
-def show_nodes(held: Mapping[str, str] | None) -> str:
+def format_node_values(held: Mapping[str, str] | None) -> str:
     """`1 on A,B; 2 on C`: which nodes hold what."""
     if held is None:
         return ""
@@ -102,7 +104,7 @@ def show_nodes(held: Mapping[str, str] | None) -> str:
     return "; ".join(f"{value} on {','.join(nodes)}" for value, nodes in where.items())
 
 
-def print_story(title: str, told: Told, heading: str, width: int = 80) -> None:
+def print_story(title: str, told: NarratedStory, heading: str, width: int = 80) -> None:
     """Print a told story, a line for each thing that happened. Where `width` has no room for it,
     what the nodes hold stands below its request."""
     from rich.console import Console
@@ -133,13 +135,13 @@ def print_story(title: str, told: Told, heading: str, width: int = 80) -> None:
         console.print(f"  expect {one.expect}: {so}", style="green" if one.holds else "bold red")
 
 
-def _columns(line: Line) -> tuple[str, str, str, str]:
+def _columns(line: StoryLine) -> tuple[str, str, str, str]:
     """When, what, the answer, what the nodes hold; only when, where a line is one sentence."""
     if line.kind in ACROSS:
-        return seconds(line.at_us), "", "", ""
+        return format_story_time(line.at_us), "", "", ""
     took = f" in {_briefly(line.took_us)}" if line.took_us else ""
-    answer = _CODE.sub(r"(\1)", line.answer) + took + wrong_words(line)
-    return seconds(line.at_us), line.said, answer, show_nodes(line.held)
+    answer = _CODE.sub(r"(\1)", line.answer) + took + format_anomaly_suffix(line)
+    return format_story_time(line.at_us), line.said, answer, format_node_values(line.held)
 
 
 def _briefly(us: int) -> str:
@@ -150,11 +152,11 @@ def _briefly(us: int) -> str:
     return f"{number:.{digits}f}{unit}"
 
 
-def wrong_words(line: Line) -> str:
+def format_anomaly_suffix(line: StoryLine) -> str:
     """What follows an answer that was wrong: `, but lost`, `, out of date`."""
     return f", {'but ' * (line.wrong == LOST)}{line.wrong}" if line.wrong else ""
 
 
-def seconds(at_us: int) -> str:
+def format_story_time(at_us: int) -> str:
     """An instant in seconds, to the millisecond, so that a column of them is read at once."""
     return f"{round(at_us / 1_000_000, 3):.10g}s"

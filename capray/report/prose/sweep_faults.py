@@ -11,19 +11,21 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
 from capray.record.record import FaultWindow
-from capray.report.prose.trial_faults import words_of
+from capray.report.prose.trial_faults import fault_wording
 from capray.sweep.grid import points, sweep_of
 from capray.sweep.import_runs import runs_of
 from capray.sweep.partition_sides import side_sizes
-from capray.sweep.planned_faults import faults_asked
-from capray.theme import took
+from capray.sweep.planned_faults import planned_fault_windows
+from capray.theme import format_duration
 
 Place = tuple[str, int, str]  # label, nodes, length of the cut
 
 
-def own_faults(manifest: Mapping[str, Any]) -> dict[Place, str]:
+def describe_sweep_faults(manifest: Mapping[str, Any]) -> dict[Place, str]:
     """The words for each point of a results directory that has such faults."""
-    return {place: in_words(faults, place[1]) for place, faults in _faults(manifest) if faults}
+    return {
+        place: describe_faults(faults, place[1]) for place, faults in _faults(manifest) if faults
+    }
 
 
 def _faults(manifest: Mapping[str, Any]) -> Iterator[tuple[Place, Sequence[FaultWindow]]]:
@@ -35,20 +37,22 @@ def _faults(manifest: Mapping[str, Any]) -> Iterator[tuple[Place, Sequence[Fault
         sweep = sweep_of(dict(manifest))
         for point in points(sweep):
             place = point.variant.label, point.nodes, point.duration
-            yield place, faults_asked(sweep, point)
+            yield place, planned_fault_windows(sweep, point)
 
 
-def in_words(faults: Sequence[FaultWindow], nodes: int) -> str:
+def describe_faults(faults: Sequence[FaultWindow], nodes: int) -> str:
     """Faults of one kind by whom they strike, others by their number."""
     first, cuts = faults[0], any(fault.kind == "partition" for fault in faults)
     if len({fault.kind for fault in faults}) > 1 or (cuts and len(faults) > 1):
         return f"{len(faults):,} faults among {nodes} machines"
     lengths = {None if fault.until is None else fault.until - fault.at for fault in faults}
     length = lengths.pop() if len(lengths) == 1 else None
-    lasting = f" for {took(length)}" if length else ""
+    lasting = f" for {format_duration(length)}" if length else ""
     if cuts:
-        return parted(side_sizes(first.shape, nodes), nodes) + lasting
-    state = words_of(first).state.format(who=_who(faults, nodes), kind=first.kind.split(":")[-1])
+        return describe_partition(side_sizes(first.shape, nodes), nodes) + lasting
+    state = fault_wording(first).state.format(
+        who=_who(faults, nodes), kind=first.kind.split(":")[-1]
+    )
     in_turn = len({fault.at for fault in faults}) > 1
     return state + lasting + ", one after another" * in_turn
 
@@ -63,7 +67,7 @@ def _who(faults: Sequence[FaultWindow], nodes: int) -> str:
     return f"all {nodes} machines" if len(struck) == nodes else f"{len(struck)} of {nodes} machines"
 
 
-def parted(sides: Sequence[int], nodes: int) -> str:
+def describe_partition(sides: Sequence[int], nodes: int) -> str:
     """A cut: `2 of 5 machines cut off`. `sides`: as `side_sizes` has them."""
     if len(sides) == 2:
         return f"{sides[0]} of {nodes} machines cut off"

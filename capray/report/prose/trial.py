@@ -15,25 +15,37 @@ from collections.abc import Mapping, Sequence
 from itertools import pairwise
 from typing import NamedTuple
 
-from capray.measures.applications.bank_anomalies import harms
+from capray.measures.applications.bank_anomalies import find_bank_anomalies
 from capray.measures.consistency.lost_updates import lost_updates
 from capray.measures.consistency.wrong_answers import (
     LOST,
     OLD,
-    Wrong,
-    tells_one_truth,
+    WrongAnswer,
+    is_trial_consistent,
     wrong_answers,
 )
 from capray.measures.inputs.history_columns import HistoryColumns, with_columns
-from capray.measures.inputs.phases import FAILED_KINDS, Calendar, due, is_ok, kind_of
-from capray.measures.inputs.trial_data import Observed
-from capray.measures.service.availability import boots, once_booted
+from capray.measures.inputs.phases import (
+    FAILED_KINDS,
+    FaultTimeline,
+    intended_start_us,
+    is_ok,
+    kind_of,
+)
+from capray.measures.inputs.trial_data import TrialData
+from capray.measures.service.availability import drop_boot_operations, find_boot_ends
 from capray.record.record import FaultWindow, Operation, Record
 from capray.report.prose.story import is_partial
-from capray.report.prose.trial_faults import MOST_PARTS, UNASKED, Asked, what_broke, words_of
-from capray.report.request_tallies import Request as Request  # noqa: PLC0414 (strips.py has it from here)
-from capray.report.request_tallies import Row, Rows, row_of
-from capray.theme import percent, took
+from capray.report.prose.trial_faults import (
+    MOST_PARTS,
+    UNASKED,
+    FaultDetails,
+    describe_trial_faults,
+    fault_wording,
+)
+from capray.report.request_tallies import OutcomeRow, TrialRows, tally_requests
+from capray.report.request_tallies import RequestOutcome as RequestOutcome  # noqa: PLC0414 (report/figures/static/request_strips.py has it from here)
+from capray.theme import format_duration, percent
 
 S = 1_000_000
 FEW = 0.03  # a smaller share of requests that fared otherwise is not told
@@ -48,7 +60,7 @@ BAD = ("stale", "missing", "lost")
 DOWN = (*FAILED_KINDS, "disk-full")  # nobody expects an answer of a machine that has one of these
 
 
-class Met(NamedTuple):
+class OutcomePhase(NamedTuple):
     """What requests of one kind met on one side, from one second to another; `share`: of them, 1
     where it was all, as far as a person would say."""
 
@@ -69,19 +81,21 @@ class Met(NamedTuple):
         return f"{what} for {self.lasted:.{int(self.lasted < 1.5)}f} s"
 
 
-class Trial(NamedTuple):
+class TrialSummary(NamedTuple):
     """A record as its clients saw it. `groups`: the machines on each side of the first cut, the
     smallest first, all in one where nothing was parted; `fault`: the one that is drawn, None for
     none; `broke`: all that broke, in words; `truth`: whether one copy could have said all that
     clients were told, null where nobody knows."""
 
-    requests: list[Request]
+    requests: list[RequestOutcome]
     groups: list[tuple[int, ...]]
     fault: FaultWindow | None
     end: float
-    wrong: Mapping[int, Wrong]  # answers that were ok and wrong, by their positions in the history
+    wrong: Mapping[
+        int, WrongAnswer
+    ]  # answers that were ok and wrong, by their positions in the history
     broke: str
-    rows: Rows
+    rows: TrialRows
     truth: bool | None
     others: tuple[FaultWindow, ...] = ()  # further faults, as many as a figure shows
     harm: str = ""  # the worst that transactions did
@@ -102,11 +116,11 @@ class Trial(NamedTuple):
         return fault.at / S, self.end if fault.until is None else fault.until / S
 
 
-def trial_of(record: Record, asked: Asked = UNASKED) -> Trial:
+def summarize_trial(record: Record, asked: FaultDetails = UNASKED) -> TrialSummary:
     """What became of every request but the closing reads, and those that waited for the cluster to
     boot."""
-    calendar = Calendar(record.faults, record.nodes)
-    seen = Observed(record.history, calendar, record=record)
+    calendar = FaultTimeline(record.faults, record.nodes)
+    seen = TrialData(record.history, calendar, record=record)
     wrong = wrong_answers(record, seen)
     requests = sorted(_requests(record, seen, wrong))
     cut = next((fault for fault in record.faults if fault.groups), None)
@@ -115,14 +129,16 @@ def trial_of(record: Record, asked: Asked = UNASKED) -> Trial:
     groups = sorted(cut.groups, key=len) if cut and len(cut.groups) <= MOST_PARTS else every
     end = max([requests[-1].at if requests else 0.0, (fault.at if fault else 0) / S]) + 0.5
     rows = _rows(record, calendar, requests, asked.nodes)
-    truth = False if wrong else tells_one_truth(seen)
+    truth = False if wrong else is_trial_consistent(seen)
     others = tuple(one for one in record.faults[:MOST_SHOWN] if one is not fault)
-    broke = what_broke(record, asked)
-    harm = next((one.said for one in harms(record)), "") if truth is False else ""
-    return Trial(requests, groups, fault, end, wrong, broke, rows, truth, others, harm)
+    broke = describe_trial_faults(record, asked)
+    harm = next((one.said for one in find_bank_anomalies(record)), "") if truth is False else ""
+    return TrialSummary(requests, groups, fault, end, wrong, broke, rows, truth, others, harm)
 
 
-def _requests(record: Record, seen: Observed, wrong: Mapping[int, Wrong]) -> list[Request]:
+def _requests(
+    record: Record, seen: TrialData, wrong: Mapping[int, WrongAnswer]
+) -> list[RequestOutcome]:
     """Each request of the workload. One that reached no machine counts where its client was
     answered last."""
     booted = {id(op) for op in _booted(seen)}
@@ -135,42 +151,55 @@ def _requests(record: Record, seen: Observed, wrong: Mapping[int, Wrong]) -> lis
         mark = MARKS[wrong[i].how] if i in wrong else "answered" if is_ok(op) else "missing"
         node = last_node.get(op.session, 0) if op.node is None else op.node
         last_node[op.session] = node
-        waits = 0 if op.complete is None else op.complete - due(op)
+        waits = 0 if op.complete is None else op.complete - intended_start_us(op)
         wait = None if op.f == "poll" else waits  # for what is new
         group = "" if op.session is None else record.visitors[op.session].group
         requests.append(
-            Request(due(op) / S, node, kind_of(op), mark, wait, id(op) in unread, group)
+            RequestOutcome(
+                intended_start_us(op) / S, node, kind_of(op), mark, wait, id(op) in unread, group
+            )
         )
     return requests
 
 
-def _booted(seen: Observed) -> Sequence[Operation]:
+def _booted(seen: TrialData) -> Sequence[Operation]:
     history: HistoryColumns = with_columns(seen.history)
-    return once_booted(history, boots(history, seen.calendar) if seen.from_boot else {})
+    return drop_boot_operations(
+        history, find_boot_ends(history, seen.calendar) if seen.from_boot else {}
+    )
 
 
 # ---- rows ----------------------------------------------------------------------------------------
 def _rows(
-    record: Record, calendar: Calendar, requests: Sequence[Request], nodes: tuple[int, ...]
-) -> Rows:
+    record: Record,
+    calendar: FaultTimeline,
+    requests: Sequence[RequestOutcome],
+    nodes: tuple[int, ...],
+) -> TrialRows:
     """The requests before, during and after what broke; those of the time between count as
     after."""
-    phases: dict[str, list[Request]] = {"": [], "before": [], "during": [], "after": []}
+    phases: dict[str, list[RequestOutcome]] = {"": [], "before": [], "during": [], "after": []}
     for request in requests:
         phases[_phase(calendar, round(request.at * S))].append(request)
     if not record.faults:
-        whole = row_of(f"all {took(requests[-1].at * S) if requests else ''}".rstrip(), phases[""])
-        return Rows(row_of("", ()), whole, _groups(record, requests), row_of("", ()))
+        whole = tally_requests(
+            f"all {format_duration(requests[-1].at * S) if requests else ''}".rstrip(), phases[""]
+        )
+        return TrialRows(
+            tally_requests("", ()), whole, _groups(record, requests), tally_requests("", ())
+        )
     during = phases["during"]
-    words = words_of(record.faults[0])
+    words = fault_wording(record.faults[0])
     label = words.during if len({fault.kind for fault in record.faults}) == 1 else "while broken"
-    after = row_of("after it" if len(record.faults) == 1 else "after that", phases["after"])
-    main = row_of(label, during)
+    after = tally_requests("after it" if len(record.faults) == 1 else "after that", phases["after"])
+    main = tally_requests(label, during)
     sides = _groups(record, during) or _sides(record, during, nodes)
-    return Rows(row_of("before", phases["before"]), main, sides, after)
+    return TrialRows(tally_requests("before", phases["before"]), main, sides, after)
 
 
-def phases_of(own: Sequence[Request], during: tuple[float, float]) -> list[Met]:
+def find_outcome_phases(
+    own: Sequence[RequestOutcome], during: tuple[float, float]
+) -> list[OutcomePhase]:
     """One phase after the other; where they would be many, or none is clean, the share while the
     fault lasted. `own`: the requests of one kind on one side."""
     marks = [one.mark for one in own]
@@ -179,7 +208,7 @@ def phases_of(own: Sequence[Request], during: tuple[float, float]) -> list[Met]:
     smooth = [max(sorted(set(seen)), key=seen.count) for seen in near]
     starts = [i for i in range(len(smooth)) if not i or smooth[i] != smooth[i - 1]] + [len(smooth)]
     phases = [
-        Met(smooth[i], own[i].at, own[min(after, len(own) - 1)].at)
+        OutcomePhase(smooth[i], own[i].at, own[min(after, len(own) - 1)].at)
         for i, after in pairwise(starts)
         if smooth[i] != "answered" and after - i > BRIEF
     ]
@@ -195,24 +224,26 @@ def phases_of(own: Sequence[Request], during: tuple[float, float]) -> list[Met]:
         return []
     # as in the rows: no answer is a share of all, a wrong answer one of those that were answered
     of = len(then) if worst == "missing" else len(then) - then.count("missing")
-    return [Met(worst, *during, then.count(worst) / of)]
+    return [OutcomePhase(worst, *during, then.count(worst) / of)]
 
 
-def _phase(calendar: Calendar, at_us: int) -> str:
+def _phase(calendar: FaultTimeline, at_us: int) -> str:
     """`before`, `during` or `after` what broke; empty where nothing did."""
     phases = calendar.cells[bisect_right(calendar.edges, at_us)].phases
     return next((phase for phase in ("before", "during", "after") if phase in phases), "")
 
 
-def _groups(record: Record, requests: Sequence[Request]) -> list[Row]:
+def _groups(record: Record, requests: Sequence[RequestOutcome]) -> list[OutcomeRow]:
     """A row for each group of clients that know several machines, where there are several."""
     names = dict.fromkeys(visitor.group for visitor in record.visitors)
     if len(names) < 2:
         return []
-    return [row_of(name, [one for one in requests if one.group == name]) for name in names]
+    return [tally_requests(name, [one for one in requests if one.group == name]) for name in names]
 
 
-def _sides(record: Record, requests: Sequence[Request], nodes: tuple[int, ...]) -> list[Row]:
+def _sides(
+    record: Record, requests: Sequence[RequestOutcome], nodes: tuple[int, ...]
+) -> list[OutcomeRow]:
     """A row for each side of a cut, or for the machines that a fault struck and the others. None
     where clients ask several machines, for then a machine's side is not theirs. `nodes`: those that
     the fault struck, where its window does not say it."""
@@ -228,13 +259,13 @@ def _sides(record: Record, requests: Sequence[Request], nodes: tuple[int, ...]) 
         struck = nodes or tuple(fault.nodes)
         others = tuple(node for node in range(record.nodes) if node not in struck)
         parts = [struck, others] if struck and others else []
-        how = words_of(fault).struck
+        how = fault_wording(fault).struck
         labels = [
             f"the {how} one" if len(struck) == 1 else f"the {len(struck)} {how}",
             f"the {len(others)} others" if len(others) > 1 else "the other one",
         ]
     return [
-        row_of(label, [one for one in requests if one.node in part])
+        tally_requests(label, [one for one in requests if one.node in part])
         for label, part in zip(labels, parts)
     ]
 
@@ -250,13 +281,13 @@ def _machines(part: Sequence[int], by_size: bool) -> str:
 
 
 # ---- the sentence --------------------------------------------------------------------------------
-def in_words(trial: Trial) -> str:
+def describe_trial(trial: TrialSummary) -> str:
     """`2 of 5 machines were cut off for 20 s: 94% of requests got an answer, and 47% of reads were
     out of date.` Its numbers are those of `trial.rows`."""
     return f"{trial.broke}: {_what_people_met(trial)}."
 
 
-def _what_people_met(trial: Trial) -> str:
+def _what_people_met(trial: TrialSummary) -> str:
     before, main, sides, after = trial.rows
     if not main.asked:  # what broke was over at once
         main, sides = (after, []) if after.asked else (before, [])
@@ -284,21 +315,21 @@ def _what_people_met(trial: Trial) -> str:
     return f"{nothing}, but {_who_was_not_served(main, sides)} got an answer"
 
 
-def _got(row: Row) -> str:
+def _got(row: OutcomeRow) -> str:
     who = "everybody" if row.share == 1 else f"{percent(row.share)} of requests"
     return f"{who} got an answer"
 
 
-def _wrong(row: Row) -> list[str]:
+def _wrong(row: OutcomeRow) -> list[str]:
     """What was wrong with the answers of a row."""
     return _old(row) + _lost(row)
 
 
-def _old(row: Row) -> list[str]:
+def _old(row: OutcomeRow) -> list[str]:
     return [f"{percent(row.old)} of reads were out of date"] * bool(row.stale)
 
 
-def _lost(row: Row) -> list[str]:
+def _lost(row: OutcomeRow) -> list[str]:
     """How many writes were lost, and how many updates to others."""
     said = []
     for count, what in ((row.lost, "write{} lost"), (row.unread, "update{} lost to others")):
@@ -307,7 +338,7 @@ def _lost(row: Row) -> list[str]:
     return said
 
 
-def _nothing(trial: Trial, main: Row) -> str:
+def _nothing(trial: TrialSummary, main: OutcomeRow) -> str:
     """That no answer was wrong, as far as that is known."""
     if trial.truth is False:
         return trial.harm or "some answers contradicted one another"
@@ -315,7 +346,7 @@ def _nothing(trial: Trial, main: Row) -> str:
     return f"nothing was {'seen to be ' if trial.truth is None else ''}{wrong}"
 
 
-def _who_was_not_served(main: Row, sides: Sequence[Row]) -> str:
+def _who_was_not_served(main: OutcomeRow, sides: Sequence[OutcomeRow]) -> str:
     if (main.share or 0) <= NONE:
         return "nobody"
     none = next((row for row in sides if row.asked and (row.share or 0) <= NONE), None)
@@ -326,7 +357,7 @@ def _who_was_not_served(main: Row, sides: Sequence[Row]) -> str:
 
 
 # ---- one truth -----------------------------------------------------------------------------------
-def one_truth(trial: Trial) -> str:
+def describe_linearizability(trial: TrialSummary) -> str:
     """Whether all were told one truth: `Yes`, or `No: 1 write was lost`."""
     if trial.truth is None:
         return "Nobody can say"
@@ -337,8 +368,8 @@ def one_truth(trial: Trial) -> str:
     )
 
 
-def _counted(requests: Sequence[Request]) -> list[str]:
+def _counted(requests: Sequence[RequestOutcome]) -> list[str]:
     """What was wrong with some answers, counted."""
-    row = row_of("", requests)
+    row = tally_requests("", requests)
     reads = f"{row.stale:,} read{' was' if row.stale == 1 else 's were'} out of date"
     return [reads] * bool(row.stale) + _lost(row)

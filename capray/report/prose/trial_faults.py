@@ -9,13 +9,13 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import NamedTuple
 
-from capray.measures.inputs.leadership_spans import leading
+from capray.measures.inputs.leadership_spans import leaders_at
 from capray.record.record import FaultWindow, Record
 from capray.report.prose.story import is_partial
-from capray.theme import took
+from capray.theme import format_duration
 
 
-class Broke(NamedTuple):
+class FaultWording(NamedTuple):
     """Words for a kind of fault. `said`: `{who}` is `1 of 5 machines, the leader,`, `{was}` is or
     are in the past, `{its}` its or their, `{manner}` how it was worse, if nothing says more;
     `during`: the time while it lasts; `struck`: a machine that it struck, beside the others;
@@ -30,32 +30,38 @@ class Broke(NamedTuple):
 
 # kind of fault -> its words; of a kind of the user's own, OTHER
 WORDS = {
-    "partition": Broke("{who} {was} cut off", "while cut"),
-    "crash-process": Broke("{who} crashed", "while down", "crashed", state="{who} crashed"),
-    "crash-host": Broke("{who} lost power", "while down", "crashed", state="{who} without power"),
-    "pause": Broke("{who} stood still", "while paused", "paused", state="{who} standing still"),
-    "slow": Broke("{who} {was} slow", "while slow", "slow", state="{who} slow"),
-    "skew": Broke(
+    "partition": FaultWording("{who} {was} cut off", "while cut"),
+    "crash-process": FaultWording("{who} crashed", "while down", "crashed", state="{who} crashed"),
+    "crash-host": FaultWording(
+        "{who} lost power", "while down", "crashed", state="{who} without power"
+    ),
+    "pause": FaultWording(
+        "{who} stood still", "while paused", "paused", state="{who} standing still"
+    ),
+    "slow": FaultWording("{who} {was} slow", "while slow", "slow", state="{who} slow"),
+    "skew": FaultWording(
         "The clock of {who} was {manner}", "while wrong", "wrong", "wrong", "a wrong clock on {who}"
     ),
-    "link": Broke(
+    "link": FaultWording(
         "The links of {who} {manner}", "while slow", "slow", "were worse", "worse links at {who}"
     ),
-    "disk-full": Broke("{who} had a full disk", "while full", "full", state="a full disk on {who}"),
-    "add": Broke("{who} {was} added", state="{who} added"),
-    "remove": Broke("{who} {was} removed", state="{who} removed"),
-    "replace": Broke("{who} {was} replaced", state="{who} replaced"),
-    "wipe": Broke(
+    "disk-full": FaultWording(
+        "{who} had a full disk", "while full", "full", state="a full disk on {who}"
+    ),
+    "add": FaultWording("{who} {was} added", state="{who} added"),
+    "remove": FaultWording("{who} {was} removed", state="{who} removed"),
+    "replace": FaultWording("{who} {was} replaced", state="{who} replaced"),
+    "wipe": FaultWording(
         "{who} lost {its} disk and {was} down", "while down", "wiped", state="{who} wiped"
     ),
-    "force-new-cluster": Broke("{who} went on alone", state="{who} going on alone"),
+    "force-new-cluster": FaultWording("{who} went on alone", state="{who} going on alone"),
 }
-OTHER = Broke("{kind} struck {who}")
+OTHER = FaultWording("{kind} struck {who}")
 MOST_PARTS = 4  # of a cut, that are told apart
 S = 1_000_000
 
 
-class Asked(NamedTuple):
+class FaultDetails(NamedTuple):
     """What a scenario says of a trial's only fault, and its record does not hold: how much worse
     links or a clock were (`took 50 ms longer`), and of which machines the links were."""
 
@@ -63,15 +69,15 @@ class Asked(NamedTuple):
     nodes: tuple[int, ...] = ()
 
 
-UNASKED = Asked()
+UNASKED = FaultDetails()
 
 
-def words_of(fault: FaultWindow) -> Broke:
+def fault_wording(fault: FaultWindow) -> FaultWording:
     """The words for its kind."""
     return WORDS.get(fault.kind, OTHER)
 
 
-def what_broke(record: Record, asked: Asked = UNASKED) -> str:
+def describe_trial_faults(record: Record, asked: FaultDetails = UNASKED) -> str:
     """`2 of 5 machines, the leader among them, were cut off for 20 s`."""
     faults = record.faults
     if not faults:
@@ -87,8 +93,8 @@ def _for(record: Record, fault: FaultWindow) -> str:
     if fault.until == fault.at:
         return ""
     if fault.until is None:
-        return f" from {took(fault.at)} on"
-    return f" for {took(fault.until - fault.at)}"
+        return f" from {format_duration(fault.at)} on"
+    return f" for {format_duration(fault.until - fault.at)}"
 
 
 def _several(record: Record) -> str:
@@ -96,7 +102,7 @@ def _several(record: Record) -> str:
     faults = record.faults
     first = min(fault.at for fault in faults)
     last = max(record.end if fault.until is None else fault.until for fault in faults)
-    within = f" within {took(last - first)}" if last > first else ""
+    within = f" within {format_duration(last - first)}" if last > first else ""
     struck = {node for fault in faults for node in fault.nodes}
     alike = len({fault.kind for fault in faults}) == 1 and not any(f.groups for f in faults)
     if alike and len(struck) == len(faults) and all(len(fault.nodes) == 1 for fault in faults):
@@ -120,13 +126,13 @@ def _cut(record: Record, fault: FaultWindow) -> str:
     return _filled(fault, _machines(record, fault, few), many=len(few) > 1) + again
 
 
-def _struck(record: Record, fault: FaultWindow, asked: Asked) -> str:
+def _struck(record: Record, fault: FaultWindow, asked: FaultDetails) -> str:
     nodes = asked.nodes or fault.nodes
     return _filled(fault, _machines(record, fault, nodes), len(nodes) > 1, asked.manner)
 
 
 def _filled(fault: FaultWindow, who: str, many: bool, manner: str = "") -> str:
-    words = words_of(fault)
+    words = fault_wording(fault)
     return words.said.format(
         who=who,
         was="were" if many else "was",
@@ -145,6 +151,6 @@ def _machines(record: Record, fault: FaultWindow, struck: Sequence[int]) -> str:
     who = f"{len(struck)} of {record.nodes} machines"
     if len(struck) == record.nodes:
         return f"all {record.nodes} machines"
-    if set(struck).isdisjoint(leading(record, max(0, fault.at - 1))):
+    if set(struck).isdisjoint(leaders_at(record, max(0, fault.at - 1))):
         return who
     return f"{who}, the leader{' among them' if len(struck) > 1 else ''},"

@@ -15,29 +15,37 @@ from typing import Any, NamedTuple
 
 from msgspec.structs import replace
 
-from capray.checkers.linearizability.evidence import named
+from capray.checkers.linearizability.evidence import substitute_process_names
 from capray.checkers.value_equality import canonical
 from capray.checkers.verdict import NEVER_US, Evidence
 from capray.record.record import Operation
 from capray.report.prose.requests import (
     READS,
-    Request,
-    Told,
-    answered,
-    asked,
-    quoted,
-    requests_of,
-    shown,
+    NarratedRequest,
+    RequestLine,
+    build_request_lines,
+    describe_invocation,
+    describe_response,
+    describe_value,
+    quote_value,
 )
 
-__all__ = ["Request", "Told", "answered", "asked", "requests_of", "shown", "tell"]
+__all__ = [
+    "NarratedRequest",
+    "RequestLine",
+    "build_request_lines",
+    "describe_invocation",
+    "describe_response",
+    "describe_value",
+    "narrate_violation",
+]
 
 MOST_SHOWN = 8  # requests
 MOST_TRIED = 8  # answers that one copy might have given
 Judge = Callable[[Sequence[Operation]], bool]  # are these valid?
 
 
-class Found(NamedTuple):
+class Explanation(NamedTuple):
     """What a model's own words are. `answers`: by position, in place of what the request was told;
     `beside`: further requests to show; `guilty`: another one than the answer that was looked at."""
 
@@ -49,7 +57,7 @@ class Found(NamedTuple):
     guilty: int | None = None
 
 
-class Case(NamedTuple):
+class ViolationContext(NamedTuple):
     """An answer that does not fit: the whole history, the places of what was asked of the same key
     before that answer came, and the place of the answer. `start`: what the key held at first."""
 
@@ -76,21 +84,21 @@ class Case(NamedTuple):
         """Whether one copy could have given another answer; of a conditional write, whether it
         could have found that value."""
         bad, end = self.bad, self.bad.complete or 0
-        known = [as_known(self.ops[i], end) for i in self.before]
+        known = [operation_as_of(self.ops[i], end) for i in self.before]
         if bad.f == "cas":
             bad = replace(bad, f="read", value=None)
         asked = [*known, replace(bad, result=answer)]
         return self.judge(sorted(asked, key=lambda op: op.invoke))
 
 
-def as_known(op: Operation, end: int) -> Operation:
+def operation_as_of(op: Operation, end: int) -> Operation:
     """An operation as it was known at an instant: one under way may take effect, or never."""
     if op.complete is None or op.complete <= end:
         return op
     return replace(op, type="info", complete=None, result=None)
 
 
-def tell(
+def narrate_violation(
     ops: Sequence[Operation],
     evidence: Evidence,
     model: str,
@@ -99,7 +107,7 @@ def tell(
     names: Mapping[int, str] = {},
     timed: bool = True,
     is_start_known: bool = False,
-) -> Told:
+) -> NarratedRequest:
     """An invalid history in words. `model`: its name, "" where another level than linearizability
     was asked for; `start`: what a key holds at first; `names`: of processes; `timed`: whether the
     times are times, and not the order in which requests were noted; `is_start_known`: somebody said
@@ -108,7 +116,7 @@ def tell(
     end = ops[at].complete or 0
     same = [i for i, op in enumerate(ops) if op.key == ops[at].key and i != at]
     before = [i for i in same if ops[i].invoke <= end and ops[i].type != "fail"]
-    case = Case(ops, before, at, start, judge, is_start_known)
+    case = ViolationContext(ops, before, at, start, judge, is_start_known)
     explain = _EXPLAINED.get(model, _any_order)
     cause = explain(case) or _any_order(case) if model else _as_proved(ops, evidence)
     if cause.problem == "":
@@ -122,9 +130,13 @@ def tell(
     shown = [*sorted(first, key=lambda i: (i != guilty, i != at, -ops[i].invoke)), *rest]
     order = sorted(shown[:MOST_SHOWN], key=lambda i: (ops[i].invoke, i))
     wrong = {guilty, at, *cause.answers}
-    requests = requests_of(ops, order, cause.answers, wrong, names, timed)
-    return Told(
-        named(cause.problem, names), cause.one_copy, requests, order.index(guilty), cause.since
+    requests = build_request_lines(ops, order, cause.answers, wrong, names, timed)
+    return NarratedRequest(
+        substitute_process_names(cause.problem, names),
+        cause.one_copy,
+        requests,
+        order.index(guilty),
+        cause.since,
     )
 
 
@@ -138,7 +150,7 @@ def _guilty(ops: Sequence[Operation], evidence: Evidence) -> int:
 # ---- what is said of an answer, by model ---------------------------------------------------------
 
 
-def _as_proved(ops: Sequence[Operation], evidence: Evidence) -> Found:
+def _as_proved(ops: Sequence[Operation], evidence: Evidence) -> Explanation:
     """For other levels than linearizability: the checker's own words. Where its evidence has writes
     alone, the reads of their values by one client tell their order."""
     places = evidence.operations or evidence.offending
@@ -148,17 +160,19 @@ def _as_proved(ops: Sequence[Operation], evidence: Evidence) -> Found:
         if op.f in READS and op.type == "ok" and (op.key, canonical(op.result)) in written:
             readers.setdefault(op.process, {}).setdefault((op.key, canonical(op.result)), i)
     reads = max(readers.values(), key=len, default={})
-    return Found(f"{evidence.problem}.", beside=reads.values())
+    return Explanation(f"{evidence.problem}.", beside=reads.values())
 
 
-def _any_order(case: Case) -> Found:
+def _any_order(case: ViolationContext) -> Explanation:
     """For all that has no words of its own."""
     end = case.bad.complete or 0
-    known = sorted((as_known(case.ops[i], end) for i in case.before), key=lambda op: op.invoke)
-    return Found("", "Without the marked one there is an order." if case.judge(known) else "")
+    known = sorted(
+        (operation_as_of(case.ops[i], end) for i in case.before), key=lambda op: op.invoke
+    )
+    return Explanation("", "Without the marked one there is an order." if case.judge(known) else "")
 
 
-def _register(case: Case) -> Found | None:
+def _register(case: ViolationContext) -> Explanation | None:
     """A read of what one write leaves."""
     ops, bad = case.ops, case.bad
     if bad.f not in (*READS, "cas"):
@@ -187,42 +201,50 @@ def _register(case: Case) -> Found | None:
     if old:  # what was known before is another story
         knew = [i for i in knew if (ops[i].complete or 0) > ops[old[0]].invoke] or knew[-1:]
     is_sure = bool(knew) and len(fitting) == 1
-    since = (ops[knew[0]].complete or 0, f"{_key(bad)} is {shown(instead)}") if is_sure else None
+    since = (
+        (ops[knew[0]].complete or 0, f"{_key(bad)} is {describe_value(instead)}")
+        if is_sure
+        else None
+    )
     if problem:
-        return Found(problem, copy, {}, [*old, *knew[-1:]], since)
+        return Explanation(problem, copy, {}, [*old, *knew[-1:]], since)
     if lost := _never_seen(case, instead, knew):
         write, reads = lost
-        answers = {i: f"{shown(ops[i].result)}, out of date" for i in reads[: MOST_SHOWN - 3]}
-        said = f"A write was lost: no read found {shown(instead)}."
-        return Found(said, copy, {**answers, write: "ok, but lost"}, old, since, guilty=write)
+        answers = {
+            i: f"{describe_value(ops[i].result)}, out of date" for i in reads[: MOST_SHOWN - 3]
+        }
+        said = f"A write was lost: no read found {describe_value(instead)}."
+        return Explanation(said, copy, {**answers, write: "ok, but lost"}, old, since, guilty=write)
     if not sources and bad.result is not None and case.is_start_known:
-        said = f"A read was out of date: it said {shown(bad.result)}, which was there at first."
-        return Found(said, copy, {case.at: f"{shown(bad.result)}, out of date"}, knew[:1], since)
+        said = f"A read was out of date: it said {describe_value(bad.result)}, which was there at first."
+        return Explanation(
+            said, copy, {case.at: f"{describe_value(bad.result)}, out of date"}, knew[:1], since
+        )
     if not sources and bad.result is not None:  # it is taken for the value that was there at first
-        found = f"{shown(bad.result)}, which nobody wrote"
-        return Found(f"A read found {found}.", copy, {case.at: found}, knew[:1], since)
-    answer = {case.at: f"{shown(bad.result)}, out of date"}
-    said = f"A read was out of date: it said {shown(bad.result)}."
-    return Found(said, copy, answer, [*old, *knew[:1]], since)
+        found = f"{describe_value(bad.result)}, which nobody wrote"
+        return Explanation(f"A read found {found}.", copy, {case.at: found}, knew[:1], since)
+    answer = {case.at: f"{describe_value(bad.result)}, out of date"}
+    said = f"A read was out of date: it said {describe_value(bad.result)}."
+    return Explanation(said, copy, answer, [*old, *knew[:1]], since)
 
 
-def _of_another_type(case: Case, writes: Sequence[int]) -> Found | None:
+def _of_another_type(case: ViolationContext, writes: Sequence[int]) -> Explanation | None:
     """A read of the text "7" where the number 7 was written, or the other way round."""
     found = case.bad.result
     alike = [i for i in writes if str(_written(case.ops[i])) == str(found)]
     if not alike or found is None or any(_writes(case.ops[i], found) for i in alike):
         return None
     read, wrote = (
-        f"the {'text' if isinstance(value, str) else 'number'} {quoted(value)}"
+        f"the {'text' if isinstance(value, str) else 'number'} {quote_value(value)}"
         for value in (found, _written(case.ops[alike[-1]]))
     )
     way = "These are two values: log what is written and what is read in one form."
-    return Found(
+    return Explanation(
         f"A read found {read}, where {wrote} was written.", way, {case.at: read}, alike[-1:]
     )
 
 
-def _text(case: Case) -> Found | None:
+def _text(case: ViolationContext) -> Explanation | None:
     """A read of a text that lacks what was appended to it."""
     ops, bad = case.ops, case.bad
     appended = case.done("append")
@@ -235,45 +257,49 @@ def _text(case: Case) -> Found | None:
     ]
     if not missing:
         return _twice(case, appended, str(bad.result))
-    lacks = shown(ops[missing[0]].value)
+    lacks = describe_value(ops[missing[0]].value)
     known = (ops[missing[0]].complete or 0, f"it has {lacks}")
-    return Found(f"A read missed {lacks}.", "One copy would have had it.", {}, missing[:3], known)
+    return Explanation(
+        f"A read missed {lacks}.", "One copy would have had it.", {}, missing[:3], known
+    )
 
 
-def _twice(case: Case, appended: Sequence[int], answer: str | list[Any]) -> Found | None:
+def _twice(
+    case: ViolationContext, appended: Sequence[int], answer: str | list[Any]
+) -> Explanation | None:
     """A read that has something more often than all that was written."""
     values = [case.ops[i].value for i in case.before if case.ops[i].f not in READS]
     written: Any = "\0".join(map(str, values)) if isinstance(answer, str) else values
     for i in appended[-MOST_TRIED:]:
         value = str(case.ops[i].value) if isinstance(answer, str) else case.ops[i].value
         if (written.count(value), answer.count(value)) == (1, 2):
-            said = f"A read found {shown(value)} twice, which was appended once."
-            return Found(said, "One copy would have had it once.", {}, [i])
+            said = f"A read found {describe_value(value)} twice, which was appended once."
+            return Explanation(said, "One copy would have had it once.", {}, [i])
     return None
 
 
-def _conditional(case: Case, fitting: Sequence[Any]) -> Found | None:
+def _conditional(case: ViolationContext, fitting: Sequence[Any]) -> Explanation | None:
     """A conditional write that went through, though the condition was not so."""
     bad = case.bad
     if bad.result is False or not isinstance(bad.value, (list, tuple)):
         return None
     needed, knew = bad.value[0], case.done(*READS, "write", "cas", "delete")
     problem = (
-        f"A write that needed {shown(needed)} went through, though {_key(bad)} was "
+        f"A write that needed {describe_value(needed)} went through, though {_key(bad)} was "
         f"{_either(fitting)}."
     )
-    return Found(problem, "One copy would have refused it.", {}, knew[-2:])
+    return Explanation(problem, "One copy would have refused it.", {}, knew[-2:])
 
 
 def _either(values: Sequence[Any]) -> str:
     """`1`, `1 or 2`; of more the first."""
     if len(values) > 2:
-        return f"something else, such as {shown(values[0])}"
-    return " or ".join(map(shown, values))
+        return f"something else, such as {describe_value(values[0])}"
+    return " or ".join(map(describe_value, values))
 
 
 def _key(op: Operation) -> str:
-    return "it" if op.key is None else shown(op.key)
+    return "it" if op.key is None else describe_value(op.key)
 
 
 def _written(op: Operation) -> Any:
@@ -296,9 +322,9 @@ def _tells(op: Operation, value: Any) -> bool:
     return _writes(op, value)
 
 
-def _out_of_nowhere(case: Case, sources: Sequence[int]) -> str:
+def _out_of_nowhere(case: ViolationContext, sources: Sequence[int]) -> str:
     """What is said of a value that was never written, refused, or written later; "" for others."""
-    value = shown(case.bad.result)
+    value = describe_value(case.bad.result)
     if canonical(case.bad.result) == canonical(case.start):
         return ""
     if not sources:
@@ -310,7 +336,9 @@ def _out_of_nowhere(case: Case, sources: Sequence[int]) -> str:
     return ""
 
 
-def _never_seen(case: Case, value: Any, knew: Sequence[int]) -> tuple[int, list[int]] | None:
+def _never_seen(
+    case: ViolationContext, value: Any, knew: Sequence[int]
+) -> tuple[int, list[int]] | None:
     """The write of a value and the reads that missed it, two or more, if no read ever found it."""
     ops, key = case.ops, case.bad.key
     writes = [i for i in knew if ops[i].f in ("write", "put")]
@@ -327,20 +355,20 @@ def _never_seen(case: Case, value: Any, knew: Sequence[int]) -> tuple[int, list[
     return (writes[-1], missed) if len(missed) > 1 else None
 
 
-def _lock(case: Case) -> Found | None:
+def _lock(case: ViolationContext) -> Explanation | None:
     """Who has a lock that somebody else has."""
     ops, bad = case.ops, case.bad
     held = case.done("acquire", "release")
     if bad.f != "acquire" or not held or ops[held[-1]].f != "acquire":
         return None
     holder = held[-1]
-    lock = "the lock" if bad.key is None else f"the lock {shown(bad.key)}"
+    lock = "the lock" if bad.key is None else f"the lock {describe_value(bad.key)}"
     since = (ops[holder].complete or 0, f"process {ops[holder].process} has it")
     waiting = f"One copy would have kept client {bad.process} waiting."
-    return Found(f"Two had {lock} at once.", waiting, {case.at: "ok, too"}, [holder], since)
+    return Explanation(f"Two had {lock} at once.", waiting, {case.at: "ok, too"}, [holder], since)
 
 
-def _queue(case: Case) -> Found | None:
+def _queue(case: ViolationContext) -> Explanation | None:
     """What came out of a queue, and should not have."""
     ops, bad = case.ops, case.bad
     if bad.f != "dequeue":
@@ -350,21 +378,23 @@ def _queue(case: Case) -> Found | None:
     left = [i for i in put if canonical(ops[i].value) not in gone]
     options = [*(ops[i].value for i in left[:MOST_TRIED]), None]
     instead = next((value for value in options if case.fits(value)), bad.result)
-    copy = "" if instead == bad.result else f"One copy would have given {shown(instead)}."
-    value, twice = quoted(bad.result), [i for i in taken if ops[i].result == bad.result]
+    copy = "" if instead == bad.result else f"One copy would have given {describe_value(instead)}."
+    value, twice = quote_value(bad.result), [i for i in taken if ops[i].result == bad.result]
     if bad.result is None:
-        missed = f"{shown(ops[left[0]].value)} was" if left else "something was"
-        return Found(f"The queue seemed empty, though {missed} in it.", copy, {}, left[:3])
+        missed = f"{describe_value(ops[left[0]].value)} was" if left else "something was"
+        return Explanation(f"The queue seemed empty, though {missed} in it.", copy, {}, left[:3])
     if twice:
-        since = (ops[twice[0]].complete or 0, f"{shown(bad.result)} is taken")
-        answer = {case.at: f"{shown(bad.result)}, again"}
-        return Found(f"{value} was given out twice.", copy, answer, [*put[-4:], twice[0]], since)
+        since = (ops[twice[0]].complete or 0, f"{describe_value(bad.result)} is taken")
+        answer = {case.at: f"{describe_value(bad.result)}, again"}
+        return Explanation(
+            f"{value} was given out twice.", copy, answer, [*put[-4:], twice[0]], since
+        )
     if not any(op.f == "enqueue" and op.key == bad.key and op.value == bad.result for op in ops):
-        return Found(f"{value} was given out, and nobody had put it in.", copy, {}, left[:3])
-    return Found(f"{value} was given out before its turn.", copy, {}, left[:4])
+        return Explanation(f"{value} was given out, and nobody had put it in.", copy, {}, left[:3])
+    return Explanation(f"{value} was given out before its turn.", copy, {}, left[:4])
 
 
-def _items(case: Case) -> Found | None:
+def _items(case: ViolationContext) -> Explanation | None:
     """A read of a set or a list that lacks something, or has too much."""
     ops, bad = case.ops, case.bad
     if bad.f != "read" or not isinstance(bad.result, (list, type(None))):
@@ -375,28 +405,33 @@ def _items(case: Case) -> Found | None:
     there = [ops[i].value for i in adds if canonical(ops[i].value) not in gone]
     seen = set(map(canonical, answer))
     missing = [i for i in adds if canonical(ops[i].value) not in {*seen, *gone}]
-    copy = f"One copy would have said {shown(there)}." if case.fits(there) else ""
+    copy = f"One copy would have said {describe_value(there)}." if case.fits(there) else ""
     if not missing:
         known = {canonical(ops[i].value) for i in case.before if ops[i].f in ("add", "append")}
         strange = [one for one in answer if canonical(one) not in known - gone]
         if not strange:
             return _twice(case, case.done("append"), answer)
         why = "which was taken out" if canonical(strange[0]) in gone else "which nobody had added"
-        return Found(
-            f"A read found {shown(strange[0])}, {why}.", copy, {}, [*adds[-3:], *removed[-3:]]
+        return Explanation(
+            f"A read found {describe_value(strange[0])}, {why}.",
+            copy,
+            {},
+            [*adds[-3:], *removed[-3:]],
         )
-    lacks = shown([ops[i].value for i in missing])
-    since = (ops[missing[0]].complete or 0, f"{shown(ops[missing[0]].value)} is in it")
-    answers = {case.at: f"{shown(answer)}; {lacks} {'is' if len(missing) == 1 else 'are'} missing"}
+    lacks = describe_value([ops[i].value for i in missing])
+    since = (ops[missing[0]].complete or 0, f"{describe_value(ops[missing[0]].value)} is in it")
+    answers = {
+        case.at: f"{describe_value(answer)}; {lacks} {'is' if len(missing) == 1 else 'are'} missing"
+    }
     better = [
         i for i in case.done("read") if ops[i].result and ops[missing[0]].value in ops[i].result
     ]
-    return Found(
+    return Explanation(
         f"A read missed {lacks}.", copy, answers, [*adds[-4:], missing[0], *better[-1:]], since
     )
 
 
-def _counter(case: Case) -> Found | None:
+def _counter(case: ViolationContext) -> Explanation | None:
     """A read of a total that the updates before it do not make."""
     ops, bad = case.ops, case.bad
     if bad.f != "read":
@@ -408,15 +443,15 @@ def _counter(case: Case) -> Found | None:
         total += signs[ops[i].f] * (1 if ops[i].value is None else ops[i].value)
     if total == bad.result or not case.fits(total):
         return None
-    return Found(
-        f"A read was wrong: it said {shown(bad.result)}.",
+    return Explanation(
+        f"A read was wrong: it said {describe_value(bad.result)}.",
         f"One copy would have said {total}.",
         {},
         updates[-4:],
     )
 
 
-def _bank(case: Case) -> Found | None:
+def _bank(case: ViolationContext) -> Explanation | None:
     """Accounts that no order of transfers leaves."""
     ops = case.ops
     reads = [i for i in (case.at, *reversed(case.before)) if isinstance(ops[i].result, dict)]
@@ -426,11 +461,11 @@ def _bank(case: Case) -> Found | None:
             name, amount = below[0]
             said = f"An account was below 0: {name} had {amount}."
             moves = case.done("transfer")[-3:]
-            return Found(said, "One copy would have refused a transfer.", {}, moves, guilty=i)
+            return Explanation(said, "One copy would have refused a transfer.", {}, moves, guilty=i)
     totals = {i: sum(one for _, one in _balances(ops[i].result)) for i in reversed(reads)}
     first = next(iter(totals.values()), 0)
     if reads[:1] == [case.at] and totals[case.at] != first:
-        return Found(
+        return Explanation(
             f"A read found {totals[case.at]} in all accounts, where there were {first}.",
             "",
             {},
@@ -445,15 +480,17 @@ def _balances(accounts: Mapping[Any, Any]) -> Iterator[tuple[str, float]]:
             yield str(name).lstrip(":"), amount
 
 
-def _numbers(case: Case) -> Found | None:
+def _numbers(case: ViolationContext) -> Explanation | None:
     """A number that was given out twice."""
     same = [i for i in case.before if case.ops[i].result == case.bad.result]
     return (
-        Found(f"{shown(case.bad.result)} was given out twice.", "", {}, same[:1]) if same else None
+        Explanation(f"{describe_value(case.bad.result)} was given out twice.", "", {}, same[:1])
+        if same
+        else None
     )
 
 
-_EXPLAINED: Mapping[str, Callable[[Case], Found | None]] = {
+_EXPLAINED: Mapping[str, Callable[[ViolationContext], Explanation | None]] = {
     "register": _register,
     "cas-register": _register,
     "kv": _text,

@@ -43,14 +43,14 @@ _SUMMARIES = (
 )
 
 
-class Lines(NamedTuple):
+class SampleTable(NamedTuple):
     """A file's first line of names (empty: it has none), and its other lines by their number."""
 
     names: list[str]
     cells: Cells
 
 
-def printed(text: str) -> Lines | None:
+def parse_tool_output(text: str) -> SampleTable | None:
     """What a tool printed, as columns; None where it is a table already, or has no times."""
     if head := _HISTOGRAM.search(text):
         return _histogram(text, head)
@@ -58,20 +58,20 @@ def printed(text: str) -> Lines | None:
         numbered = enumerate(text.split("\n"), 1)
         echoes = [(number, _PING.search(line)) for number, line in numbered if _ECHO.search(line)]
         if times := [(number, [echo[1].replace(",", ".")]) for number, echo in echoes if echo]:
-            return Lines([ROUND_TRIP], times)
+            return SampleTable([ROUND_TRIP], times)
     for sign, pattern, name in ((" : [", _FPING, ROUND_TRIP), ('"Point"', _K6, "duration (ms)")):
         if sign in text and (times := list(_found(pattern, text))):
-            return Lines([name], times)
+            return SampleTable([name], times)
     shares = list(_found(_PERCENTILE, text)) if "%" in text else []
     if len(shares) < 2:
         return None
     # redis-benchmark prints two tables
     count = next((i for i in range(1, len(shares)) if _falls(shares[i - 1], shares[i])), None)
     rows = [(number, [f"{share}%", f"{time}{unit}"]) for number, (share, time, unit) in shares]
-    return Lines(["percentile", "time (ms)" if _AB in text else "time"], rows[:count])
+    return SampleTable(["percentile", "time (ms)" if _AB in text else "time"], rows[:count])
 
 
-def summary(text: str) -> str:
+def identify_summary_output(text: str) -> str:
     """What a text is that holds no single times; "" where nobody knows."""
     return next((what for sign, what in _SUMMARIES if re.search(sign, text[:20_000])), "")
 
@@ -89,7 +89,7 @@ def _found(pattern: re.Pattern[str], text: str) -> Iterator[tuple[int, list[str]
         yield line, [group.replace("milliseconds", "ms") for group in match.groups("")]
 
 
-def _histogram(text: str, head: re.Match[str]) -> Lines:
+def _histogram(text: str, head: re.Match[str]) -> SampleTable:
     lines: Cells = []
     first = text.count("\n", 0, head.end()) + 2
     for number, line in enumerate(text[head.end() + 1 :].split("\n"), first):
@@ -98,4 +98,4 @@ def _histogram(text: str, head: re.Match[str]) -> Lines:
         elif lines:
             break
     unit = "(ms)" if "Latency Distribution (HdrHistogram" in text else head[1] or ""
-    return Lines([f"value {unit}".strip(), "percentile"], lines)
+    return SampleTable([f"value {unit}".strip(), "percentile"], lines)

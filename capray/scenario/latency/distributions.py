@@ -19,21 +19,21 @@ from typing import Any
 import msgspec
 import numpy as np
 
-from capray.errors import InputError, note, wrong
-from capray.scenario.latency.benchmark_output import ROUND_TRIP, Lines
-from capray.scenario.latency.inverse_cdf import BINS, Table
+from capray.errors import InputError, invalid_value, warn_input
+from capray.scenario.latency.benchmark_output import ROUND_TRIP, SampleTable
+from capray.scenario.latency.inverse_cdf import BINS, InverseCdf
 from capray.scenario.latency.sample_files import (
     column_of,
+    find_quantile_columns,
     is_number,
-    note_round_trips,
-    percentiles,
-    percentiles_side_by_side,
+    pad_percentiles,
+    parse_percentile_columns,
+    parse_percentile_rows,
     read_lines,
     read_samples_lines,
-    share_and_time,
     times_rise,
-    to_both_ends,
     unit_us,
+    warn_round_trip_column,
 )
 from capray.text_files import unit_in
 
@@ -266,7 +266,7 @@ class Samples(Distribution, frozen=True, tag="samples"):
         return [f"times_us must rise, from 0 to {CEILING_US}, each with a count above 0"]
 
 
-class Part(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+class MixtureComponent(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """One component of a mixture: its weight, its distribution, and a constant added to it."""
 
     weight: float
@@ -277,7 +277,7 @@ class Part(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 class Mixture(Distribution, frozen=True, tag="mixture"):
     """A mixture; weights are relative (they need not sum to 1)."""
 
-    parts: tuple[Part, ...]
+    parts: tuple[MixtureComponent, ...]
 
     def survival(self, t: np.ndarray) -> np.ndarray:
         total, longer = sum(part.weight for part in self.parts), np.zeros(np.shape(t))
@@ -318,12 +318,12 @@ AnyDistribution = (
 
 
 @lru_cache(maxsize=256)
-def table(distribution: AnyDistribution) -> Table:
+def inverse_cdf_table(distribution: AnyDistribution) -> InverseCdf:
     """The table of a distribution; made once a process (some milliseconds a level)."""
     least = distribution.least()
     if isinstance(distribution, Constant):
-        return Table(lambda _: [least] * (BINS + 1), least, True)
-    return Table(partial(_level, distribution), least, False)
+        return InverseCdf(lambda _: [least] * (BINS + 1), least, True)
+    return InverseCdf(partial(_level, distribution), least, False)
 
 
 def _level(distribution: AnyDistribution, level: int) -> list[int]:
@@ -397,7 +397,7 @@ def read_quantiles(path: str, field: str, unit: str = "", round_trip: bool = Fal
     naming the line that is wrong."""
     lines = read_lines(path, field, lambda cells: all(map(is_number, cells[:2])))
     return _quantiles_of(
-        percentiles(lines) or percentiles_side_by_side(lines) or lines,
+        parse_percentile_rows(lines) or parse_percentile_columns(lines) or lines,
         path,
         field,
         unit,
@@ -406,10 +406,10 @@ def read_quantiles(path: str, field: str, unit: str = "", round_trip: bool = Fal
 
 
 def _quantiles_of(
-    lines: Lines, path: str, field: str, unit: str, round_trip: bool, column: str = ""
+    lines: SampleTable, path: str, field: str, unit: str, round_trip: bool, column: str = ""
 ) -> Empirical:
     names = lines.names
-    share, time = share_and_time(names)
+    share, time = find_quantile_columns(names)
     time = next((at for at, name in enumerate(names) if column and column == name), time)
     name = names[time] if len(names) > 1 else ""
     scale = unit_us(unit, name, field, "us") / (2 if round_trip else 1)
@@ -431,16 +431,16 @@ def _quantiles_of(
                 f" line; {high[1] / scale:g} at {high[0]:g} is below the line before"
             )
     whole = 100 if max((share for share, _ in points), default=0) > 1 else 1
-    points = to_both_ends([(share / whole, at) for share, at in points], f"{field}: {path}")
+    points = pad_percentiles([(share / whole, at) for share, at in points], f"{field}: {path}")
     found = Empirical(points=without_ties(points))
     if problems := found.problems():
         raise InputError(f"{field}: {path}: {problems[0]}")
     if not unit and not unit_in(name):
-        note(
+        warn_input(
             f"{field}: the times of {path} name no unit and are read as microseconds; a first line "
             "probability,time_ms says milliseconds"
         )
-    note_round_trips(name, round_trip, field)
+    warn_round_trip_column(name, round_trip, field)
     return found
 
 
@@ -468,31 +468,35 @@ def read_samples(given: Samples, field: str) -> Samples | Empirical:
     """The same samples, counted in microseconds; of a file of percentiles, those. Raises InputError
     naming what is wrong, and the line where it is a file's."""
     if bool(given.file) == bool(given.values):
-        raise wrong(field, given.file, "a file of measured times, or values: one of them")
+        raise invalid_value(field, given.file, "a file of measured times, or values: one of them")
     name, values = "", list(given.values)
     if given.file:
         lines = read_samples_lines(given.file, field)
-        shares = percentiles(lines) or (None if given.column else percentiles_side_by_side(lines))
+        shares = parse_percentile_rows(lines) or (
+            None if given.column else parse_percentile_columns(lines)
+        )
         if shares and times_rise(shares):
             return _in_place_of_samples(shares, given, field)
         name, values = column_of(lines, given.file, given.column, field)
     elif not all(0 <= value < float("inf") for value in values):
-        raise wrong(f"{field}.values", min(values), "numbers, 0 or more")
+        raise invalid_value(f"{field}.values", min(values), "numbers, 0 or more")
     halved = given.round_trip or name == ROUND_TRIP
     scale = unit_us(given.unit, name, field) / (2 if halved else 1)
-    note_round_trips(name, halved, field)
+    warn_round_trip_column(name, halved, field)
     if max(values) * scale > CEILING_US:
-        raise wrong(field, max(values), f"times of at most {CEILING_US} microseconds")
+        raise invalid_value(field, max(values), f"times of at most {CEILING_US} microseconds")
     return _counted(np.sort(np.rint(np.array(values) * scale).astype(np.int64)))
 
 
-def _in_place_of_samples(lines: Lines, given: Samples, field: str) -> Empirical:
+def _in_place_of_samples(lines: SampleTable, given: Samples, field: str) -> Empirical:
     """Percentiles in a file that was named as one of samples. Raises InputError."""
-    names, time = lines.names, share_and_time(lines.names)[1]
+    names, time = lines.names, find_quantile_columns(lines.names)[1]
     if given.column and given.column not in names:
-        raise wrong(f"{field}.column", given.column, "one of " + ", ".join(names))
+        raise invalid_value(f"{field}.column", given.column, "one of " + ", ".join(names))
     unit_us(given.unit, given.column or names[time], field)  # which samples must have
-    note(f"{field}: {given.file} has percentiles, no samples: it is read with the shape empirical")
+    warn_input(
+        f"{field}: {given.file} has percentiles, no samples: it is read with the shape empirical"
+    )
     return _quantiles_of(lines, given.file, field, given.unit, given.round_trip, given.column)
 
 

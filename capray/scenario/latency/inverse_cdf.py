@@ -19,7 +19,7 @@ TAIL_BIN: Final = 4032  # BINS - BINS // 64: from this bin on the next level ans
 LEVELS: Final = 7
 
 
-class Table:
+class InverseCdf:
     """The inverse CDF of a distribution in integers: `draw(bits)` maps 64 random bits to
     microseconds."""
 
@@ -47,7 +47,7 @@ class Table:
         return self.drawn(bits - (1 << 64) if bits >> 63 else bits)
 
     def drawn(self, word: i64) -> int:
-        """The same for a word of a stream (streams.py), which may be negative."""
+        """The same for a word of a stream (replica/random_streams.py), which may be negative."""
         i = word >> 52 & 0xFFF
         if i >= TAIL_BIN:
             return self.tail(word << 6)

@@ -21,19 +21,19 @@ from typing import Any
 
 import msgspec
 
-from capray.errors import InputError, wrong
-from capray.scenario.latency.benchmark_output import Lines
+from capray.errors import InputError, invalid_value
+from capray.scenario.latency.benchmark_output import SampleTable
 from capray.scenario.latency.distributions import Samples, read_samples
 from capray.scenario.latency.sample_files import (
     is_number,
-    measurements,
+    keep_measurement_rows,
+    parse_time_cell,
+    parse_time_column,
     read_lines,
-    time_in,
-    times_in,
+    split_common_unit,
     unit_us,
-    without_units,
 )
-from capray.text_files import unit_in, without_unit
+from capray.text_files import bare_column_name, unit_in
 
 _PLACE = "(?:region|zone|site|city|host|node|dc|datacenter|location)?"
 _FROM = re.compile(f"{_PLACE}(?:from|src|source|origin|client|sending|sender){_PLACE}")
@@ -55,13 +55,13 @@ def read_regions(given: str | Mapping[str, Any], field: str) -> dict[str, Any]:
     table = {"file": given} if isinstance(given, str) else dict(given)
     path = table.get("file")
     if not isinstance(path, str) or not table.keys() <= OPTIONS:
-        raise wrong(
+        raise invalid_value(
             field, given, "a square table of durations, or file, unit and round_trip, and column"
         )
     lines = read_lines(path, field, lambda cells: all(map(is_number, cells)))
     if not lines.cells:
-        raise wrong(field, path, "a file with at least one distance; it has none")
-    plain = [without_unit(name) for name in lines.names]
+        raise invalid_value(field, path, "a file with at least one distance; it has none")
+    plain = [bare_column_name(name) for name in lines.names]
     ends = [
         next((at for at, name in enumerate(plain) if end.fullmatch(name)), -1)
         for end in (_FROM, _TO)
@@ -69,7 +69,9 @@ def read_regions(given: str | Mapping[str, Any], field: str) -> dict[str, Any]:
     is_corner = max(ends) == 0 and any(cells[0] in lines.names for _, cells in lines.cells)
     if min(ends) < 0 <= max(ends) and not is_corner:
         here = ", ".join(lines.names)
-        raise wrong(field, path, f"two columns of places, such as from and to; it has {here}")
+        raise invalid_value(
+            field, path, f"two columns of places, such as from and to; it has {here}"
+        )
     if min(ends) >= 0:
         column, names, times = _pings(lines, ends, str(table.get("column", "")), path, field)
     else:
@@ -85,28 +87,30 @@ def _is_round_trip(given: Any, column: str, path: str, field: str) -> bool:
         return given
     if _ONE_WAY.search(column) or _ROUND_TRIP.search(column):
         return _ONE_WAY.search(column) is None
-    raise wrong(
+    raise invalid_value(
         f"{field}.round_trip", given, f"true or false, since {path} does not say which it has"
     )
 
 
 def _pings(
-    lines: Lines, ends: Sequence[int], column: str, path: str, field: str
+    lines: SampleTable, ends: Sequence[int], column: str, path: str, field: str
 ) -> tuple[str, list[str], Times]:
     """The name of the measured column, the places in the order in which they come, and the
     times."""
     names = lines.names
     others = [at for at in range(len(names)) if at not in ends]
     if column:
-        some = [at for at in others if without_unit(names[at]) == without_unit(column)]
+        some = [at for at in others if bare_column_name(names[at]) == bare_column_name(column)]
     else:
         timed = [at for at in others if unit_in(names[at]) or _ROUND_TRIP.search(names[at])]
         some = timed or others
     if len(some) != 1:
         known = ", ".join(names[at] for at in others) or "none"
-        raise wrong(f"{field}.column", column, f"one column of times of {path}; it has {known}")
-    rows, times = measurements(lines, some, path), Times()
-    for (number, cells), took in zip(rows, times_in(rows, some[0], f"{field}: {path}")):
+        raise invalid_value(
+            f"{field}.column", column, f"one column of times of {path}; it has {known}"
+        )
+    rows, times = keep_measurement_rows(lines, some, path), Times()
+    for (number, cells), took in zip(rows, parse_time_column(rows, some[0], f"{field}: {path}")):
         if len(cells) <= max(ends):
             raise InputError(f"{field}: {path} line {number}: a place is missing")
         times.setdefault((cells[ends[0]], cells[ends[1]]), []).append(took)
@@ -115,10 +119,10 @@ def _pings(
     return names[some[0]], [name for name in met if name in measured], times
 
 
-def _square(lines: Lines, path: str, field: str) -> tuple[str, list[str], Times]:
+def _square(lines: SampleTable, path: str, field: str) -> tuple[str, list[str], Times]:
     """The corner of a table, which may say what its numbers are, its places, and the numbers."""
     rows, own = [cells for _, cells in lines.cells], bool(lines.names)
-    columns, unit = without_units(lines.names[1:])
+    columns, unit = split_common_unit(lines.names[1:])
     columns = columns or [str(at) for at in range(len(rows))]
     named = [cells[0] if own else str(at) for at, cells in enumerate(rows)]
     spelled = {name.casefold(): name for name in named}
@@ -129,12 +133,12 @@ def _square(lines: Lines, path: str, field: str) -> tuple[str, list[str], Times]
         names = [columns[0], *named]
     else:
         sides = f"its lines are {', '.join(named)}, its columns {', '.join(columns)}"
-        raise wrong(field, path, f"a square table: {sides}")
+        raise invalid_value(field, path, f"a square table: {sides}")
     times: Times = {}
     for (number, cells), line in zip(lines.cells, named):
         for at, column in enumerate(columns, own):
             if at < len(cells) and cells[at].lower() not in _NO_DISTANCE:
-                times[line, column] = [time_in(cells, at, f"{field}: {path} line {number}")]
+                times[line, column] = [parse_time_cell(cells, at, f"{field}: {path} line {number}")]
     return f"{lines.names[0] if own else ''} {unit}".strip(), names, times
 
 

@@ -8,7 +8,7 @@ lines, empty columns and lines that begin with # are passed over, as is a spread
 first line of names may tell the unit: `rtt_ms`, `rtt (ms)`, `rttMillis`, `ms`; also one that begins
 with #, as numpy's savetxt writes it, or that has the units in a line of their own.
 
-What tools print is read as it is (printed.py). A line of totals is no measurement, and neither is
+What tools print is read as it is (benchmark_output.py). A line of totals is no measurement, and neither is
 one of a message that was lost: both are passed over, and that is said.
 """
 
@@ -22,21 +22,26 @@ from contextlib import suppress
 from itertools import pairwise, zip_longest
 from unicodedata import normalize
 
-from capray.errors import UNITS_US, InputError, note, wrong
-from capray.scenario.latency.benchmark_output import Cells, Lines, printed, summary
+from capray.errors import UNITS_US, InputError, invalid_value, warn_input
+from capray.scenario.latency.benchmark_output import (
+    Cells,
+    SampleTable,
+    identify_summary_output,
+    parse_tool_output,
+)
 from capray.text_files import (
-    Unreadable,
-    as_typed,
+    UnreadableFile,
+    bare_column_name,
+    format_size,
     free_bytes,
-    gigabytes,
     has_decimal_commas,
     is_title,
+    normalize_typography,
     read_text,
+    replace_decimal_comma,
     split_unit,
-    unframed,
+    strip_table_borders,
     unit_in,
-    with_point,
-    without_unit,
 )
 
 UNITS = {"ns": 0.001, **UNITS_US}
@@ -82,43 +87,45 @@ _COUNTS = frozenset(("count", "counts", "frequency", "weight"))
 _LOST = frozenset(("", "nan", "null", "none", "n/a", "-", "*", "lost", "timeout", "timed out"))
 
 
-def read_lines(path: str, field: str, is_data: Callable[[Sequence[str]], bool]) -> Lines:
+def read_lines(path: str, field: str, is_data: Callable[[Sequence[str]], bool]) -> SampleTable:
     """The lines of a file. The first is its names unless `is_data`. Raises InputError."""
     text = _text(path, field)
-    if lines := printed(text):
+    if lines := parse_tool_output(text):
         return _in_one_unit(lines)
-    if what := summary(text):
-        raise wrong(field, path, f"measured times, or percentiles; this is {what}")
-    found, remark = _cells(unframed(text))
+    if what := identify_summary_output(text):
+        raise invalid_value(field, path, f"measured times, or percentiles; this is {what}")
+    found, remark = _cells(strip_table_borders(text))
     while len(found) > 1 and is_title(found[0][1], found[1][1]):
         del found[0]
     is_open = len(found) > 2 and not text.endswith("\n")
     if is_open and len(found[-1][1]) < min(len(cells) for _, cells in found[:-1]):
-        note(f"{path}: the last line is cut off, as while it is written: passed over")
+        warn_input(f"{path}: the last line is cut off, as while it is written: passed over")
         del found[-1]
     first = found[0][1] if found else []
     if not found or is_data([_bare(cell) if len(first) == 1 else cell for cell in first]):
-        return _in_one_unit(Lines(remark if len(remark) == len(first) else [], found))
+        return _in_one_unit(SampleTable(remark if len(remark) == len(first) else [], found))
     names, rows = first, found[1:]
     units = rows[0][1] if rows else []
     if any(map(unit_in, units)) and not any(is_number(_bare(unit)) for unit in units):
         names = [f"{name} {unit}" for name, unit in zip_longest(names, units, fillvalue="")]
         del rows[0]
-    return _in_one_unit(Lines(names, rows))
+    return _in_one_unit(SampleTable(names, rows))
 
 
 def _text(path: str, field: str) -> str:
     """A file's text. Raises InputError, also where there is no room for its cells."""
     try:
         text = read_text(path)
-    except Unreadable as error:
-        raise wrong(field, path, f"a readable text file ({error.problem})") from None
+    except UnreadableFile as error:
+        raise invalid_value(field, path, f"a readable text file ({error.problem})") from None
     lines = text.count("\n")
     needed = BYTES_A_CELL * lines + BYTES_A_CELL // 3 * sum(map(text.count, ";\t,"))
     if needed > (free := free_bytes()):
-        room = f"{lines:,} take some {gigabytes(needed)} of memory, and {gigabytes(free)} are free"
-        raise wrong(field, path, f"fewer lines, such as every tenth: {room}")
-    return text if text.isascii() else normalize("NFC", as_typed(text))
+        room = (
+            f"{lines:,} take some {format_size(needed)} of memory, and {format_size(free)} are free"
+        )
+        raise invalid_value(field, path, f"fewer lines, such as every tenth: {room}")
+    return text if text.isascii() else normalize("NFC", normalize_typography(text))
 
 
 def _cells(text: str) -> tuple[Cells, list[str]]:
@@ -163,7 +170,7 @@ def _bare(cell: str) -> str:
     return repr(number) if unit else cell
 
 
-def _in_one_unit(lines: Lines) -> Lines:
+def _in_one_unit(lines: SampleTable) -> SampleTable:
     """The same lines, where cells have their units (`850us`, `1.2ms`) in that of the first of them,
     which the column's name then has. A cell without one has that of its column."""
     names, rows = list(lines.names), lines.cells
@@ -188,7 +195,7 @@ def _in_one_unit(lines: Lines) -> Lines:
         for cells, number, unit in times:
             if number is not None and unit:
                 cells[at] = repr(number * (UNITS[unit] / UNITS[unit_in(names[at])]))
-    return Lines(names, rows)
+    return SampleTable(names, rows)
 
 
 def _with_points(lines: Cells) -> Cells:
@@ -197,10 +204,10 @@ def _with_points(lines: Cells) -> Cells:
     cells = [cell for _, row in lines for cell in row]
     if not has_decimal_commas(cells) or any("." in one and is_number(one) for one in cells):
         return lines
-    return [(number, list(map(with_point, row))) for number, row in lines]
+    return [(number, list(map(replace_decimal_comma, row))) for number, row in lines]
 
 
-def without_units(names: Sequence[str]) -> tuple[list[str], str]:
+def split_common_unit(names: Sequence[str]) -> tuple[list[str], str]:
     """The names of columns of which none has another unit (`oslo (ms)`), without it, and the
     unit."""
     own = [unit_in(name) if name.endswith(")") else "" for name in names]
@@ -219,7 +226,7 @@ def is_number(cell: str) -> bool:
         return False
 
 
-def measurements(lines: Lines, columns: Sequence[int], path: str) -> Cells:
+def keep_measurement_rows(lines: SampleTable, columns: Sequence[int], path: str) -> Cells:
     """The lines but those of totals and of lost messages, which are said. `columns`: which hold
     numbers."""
     kept, totals, lost = [], list[str](), 0
@@ -235,9 +242,9 @@ def measurements(lines: Lines, columns: Sequence[int], path: str) -> Cells:
         else:
             kept.append(line)
     if totals:
-        note(f"{path}: {', '.join(totals)} is no measurement, and is passed over")
+        warn_input(f"{path}: {', '.join(totals)} is no measurement, and is passed over")
     if lost:
-        note(f"{path}: {lost} of {len(lines.cells)} lines have no time, and are passed over")
+        warn_input(f"{path}: {lost} of {len(lines.cells)} lines have no time, and are passed over")
     return kept
 
 
@@ -246,16 +253,18 @@ def unit_us(unit: str, name: str, field: str, default: str = "") -> float:
     where there is none, or the two differ."""
     named = unit_in(name)
     if unit and unit not in UNITS:
-        raise wrong(f"{field}.unit", unit, "one of " + ", ".join(UNITS))
+        raise invalid_value(f"{field}.unit", unit, "one of " + ", ".join(UNITS))
     if unit and named and named != unit:
-        raise wrong(f"{field}.unit", unit, f"{named}, as the column {name!r} says")
+        raise invalid_value(f"{field}.unit", unit, f"{named}, as the column {name!r} says")
     chosen = unit or named or default
     if not chosen:
-        raise wrong(f"{field}.unit", unit, "the unit of the measured numbers: " + ", ".join(UNITS))
+        raise invalid_value(
+            f"{field}.unit", unit, "the unit of the measured numbers: " + ", ".join(UNITS)
+        )
     return UNITS[chosen]
 
 
-def time_in(cells: Sequence[str], at: int, place: str) -> float:
+def parse_time_cell(cells: Sequence[str], at: int, place: str) -> float:
     """The number in a line's cell. Raises InputError, which begins with `place`."""
     cell = cells[at] if at < len(cells) else ""
     if is_number(cell) and float(cell) >= 0:
@@ -269,20 +278,20 @@ def read_column(path: str, column: str, field: str) -> tuple[str, list[float]]:
     return column_of(read_samples_lines(path, field), path, column, field)
 
 
-def read_samples_lines(path: str, field: str) -> Lines:
+def read_samples_lines(path: str, field: str) -> SampleTable:
     """The lines of a file whose first is its names unless it has a number. Raises InputError."""
     return read_lines(path, field, lambda cells: any(map(is_number, cells)))
 
 
-def column_of(lines: Lines, path: str, column: str, field: str) -> tuple[str, list[float]]:
+def column_of(lines: SampleTable, path: str, column: str, field: str) -> tuple[str, list[float]]:
     """One column of numbers, 0 or more, with its name. Raises InputError naming file and line."""
     at = _place(lines, column, field)
-    values = times_in(measurements(lines, [at], path), at, f"{field}: {path}")
+    values = parse_time_column(keep_measurement_rows(lines, [at], path), at, f"{field}: {path}")
     if not values:
-        raise wrong(field, path, "a file with at least one number")
+        raise invalid_value(field, path, "a file with at least one number")
     counts = next((i for i, name in enumerate(lines.names) if name.lower() in _COUNTS), at)
     if counts != at:  # so many took each time
-        raise wrong(
+        raise invalid_value(
             f"{field}.file",
             path,
             f"a line for each measured time, without {lines.names[counts]!r};"
@@ -291,25 +300,25 @@ def column_of(lines: Lines, path: str, column: str, field: str) -> tuple[str, li
     return lines.names[at] if lines.names else "", values
 
 
-def times_in(rows: Cells, at: int, place: str) -> list[float]:
+def parse_time_column(rows: Cells, at: int, place: str) -> list[float]:
     """The numbers of a column. Raises InputError, which begins with `place`."""
     with suppress(ValueError, IndexError):
         times = [float(cells[at].replace("_", "?")) for _, cells in rows]
         if math.isfinite(sum(times)) and min(times, default=0) >= 0:
             return times
-    return [time_in(cells, at, f"{place} line {number}") for number, cells in rows]
+    return [parse_time_cell(cells, at, f"{place} line {number}") for number, cells in rows]
 
 
-def share_column(names: Sequence[str]) -> int | None:
+def find_probability_column(names: Sequence[str]) -> int | None:
     """Which column is called after probabilities."""
     called = (at for at, name in enumerate(names) if _SHARE.search(name) and not unit_in(name))
     return next(called, None)
 
 
-def percentiles(lines: Lines) -> Lines | None:
+def parse_percentile_rows(lines: SampleTable) -> SampleTable | None:
     """The lines of a table of percentiles, `p99` and `99%` as numbers; None for another table."""
     names, rows = lines
-    at = share_column(names) or 0
+    at = find_probability_column(names) or 0
     if len(rows) < 2 or any(len(cells) < max(2, at + 1) for _, cells in rows):
         return None
     if not is_number(rows[0][1][at]):
@@ -320,16 +329,16 @@ def percentiles(lines: Lines) -> Lines | None:
         # as shares, since percentiles up to 1 % would be taken for those
         rows = [(n, [*row[:at], repr(float(row[at]) / 100), *row[at + 1 :]]) for n, row in rows]
         names = [*names[:at], "percentile", *(names[at + 1 :] or [""])]
-    elif share_column(names) is None:
+    elif find_probability_column(names) is None:
         return None
     if not all(is_number(cells[at]) for _, cells in rows):
         return None
     shares = [float(cells[at]) for _, cells in rows]
     is_rising = shares == sorted(shares) and 2 * len(set(shares)) > len(shares)
-    return Lines(names, rows) if is_rising and 0 <= shares[0] < shares[-1] <= 100 else None
+    return SampleTable(names, rows) if is_rising and 0 <= shares[0] < shares[-1] <= 100 else None
 
 
-def percentiles_side_by_side(lines: Lines) -> Lines | None:
+def parse_percentile_columns(lines: SampleTable) -> SampleTable | None:
     """A table with a column for each percentile, as Locust and redis-benchmark write it: its only
     line, or that of all requests, with a line for each. None for another table."""
     shares = [_percent(re.split(r"[\s_(]", name)[0]) for name in lines.names]
@@ -339,7 +348,7 @@ def percentiles_side_by_side(lines: Lines) -> Lines | None:
     (number, cells), unit = rows[0], unit_in(lines.names[shares.index(max(shares))])
     times = {float(share) / 100: cell for share, cell in zip(shares, cells) if share}
     told = [(number, [repr(share), times[share]]) for share in sorted(times)]
-    return Lines(["percentile", f"time ({unit})" if unit else "time"], told)
+    return SampleTable(["percentile", f"time ({unit})" if unit else "time"], told)
 
 
 def _percent(cell: str) -> str:
@@ -348,7 +357,7 @@ def _percent(cell: str) -> str:
     return found[1] or found[2] if found else _WORD_SHARES.get(cell.lower(), "")
 
 
-def _place(lines: Lines, column: str, field: str) -> int:
+def _place(lines: SampleTable, column: str, field: str) -> int:
     """Which column holds the times that were measured: `column`, or the only one that can."""
     names, width = lines.names, len(lines.cells[0][1]) if lines.cells else 1
     same = [name.lower() for name in names]
@@ -361,19 +370,21 @@ def _place(lines: Lines, column: str, field: str) -> int:
     for only in (timed, left):  # beside an index without a name
         if not column and len(only) == 1:
             if clocks:
-                note(f"{field}: {', '.join(clocks)} is a clock, and {only[0]} is what was measured")
+                warn_input(
+                    f"{field}: {', '.join(clocks)} is a clock, and {only[0]} is what was measured"
+                )
             return names.index(only[0])
     if column or width > 1:
         nameless = "a file of one column, or a first line that names the columns"
         known = "one of " + ", ".join(named) if names else nameless
-        raise wrong(f"{field}.column", column, known)
+        raise invalid_value(f"{field}.column", column, known)
     return 0
 
 
-def _is_clock(lines: Lines, at: int) -> bool:
+def _is_clock(lines: SampleTable, at: int) -> bool:
     """Whether a column says when something was measured, and not how long it took: it is called
     after a clock, and never goes back or has the seconds since 1970."""
-    if without_unit(lines.names[at]) not in _CLOCKS:
+    if bare_column_name(lines.names[at]) not in _CLOCKS:
         return False
     cells = [cells[at] for _, cells in lines.cells if at < len(cells) and cells[at]]
     if not all(map(is_number, cells)):
@@ -383,12 +394,12 @@ def _is_clock(lines: Lines, at: int) -> bool:
     return is_rising or min(times, default=0) > _SINCE_1970
 
 
-def share_and_time(names: Sequence[str]) -> tuple[int, int]:
+def find_quantile_columns(names: Sequence[str]) -> tuple[int, int]:
     """Which columns hold the probabilities and the times, by their names: a spreadsheet may have
     them the other way round, or others before them. Without names the first two."""
     columns = range(len(names))
     timed = [at for at in columns if unit_in(names[at])]
-    share = share_column(names)
+    share = find_probability_column(names)
     if share is None:
         share = next((at for at in columns if at not in timed), 0)
     called = [at for at in columns if _TIME.search(names[at])]
@@ -396,31 +407,31 @@ def share_and_time(names: Sequence[str]) -> tuple[int, int]:
     return share, time
 
 
-def times_rise(lines: Lines) -> bool:
+def times_rise(lines: SampleTable) -> bool:
     """Whether the times of a table never fall, as those of percentiles do."""
-    at = share_and_time(lines.names)[1]
+    at = find_quantile_columns(lines.names)[1]
     times = [float(row[at]) for _, row in lines.cells if at < len(row) and is_number(row[at])]
     return times == sorted(times)
 
 
-def to_both_ends(points: list[tuple[float, float]], place: str) -> list[tuple[float, float]]:
+def pad_percentiles(points: list[tuple[float, float]], place: str) -> list[tuple[float, float]]:
     """Percentiles that begin late or end early: no time is shorter than the first, none longer than
     the last, which is said."""
     if len(points) < 2 or not 0 <= points[0][0] < points[-1][0] <= 1:
         return points
     (first, least), (last, most) = points[0], points[-1]
     if (first, last) != (0, 1):
-        note(
+        warn_input(
             f"{place} has the percentiles from {100 * first:g} to {100 * last:g}: no time is drawn"
             " below or above theirs"
         )
     return [(0.0, least)] * (first > 0) + points + [(1.0, most)] * (last < 1)
 
 
-def note_round_trips(name: str, round_trip: bool, field: str) -> None:
+def warn_round_trip_column(name: str, round_trip: bool, field: str) -> None:
     """Say how a column is read that is called after round trips, where nobody said what it has."""
     if _ROUND_TRIP.search(name) and not round_trip:
-        note(
+        warn_input(
             f"{field}: the times of {name!r} are taken for one way; round_trip = true takes half of"
             " each"
         )

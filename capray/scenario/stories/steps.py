@@ -22,7 +22,7 @@ from typing import Any
 
 import msgspec
 
-from capray.errors import UNITS_US, InputError, duration_us, show_us, wrong
+from capray.errors import UNITS_US, InputError, duration_us, invalid_value, show_us
 
 TRANSACTIONS = ("pay", "leave", "check")  # their `key` names their rows, with commas between
 NAMED = ("lock", "unlock", "increment", *TRANSACTIONS)  # by somebody with a name only
@@ -153,7 +153,7 @@ def read_steps(text: str | Iterable[str]) -> tuple[Step, ...]:
             now = steps[-1].at_us if steps else 0
             steps.append(_with_log(read_step(said, now), steps, said))
             if steps[-1].at_us < now:
-                raise wrong(
+                raise invalid_value(
                     "step", said, f"a time that is not before the last step's, {show_us(now)}"
                 )
     return tuple(steps)
@@ -165,7 +165,7 @@ def _with_log(step: Step, earlier: Sequence[Step], said: str) -> Step:
         return step
     logs = [one.key for one in earlier if one.do == "send"]
     if not logs:
-        raise wrong("step", said, f"{FORMS['poll']}; without KEY what was sent to before")
+        raise invalid_value("step", said, f"{FORMS['poll']}; without KEY what was sent to before")
     return msgspec.structs.replace(step, key=logs[-1])
 
 
@@ -180,14 +180,14 @@ def read_step(line: str, now_us: int = 0) -> Step:
     if found is None:
         units = ", ".join(UNITS_US)
         said = f"a time and what happens then: 3s write x = 1 at A (units: {units})"
-        raise wrong("step", line, said)
+        raise invalid_value("step", line, said)
     do, rest = found["do"], _CONDITION_LAST.sub(r"\1\3\2", found["rest"].strip())
     verb = re.split("[ ,]", rest, maxsplit=1)[0]
     who, more = "", rest.removeprefix(verb)
     if do not in FORMS and verb in VERBS:
         who, do, rest = do, VERBS[verb], _somewhere(more.strip())
     if do not in FORMS or (do in NAMED and not who):
-        raise wrong("step", line, "one of " + ", ".join(FORMS))
+        raise invalid_value("step", line, "one of " + ", ".join(FORMS))
     if do == "remove" and re.fullmatch(_NODE, rest):
         do = "remove-member"
     at_us = duration_us(found["at"], "step") + (now_us if found["later"] else 0)
@@ -200,13 +200,17 @@ def read_step(line: str, now_us: int = 0) -> Step:
         more = ", for 20s if it ends by itself" if do in FAULTS else ""
         if do in ASKS:
             more = ", and behind a comma what must come: , expect ok"
-        raise wrong("step", line, FORMS[do] + more)
+        raise invalid_value("step", line, FORMS[do] + more)
     named = {name: text for name, text in parts.groupdict().items() if text is not None}
     lasting = named.pop("lasts", lasts["for"] if lasts else "")
     if "old" in named and not who:
-        raise wrong("step", line, "a name for who writes under a condition: ann writes x = 2 if 1")
+        raise invalid_value(
+            "step", line, "a name for who writes under a condition: ann writes x = 2 if 1"
+        )
     if do == "write" and lasting and not who:
-        raise wrong("step", line, "a name for who writes for a while: ann writes x = 2 for 10s")
+        raise invalid_value(
+            "step", line, "a name for who writes for a while: ann writes x = 2 for 10s"
+        )
     given: dict[str, Any] = {"expect": expect, "who": who, **named}
     for name in ("value", "old"):
         if name in given:
@@ -230,7 +234,9 @@ def _amount(do: str, text: str) -> int:
     """A slow node's factor, or a skewed clock's jump in microseconds."""
     if do == "slow":
         if not text.isdecimal():
-            raise wrong("by", text, "a whole number: how many times as long a slow node takes")
+            raise invalid_value(
+                "by", text, "a whole number: how many times as long a slow node takes"
+            )
         return int(text)
     return -duration_us(text[1:], "by") if text.startswith("-") else duration_us(text, "by")
 
@@ -247,7 +253,7 @@ def read_value(text: str) -> int | str:
     except json.JSONDecodeError:
         value = None
     if not isinstance(value, str):
-        raise wrong(
+        raise invalid_value(
             "value", text, 'a whole number, a word, or text in quotation marks: "two words"'
         )
     return value
@@ -272,7 +278,7 @@ def _from(step: Step) -> str:
     return "" if step.value is None else f" from {step.value}"
 
 
-def step_words(step: Step) -> str:
+def format_step_action(step: Step) -> str:
     """What a step does, without its time and what is expected."""
     lasts = f" for {show_time(step.for_us)}" if step.for_us else ""
     condition = lasts if step.old is None else f" if {show_value(step.old)}"
@@ -303,13 +309,13 @@ def step_words(step: Step) -> str:
     return said.strip() + level + (lasts if step.do in FAULTS else "")
 
 
-def step_line(step: Step) -> str:
+def format_step_line(step: Step) -> str:
     """A step as a line of its story: `read_step` gives it back."""
     expected = f", expect {step.expect}" if step.expect and step.do in ASKS else ""
-    return f"{show_time(step.at_us):<6}  {step_words(step)}{expected}"
+    return f"{show_time(step.at_us):<6}  {format_step_action(step)}{expected}"
 
 
-def ended_by(steps: Sequence[Step], index: int) -> int | None:
+def fault_end_time(steps: Sequence[Step], index: int) -> int | None:
     """When the fault that a step begins is ended by a later step; None: by none."""
     fault = steps[index]
     for later in steps[index + 1 :]:
@@ -319,13 +325,13 @@ def ended_by(steps: Sequence[Step], index: int) -> int | None:
     return None
 
 
-def check_ends(steps: Sequence[Step]) -> None:
+def validate_recovery_steps(steps: Sequence[Step]) -> None:
     """Refuse a step that ends what no step before it began.  Raises InputError."""
     for index, step in enumerate(steps):
         begun = [one for one in steps[:index] if one.do in ENDS.get(step.do, ())]
         if step.do in ENDS and not any(step.on in ("", one.on) for one in begun):
-            known = ", ".join(dict.fromkeys(step_words(one) for one in begun))
+            known = ", ".join(dict.fromkeys(format_step_action(one) for one in begun))
             raise InputError(
-                f"step: {step_line(step)!r} is not accepted; it takes what an earlier step began: "
+                f"step: {format_step_line(step)!r} is not accepted; it takes what an earlier step began: "
                 + (known or f"there is no {' or '.join(ENDS[step.do])} before it")
             )

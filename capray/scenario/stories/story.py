@@ -16,7 +16,7 @@ from typing import Any
 import msgspec
 
 from capray.atomic_write import write_file
-from capray.errors import InputError, wrong
+from capray.errors import InputError, invalid_value
 from capray.scenario.partition_shapes import REST, SHAPES, WHO_LEADS, shape_problems
 from capray.scenario.remote_clients import MOST
 from capray.scenario.scenario import MAX_NODES, Scenario, from_dict
@@ -25,10 +25,10 @@ from capray.scenario.stories.steps import (
     ASKS,
     FAULTS,
     Step,
-    check_ends,
-    ended_by,
+    fault_end_time,
+    format_step_line,
     read_steps,
-    step_line,
+    validate_recovery_steps,
 )
 from capray.scenario.toml_format import read_toml
 from capray.scenario.workload import LEADER
@@ -69,7 +69,7 @@ class Story(msgspec.Struct, frozen=True, kw_only=True):
         """How many nodes there are: as many as are named, where nothing else is said."""
         nodes = self.setup.get("nodes", len(self.names) or Scenario().nodes)
         if not isinstance(nodes, int) or not 1 <= nodes <= MAX_NODES:
-            raise wrong("nodes", nodes, f"a whole number from 1 to {MAX_NODES}")
+            raise invalid_value("nodes", nodes, f"a whole number from 1 to {MAX_NODES}")
         return nodes
 
     def node_names(self) -> tuple[str, ...]:
@@ -127,7 +127,7 @@ class Story(msgspec.Struct, frozen=True, kw_only=True):
         return [self._request(step) for step in self.steps if step.do in ASKS]
 
     def _request(self, step: Step) -> dict[str, Any]:
-        f, value = asked_by(step)
+        f, value = step_request(step)
         request = {"at_us": step.at_us, "f": f, "key": step.key, "value": value}
         server = LEADER if step.on == "leader" else None if step.on == ANY else self.node(step.on)
         if step.who:
@@ -137,9 +137,9 @@ class Story(msgspec.Struct, frozen=True, kw_only=True):
         return {**request, **place, "level": step.level}
 
     def _faults(self) -> list[dict[str, Any]]:
-        check_ends(self.steps)
+        validate_recovery_steps(self.steps)
         return [
-            self._fault(step, ended_by(self.steps, index))
+            self._fault(step, fault_end_time(self.steps, index))
             for index, step in enumerate(self.steps)
             if step.do in FAULTS
         ]
@@ -169,7 +169,7 @@ class Story(msgspec.Struct, frozen=True, kw_only=True):
             return names.index(name)
         if name.isdecimal() and int(name) < self.nodes:
             return int(name)
-        raise wrong("node", name, f"{', '.join(names)}, or leader")
+        raise invalid_value("node", name, f"{', '.join(names)}, or leader")
 
     def cut(self, words: str) -> str:
         """A cut in the words of `--partition`: each node's name becomes its number.
@@ -181,7 +181,7 @@ class Story(msgspec.Struct, frozen=True, kw_only=True):
         plain = _IN_CUT.sub(lambda word: numbers.get(word[0], word[0]), words)
         shape = re.sub(r" *([|,>]) *", r"\1", plain)
         if ":" not in shape and shape_problems(shape, self.nodes):  # regions: the scenario knows
-            raise wrong("cut", words, self._cuts(words))
+            raise invalid_value("cut", words, self._cuts(words))
         return shape
 
     def _cuts(self, words: str) -> str:
@@ -212,7 +212,7 @@ def _names_in(groups: Sequence[Any]) -> list[str]:
     return names
 
 
-def asked_by(step: Step) -> tuple[str, Any]:
+def step_request(step: Step) -> tuple[str, Any]:
     """What a step's client asks: the operation and its value, as a history has them."""
     if step.old is not None:
         return "cas", (None if step.old == NOTHING else step.old, step.value)
@@ -229,7 +229,7 @@ def is_story(raw: Mapping[str, Any]) -> bool:
 def read_story(path: str | Path, variant: str = "") -> Story:
     """A story, or one of its variants, from its file.  Raises InputError."""
     raw = read_toml(path)
-    return story_from_dict(varied(raw, variant) if variant else raw)
+    return story_from_dict(apply_variant(raw, variant) if variant else raw)
 
 
 def story_from_dict(raw: Mapping[str, Any]) -> Story:
@@ -237,10 +237,10 @@ def story_from_dict(raw: Mapping[str, Any]) -> Story:
     variants_of(raw)
     steps = raw.get("steps", "")
     if not isinstance(steps, str) and not _are_texts(steps):
-        raise wrong("steps", steps, "text with a step a line, or a list of such lines")
+        raise invalid_value("steps", steps, "text with a step a line, or a list of such lines")
     expect = raw.get("expect", ())
     if not isinstance(expect, str) and not _are_texts(expect):
-        raise wrong("expect", expect, "a sentence, or a list of sentences")
+        raise invalid_value("expect", expect, "a sentence, or a list of sentences")
     own = {
         name: raw[name]
         for name in ("names", "story", "source", "seed", "claim", "variants", "helps")
@@ -286,16 +286,18 @@ def _check_answers(story: Story) -> None:
         parts = [part.strip() for part in whole.split(",")]
         if whole not in written and not all(_NUMBER.fullmatch(p) or p in written for p in parts):
             accepted = f"{', '.join(ANSWERS)}, or what a step writes: {', '.join(sorted(written))}"
-            raise wrong("expect", step.expect, accepted)
+            raise invalid_value("expect", step.expect, accepted)
 
 
 def _check_names(story: Story) -> None:
     names = story.names
     if names and len(names) != story.nodes:
-        raise wrong("names", list(names), f"a name for each of the {story.nodes} nodes")
+        raise invalid_value("names", list(names), f"a name for each of the {story.nodes} nodes")
     for name in names:
         if not _NAME.fullmatch(name) or name in _TAKEN or names.count(name) > 1:
-            raise wrong("names", name, "letters and digits, a letter first, and no name twice")
+            raise invalid_value(
+                "names", name, "letters and digits, a letter first, and no name twice"
+            )
 
 
 def variants_of(raw: Mapping[str, Any]) -> dict[str, dict[str, Any]]:
@@ -304,11 +306,11 @@ def variants_of(raw: Mapping[str, Any]) -> dict[str, dict[str, Any]]:
     if isinstance(found, list):
         raise InputError("file: a sweep's is not accepted; `capray sweep` takes it")
     if not isinstance(found, dict) or not all(isinstance(one, dict) for one in found.values()):
-        raise wrong("variants", found, "tables, each [variants.NAME]")
+        raise invalid_value("variants", found, "tables, each [variants.NAME]")
     return found
 
 
-def varied(raw: Mapping[str, Any], variant: str) -> dict[str, Any]:
+def apply_variant(raw: Mapping[str, Any], variant: str) -> dict[str, Any]:
     """A story's plain data with one of its variants' fields in place of its own.
 
     Tables are merged, but for the settings where the policy is another.  A variant that says what
@@ -319,7 +321,7 @@ def varied(raw: Mapping[str, Any], variant: str) -> dict[str, Any]:
     if not isinstance(known, dict) or not isinstance(known.get(variant), dict):
         there = ", ".join(known) if isinstance(known, dict) else ""
         there = there or "nothing: this story has no [variants.NAME]"
-        raise wrong("variant", variant, there)
+        raise invalid_value("variant", variant, there)
     changes: dict[str, Any] = known[variant]
     out = {name: value for name, value in raw.items() if name != "variants"}
     if "policy" in changes:
@@ -327,7 +329,7 @@ def varied(raw: Mapping[str, Any], variant: str) -> dict[str, Any]:
     if "expect" in changes and "steps" not in changes:
         steps = read_steps(raw.get("steps", ""))
         kept = [msgspec.structs.replace(step, expect="") for step in steps if step.do != "expect"]
-        out["steps"] = [step_line(step) for step in kept]
+        out["steps"] = [format_step_line(step) for step in kept]
     for name, value in changes.items():
         table = isinstance(value, dict) and isinstance(out.get(name), dict)
         out[name] = {**out[name], **value} if table else value
@@ -339,7 +341,7 @@ def story_toml(story: Story, lines: Sequence[str] = ()) -> str:
     with remarks."""
     import tomli_w
 
-    steps = "".join(f"{line}\n" for line in lines or map(step_line, story.steps))
+    steps = "".join(f"{line}\n" for line in lines or map(format_step_line, story.steps))
     plain = {name: value for name, value in story.setup.items() if not isinstance(value, dict)}
     tables = {name: value for name, value in story.setup.items() if isinstance(value, dict)}
     own = {"steps": steps, "expect": list(story.expect), "claim": story.claim}

@@ -14,10 +14,16 @@ from typing import TYPE_CHECKING
 from capray.replica import NEVER_US
 from capray.replica.random_streams import Stream
 from capray.scenario.faults import Fault
-from capray.scenario.partition_shapes import LAG_US, Cut, Pairs, of_links, resolve
-from capray.scenario.remote_clients import with_visitors
+from capray.scenario.partition_shapes import (
+    LAG_US,
+    Pairs,
+    ResolvedPartition,
+    partition_from_links,
+    resolve,
+)
+from capray.scenario.remote_clients import blocked_links_with_clients
 from capray.scenario.workload import LEADER
-from capray.simulation.net.lane import Worse
+from capray.simulation.net.lane import LinkDegradation
 
 if TYPE_CHECKING:
     from capray.simulation.net.network import Network
@@ -112,7 +118,7 @@ class ActiveFault:
         network.tell(t, node, "stays-down", holder, host_up)
 
     # ---- by which means --------------------------------------------------------------------------
-    def _links(self, where: str) -> Cut:
+    def _links(self, where: str) -> ResolvedPartition:
         named = self.struck if self.fault.nodes else ()
         return resolve(where, self.nodes, self.leader, named, self.network.regions)
 
@@ -120,12 +126,12 @@ class ActiveFault:
         """No message passes these links."""
         network, cut, window = self.network, self._links(where), self.window
         if self.index in network.cuts:  # once more within one turn
-            cut = of_links(self.nodes, (*window.blocked, *cut.blocked))
+            cut = partition_from_links(self.nodes, (*window.blocked, *cut.blocked))
         self.cuts = True
         window.groups, window.blocked = cut.groups, cut.blocked
         window.nodes = window.nodes or cut.unplugged
         if cut.first:
-            network.cut(self.index, Cut((), cut.first))
+            network.cut(self.index, ResolvedPartition((), cut.first))
             network.lulls.append((self.index, self.now, self.now + LAG_US))
             network.agenda.add(self.now + LAG_US, "widen", self.index, cut)
         else:
@@ -149,13 +155,15 @@ class ActiveFault:
         if self.fault.cycle_us:
             until = min(until, self.now + self.fault.cycle_us)
         if self.network.scenario.clients:
-            pairs = with_visitors(Cut((), pairs), self.network.beside(), self.nodes)
+            pairs = blocked_links_with_clients(
+                ResolvedPartition((), pairs), self.network.beside(), self.nodes
+            )
         worsened = self.network.worsened
         for pair in pairs:
             earlier = worsened.get(pair, 0)
             worsened[pair] = earlier + 1
             stream = Stream(self.network.seed, "worse", *pair, earlier)
-            worse = Worse(self.index, stream, ppm, delay_us, bandwidth, until)
+            worse = LinkDegradation(self.index, stream, ppm, delay_us, bandwidth, until)
             self.network.worse.setdefault(pair, []).append(worse)
         self.network.look_again()
         self.window.nodes = tuple(

@@ -60,7 +60,7 @@ class Connection:
         )
 
 
-class Orphan:
+class OrphanedSocket:
     """The data in a client's closed socket, which its system goes on sending."""
 
     __slots__ = ("dst", "message", "src")

@@ -5,7 +5,7 @@ Decides: how long the next message takes. It also keeps what waits on it; when t
 decides.
 
 Latencies come from the lane's own stream. In plain Python those of a busy lane are drawn ahead, at a
-sixth of the cost: `DrawnAhead` has all of that, and its draws are those that `Lane.draw` would give one
+sixth of the cost: `PresampledLatencies` has all of that, and its draws are those that `Lane.draw` would give one
 by one.
 """
 
@@ -16,8 +16,8 @@ from typing import TYPE_CHECKING, Final
 from mypy_extensions import i64
 
 from capray.replica.random_streams import ONE_BY_ONE, Stream, after, mix
-from capray.scenario.latency.inverse_cdf import TAIL_BIN, Table
-from capray.simulation.batched_random import LONG, Block, Drawer, drawer_of
+from capray.scenario.latency.inverse_cdf import TAIL_BIN, InverseCdf
+from capray.simulation.batched_random import LONG, BatchSampler, Block, sampler_for
 from capray.simulation.events import Delivery, delivery
 
 if TYPE_CHECKING:
@@ -26,16 +26,16 @@ if TYPE_CHECKING:
 NONE_AHEAD: list[int] = []  # one for all lanes, since most never draw ahead
 # outputs that a lane draws one by one, with a name or after a dial: many have no more messages
 SINGLY: Final = 48
-Times = tuple[list[Table], list[list[int]], list[list[int]]]
+Times = tuple[list[InverseCdf], list[list[int]], list[list[int]]]
 
 
-def times_of(tables: list[Table]) -> Times:
+def build_latency_tables(tables: list[InverseCdf]) -> Times:
     """What a lane draws from."""
     levels = [times.first for times in tables]
     return tables, levels, list({id(level): level for level in levels}.values())
 
 
-def arriving(message: Delivery, due: int) -> Delivery:
+def with_arrival_time(message: Delivery, due: int) -> Delivery:
     """A message that arrives then: `_replace`, at a quarter of its cost."""
     return delivery((due,) + message[1:])
 
@@ -157,14 +157,16 @@ class Lane:
         return self.soonest
 
 
-class DrawnAhead:
+class PresampledLatencies:
     """The latencies of a trial's lanes, drawn ahead where that is possible."""
 
-    def __init__(self, out: list[list[Lane | None]], times: Table | None) -> None:
+    def __init__(self, out: list[list[Lane | None]], times: InverseCdf | None) -> None:
         """`out`: the lanes that leave each node. `times`: None where nothing is drawn ahead, since
         lanes or kinds of messages differ."""
         self.out = out
-        self.drawer: Drawer | None = None if times is None or ONE_BY_ONE else drawer_of(times)
+        self.drawer: BatchSampler | None = (
+            None if times is None or ONE_BY_ONE else sampler_for(times)
+        )
 
     def draw(self, lane: Lane, kind: int) -> int:
         """The latency of the next message on a lane that has none left ahead."""
@@ -207,7 +209,7 @@ class DrawnAhead:
         return self.drawer.drawn[lane.state, lane.floor]
 
 
-class Worse:
+class LinkDegradation:
     """One direction of a link, as long as the fault `index` lasts."""
 
     def __init__(

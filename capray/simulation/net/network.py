@@ -17,10 +17,10 @@ from typing import Any, Final
 from capray.record.record import FaultWindow
 from capray.scenario.fault_triggers import MESSAGE, PERSISTED, ROLE
 from capray.scenario.faults import Fault
-from capray.scenario.partition_shapes import NOBODY_LED, Cut
-from capray.scenario.remote_clients import with_visitors
+from capray.scenario.partition_shapes import NOBODY_LED, ResolvedPartition
+from capray.scenario.remote_clients import blocked_links_with_clients
 from capray.scenario.scenario import Scenario
-from capray.scenario.workload import LEADER, Ask
+from capray.scenario.workload import LEADER, ScheduledRequest
 from capray.simulation.events import (
     CLIENT_LANE,
     DELIVERY,
@@ -169,23 +169,23 @@ class Network(Transport):
             self.restart(t, node)
             self.tell(t, node, "end-crash-process")
 
-    def _ask(self, t: int, ask: Ask) -> None:
+    def _ask(self, t: int, ask: ScheduledRequest) -> None:
         """Have the client beside a node ask, or the one beside who leads now."""
         node = self.leader if ask.node == LEADER else ask.node
         to = -1 if ask.to is None else self.leader if ask.to == LEADER else ask.to
         self.tell(t, node, "ask", ask.f, ask.key, ask.value, ask.level, to)
 
     # ---- cuts ------------------------------------------------------------------------------------
-    def _widen(self, t: int, index: int, cut: Cut) -> None:
+    def _widen(self, t: int, index: int, cut: ResolvedPartition) -> None:
         """A cut that began with a few links takes the others too, unless it has ended."""
         if self.windows[index].until is None and not self.active[index].resting:
             self.cut(index, cut)
 
-    def cut(self, index: int, cut: Cut) -> None:
+    def cut(self, index: int, cut: ResolvedPartition) -> None:
         """Block directed links."""
         blocked = cut.blocked
         if self.scenario.clients:
-            blocked = with_visitors(cut, self.beside(), self.scenario.nodes)
+            blocked = blocked_links_with_clients(cut, self.beside(), self.scenario.nodes)
         self.cuts[index] = frozenset(blocked)
         self.update_reachability()
         if self.cut_mode != "deliver":

@@ -19,9 +19,9 @@ from capray.replica.tcp import (
     GIVE_UP_US,
     WINDOW_BYTES,
     abandoned_at,
+    connect_retry_at,
     kernel_phase,
-    orphan_at,
-    redial_at,
+    orphan_retransmission_at,
     retransmission_at,
 )
 from capray.simulation.events import (
@@ -36,7 +36,7 @@ from capray.simulation.events import (
     answers_client,
     push,
 )
-from capray.simulation.net.connection import Connection, Key, Orphan
+from capray.simulation.net.connection import Connection, Key, OrphanedSocket
 from capray.simulation.net.lane import Lane
 
 if TYPE_CHECKING:
@@ -48,12 +48,14 @@ class Sockets:
 
     def __init__(self, network: Transport, user_timeout: int) -> None:
         self.network = network
-        self.seed = network.seed  # luck.py may change the network's: hosts have booted before
+        self.seed = (
+            network.seed
+        )  # simulation/reseed.py may change the network's: hosts have booted before
         self.cut_mode = network.cut_mode
         self.user_timeout = user_timeout  # servers' TCP_USER_TIMEOUT, microseconds; 0: none
         self.known: dict[Key, Connection] = {}  # all that have a name, or ever changed
         self.notices = 0
-        self.orphans: dict[int, Orphan] = {}  # what closed sockets of clients still held
+        self.orphans: dict[int, OrphanedSocket] = {}  # what closed sockets of clients still held
         self.orphaned = 0
         self.boots: dict[int, int] = {}  # host -> its kernel_phase
 
@@ -233,7 +235,7 @@ class Sockets:
                 if since >= 0 and self.cut_mode == "hold":
                     self._attempt(connection, side, t)
                 elif since >= 0:
-                    again = redial_at(since, t, self._boot(connection.ends(side)[0]))
+                    again = connect_retry_at(since, t, self._boot(connection.ends(side)[0]))
                     network.agenda.add(again, "dial", key, side, since)
 
     def retransmit(self, t: int, lane: Lane, sent: int) -> None:
@@ -293,7 +295,7 @@ class Sockets:
             return
         for message in self._take_stuck(lane):
             if self._outlives(message, lane):
-                self._orphan(t, Orphan(lane.src, lane.dst, message))
+                self._orphan(t, OrphanedSocket(lane.src, lane.dst, message))
                 continue
             self.network.drop(message, "closed")
             if message.kind == CONNECTED:  # the receiver never hears of this connection
@@ -303,7 +305,7 @@ class Sockets:
                     connection.up[side] = False
                     if message.body.hung_up >= 0:  # it had dialled, and does so still
                         connection.dialing[side] = message.sent
-                        again = redial_at(message.sent, t, self._boot(lane.dst))
+                        again = connect_retry_at(message.sent, t, self._boot(lane.dst))
                         key = connection.key
                         self.network.agenda.add(again, "dial", key, side, message.sent)
 
@@ -321,7 +323,7 @@ class Sockets:
         goes_on = self.cut_mode in ("tcp", "hold")
         return goes_on and message.kind & 7 != CONTROL and self._is_clients(message, lane)
 
-    def _orphan(self, t: int, orphan: Orphan) -> None:
+    def _orphan(self, t: int, orphan: OrphanedSocket) -> None:
         """A system goes on sending what a client's closed socket held: at its next retransmission,
         or at the first after heal."""
         self.orphaned += 1
@@ -331,7 +333,9 @@ class Sockets:
 
     def _send_again(self, t: int, number: int) -> None:
         orphan = self.orphans[number]
-        again = orphan_at(orphan.message.sent, t, self.network.rto_us, self._boot(orphan.src))
+        again = orphan_retransmission_at(
+            orphan.message.sent, t, self.network.rto_us, self._boot(orphan.src)
+        )
         if again >= 0:
             self.network.agenda.add(again, "orphan", number)
         else:

@@ -18,9 +18,9 @@ from capray.record.record import FaultWindow, TraceEvent
 from capray.replica.clocks import NEVER_US
 from capray.replica.messages import KINDS
 from capray.replica.random_streams import COMPILED, Stream
-from capray.replica.tcp import lost_us
-from capray.scenario.latency.distributions import table
-from capray.scenario.latency.inverse_cdf import Table
+from capray.replica.tcp import loss_delay_us
+from capray.scenario.latency.distributions import inverse_cdf_table
+from capray.scenario.latency.inverse_cdf import InverseCdf
 from capray.scenario.scenario import Scenario
 from capray.simulation.events import (
     CLIENT_LANE,
@@ -29,12 +29,18 @@ from capray.simulation.events import (
     SPECIAL,
     Delivery,
     Entry,
+    connection_name_code,
     delivery,
-    number_of,
     push,
 )
 from capray.simulation.net.event_schedule import Agenda
-from capray.simulation.net.lane import DrawnAhead, Lane, Worse, arriving, times_of
+from capray.simulation.net.lane import (
+    Lane,
+    LinkDegradation,
+    PresampledLatencies,
+    build_latency_tables,
+    with_arrival_time,
+)
 from capray.simulation.net.sockets import Sockets
 from capray.simulation.net.wire_interface import Wire
 
@@ -59,12 +65,12 @@ class Transport(Wire):
         self.n = scenario.hosts
         self.clients_outside = int(scenario.workload.client_placement == "outside")
         self.queue = queue
-        self.tables: list[Table] = [
-            table(scenario.link_used.of_kind(kind)) for kind in range(len(KINDS))
+        self.tables: list[InverseCdf] = [
+            inverse_cdf_table(scenario.link_used.of_kind(kind)) for kind in range(len(KINDS))
         ]
-        self.usual = times_of(self.tables)
+        self.usual = build_latency_tables(self.tables)
         self.pairs = {
-            pair: times_of([table(one)] * len(KINDS))
+            pair: build_latency_tables([inverse_cdf_table(one)] * len(KINDS))
             for pair, one in scenario.link_used.pairs().items()
         }
         self.tcp = scenario.transport == "tcp"
@@ -78,7 +84,9 @@ class Transport(Wire):
         self.named: dict[tuple[int, int, int], Lane] = {}
         self.names = {0: ""}  # by number
         alike = len(self.usual[2]) == 1 and not self.pairs
-        self.drawn_ahead = DrawnAhead(self.out, self.tables[0] if alike and not COMPILED else None)
+        self.drawn_ahead = PresampledLatencies(
+            self.out, self.tables[0] if alike and not COMPILED else None
+        )
         self.dropped: dict[str, int] = {}
         self.agenda = Agenda(queue)
         # what the trace calls a body; the windowed engines read it from the bytes
@@ -101,7 +109,9 @@ class Transport(Wire):
         self.active: dict[int, ActiveFault] = {}  # those under way, by index
         self.cuts: dict[int, frozenset[tuple[int, int]]] = {}  # the directed links that each cuts
         self.cut_by: dict[tuple[int, int], int] = {}  # by link, the newest of them that cuts it
-        self.worse: dict[tuple[int, int], list[Worse]] = {}  # by link, what makes it worse
+        self.worse: dict[
+            tuple[int, int], list[LinkDegradation]
+        ] = {}  # by link, what makes it worse
         self.worsened: dict[tuple[int, int], int] = {}  # how many faults ever did
         self.messages = 0
         self.bytes = 0
@@ -126,7 +136,7 @@ class Transport(Wire):
             count = len(self.scenario.link_used.regions)
             times = self.pairs.get((one % count, other % count), times)
         floor = self.scenario.distance_us(src, dst)
-        which = (src, dst, outside, number_of(name)) if name else (src, dst, outside)
+        which = (src, dst, outside, connection_name_code(name)) if name else (src, dst, outside)
         state = Stream(self.seed, "link", *which).state
         luck = Stream(self.seed, "loss", *which) if self.lossy else None
         return Lane(row, src, dst, floor, state, times, luck, name)
@@ -135,7 +145,7 @@ class Transport(Wire):
         """`_lane`, of the connection with this name."""
         if not name:
             return self._lane(row, dst)
-        key = row, dst, number_of(name)
+        key = row, dst, connection_name_code(name)
         if key not in self.named:
             self.names[key[2]] = name
             self.named[key] = self._new_lane(row, dst, name)
@@ -302,7 +312,7 @@ class Transport(Wire):
         for worse in self.worse.get((lane.src, lane.dst), ()):
             added_us = worse.delay(message.sent, message.size)
             if self.tcp:
-                added_us += lost_us(self.rto_us, worse.loses, worse.until - message.sent)
+                added_us += loss_delay_us(self.rto_us, worse.loses, worse.until - message.sent)
             elif worse.loses():
                 self.touch(worse.index, "dropped")
                 self.drop(message, "loss")
@@ -313,7 +323,7 @@ class Transport(Wire):
             if added_us:
                 self.touch(worse.index, "delayed")
                 due += added_us
-        return arriving(message, due)
+        return with_arrival_time(message, due)
 
     def mend_links(self, index: int) -> None:
         """A fault makes no link worse any more."""
@@ -344,7 +354,7 @@ class Transport(Wire):
             if ready < 0:
                 return None
             if message.due < ready:
-                message = arriving(message, ready)
+                message = with_arrival_time(message, ready)
         # the way back is cut: it arrives, and is not acknowledged
         if not lane.stuck and self.unreachable[lane.dst] >> lane.src & 1:
             if not lane.unacked:
@@ -365,7 +375,7 @@ class Transport(Wire):
         due = message.due if due < 0 else due
         if self.tcp:
             if message.kind >= 0 and self.loss_ppm:
-                due += lost_us(self.rto_us, lambda: lane.chance(self.loss_ppm))
+                due += loss_delay_us(self.rto_us, lambda: lane.chance(self.loss_ppm))
             if due < lane.last:
                 due = lane.last
             else:

@@ -54,5 +54,5 @@ class Wire:
 
     def announce(self, t: int, node: int, name: str) -> None:
         """A node has a new role; or its process ends by itself (EXITED, LEFT); or its disk has what it
-        persisted (PERSISTED, told_disk.py)."""
+        persisted (PERSISTED, simulation/nodes/fault_trigger_disk.py)."""
         self.deeds.append((t, node, 0, 0, ANNOUNCED, 0, name))

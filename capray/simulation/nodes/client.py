@@ -16,13 +16,13 @@ from functools import lru_cache
 from itertools import accumulate, chain, islice, tee
 from typing import Any
 
-from capray.errors import wrong
+from capray.errors import invalid_value
 from capray.record.record import Operation
 from capray.replica.clocks import NEVER_US
 from capray.replica.random_streams import ALONE, IN_BLOCKS, Stream
-from capray.scenario.latency.distributions import Exponential, table
+from capray.scenario.latency.distributions import Exponential, inverse_cdf_table
 from capray.scenario.workload import OF_LOGS, Workload, zipf_thresholds
-from capray.simulation.batched_random import requests_ahead
+from capray.simulation.batched_random import sample_request_batches
 
 OUTCOMES = ("ok", "fail", "info")
 
@@ -40,12 +40,14 @@ class Client:
         self.nodes = nodes
         self.stream = Stream(seed, "client", node)
         gap = 1_000_000 / workload.rate if workload.rate else 0.0
-        self.gaps = table(Exponential(gap)) if workload.arrivals == "poisson" and gap else None
+        self.gaps = (
+            inverse_cdf_table(Exponential(gap)) if workload.arrivals == "poisson" and gap else None
+        )
         self.even_gap = max(1, round(gap))
         self.read_ppm = round(workload.read_share * 1_000_000)
         self.delete_ppm = round(workload.delete_share * 1_000_000)
         self.update_ppm = round(workload.update_share * 1_000_000)
-        self.levels = levels_of(workload)
+        self.levels = cumulative_level_weights(workload)
         self.choices = Stream(seed, "level", node) if self.levels else self.stream
         self.deletes = deletes
         self.of_logs = False  # whether it appends and polls, in place of writing and reading
@@ -202,7 +204,7 @@ def _end(operation: Operation, now: int, outcome: str, error: str | None) -> Ope
     if outcome == "info" and operation.f in ("read", "poll"):
         outcome = "fail"
     elif outcome not in OUTCOMES:
-        raise wrong("reply", outcome, "the outcome ok, fail or info")
+        raise invalid_value("reply", outcome, "the outcome ok, fail or info")
     operation.type = outcome  # type: ignore[assignment]
     operation.error = error
     if outcome != "info":
@@ -210,7 +212,7 @@ def _end(operation: Operation, now: int, outcome: str, error: str | None) -> Ope
     return operation
 
 
-def levels_of(workload: Workload) -> tuple[tuple[int, str], ...]:
+def cumulative_level_weights(workload: Workload) -> tuple[tuple[int, str], ...]:
     """Each level with its share of a million, added up."""
     sums = accumulate(round(share * 1_000_000) for _, share in workload.levels)
     return tuple(zip(sums, (level for level, _ in workload.levels)))
@@ -226,11 +228,11 @@ def _usual_script(workload: Workload, node: int, nodes: int, seed: int) -> Scrip
     unusual = client.zipf or client.update_ppm or workload.increments or workload.ttl_us
     if IN_BLOCKS and client.gaps is not None and not unusual:
         singly = islice(requests, ALONE // 2 - 1)  # two outputs each, and the first gap
-        requests = chain(singly, chain.from_iterable(requests_ahead(client, client.gaps)))
+        requests = chain(singly, chain.from_iterable(sample_request_batches(client, client.gaps)))
     return first, tee(requests, 1)[0]
 
 
-def script_of(client: Client, seed: int) -> Script:
+def request_schedule(client: Client, seed: int) -> Script:
     """When a client's first request is due, and all its requests.
 
     Trials that share a seed and a workload ask alike, whatever their policy and faults: what one of

@@ -1,4 +1,4 @@
-"""A node's disk where a fault waits for what it persists (scenario/triggers.py).
+"""A node's disk where a fault waits for what it persists (scenario/fault_triggers.py).
 
 Decides: nothing; it tells the network when it has what a handler persisted, and is a disk as any
 other (machine.py). Trials without such a fault have none, and pay nothing.
@@ -14,7 +14,7 @@ from capray.simulation.net.wire_interface import Wire
 from capray.simulation.nodes.machine import Disk
 
 
-class ToldDisk(Disk):
+class ReportingDisk(Disk):
     """A disk that reports each sync."""
 
     def __init__(self, times: Iterator[int], node: int, wire: Wire) -> None:
@@ -37,7 +37,7 @@ class ToldDisk(Disk):
             self.wire.announce(t, self.node, PERSISTED)
 
 
-def watched(disk: Disk, scenario: Scenario, node: int, wire: Wire) -> Disk:
+def wrap_disk_for_triggers(disk: Disk, scenario: Scenario, node: int, wire: Wire) -> Disk:
     """A node's new disk, as one that says what it has where a fault of the schedule waits for that."""
     waits = any(fault.event == PERSISTED for fault in scenario.faults)
-    return ToldDisk(disk.times, node, wire) if waits else disk
+    return ReportingDisk(disk.times, node, wire) if waits else disk

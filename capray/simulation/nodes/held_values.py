@@ -35,7 +35,7 @@ def newest_held(versions: Iterable[Version], key: str) -> Any:
     return merged or (held[max(held)] if held else None)
 
 
-def all_dropped(versions: Iterable[Version], at: int, node: int) -> list[Version]:
+def make_discard_versions(versions: Iterable[Version], at: int, node: int) -> list[Version]:
     """What a replica held after these announcements, as dropped at this time."""
     held: dict[tuple[str, tuple[int, ...]], Version] = {}
     for version in versions:

@@ -21,10 +21,10 @@ from typing import Any
 from capray.replica.random_streams import ALONE, IN_BLOCKS, Stream
 from capray.replica.replica import VERSION, Replica
 from capray.replica.tcp import kernel_phase
-from capray.scenario.latency.distributions import table
-from capray.scenario.latency.inverse_cdf import Table
+from capray.scenario.latency.distributions import inverse_cdf_table
+from capray.scenario.latency.inverse_cdf import InverseCdf
 from capray.scenario.scenario import Scenario
-from capray.simulation.batched_random import times_ahead
+from capray.simulation.batched_random import sample_time_batches
 from capray.simulation.events import Entry
 from capray.simulation.nodes.peers import Peers
 
@@ -43,7 +43,7 @@ class Machine:
         self.scenario = scenario
         self.id = node
         self.stream = Stream(seed, "replica", node)
-        self.disk = Disk(sync_times(table(scenario.storage), seed, node))
+        self.disk = Disk(sync_times(inverse_cdf_table(scenario.storage), seed, node))
         self.service_us = scenario.service_us
         self.kernel_phase = kernel_phase(seed, node, scenario.link_used.one_kernel)
         # visitors' clocks are right
@@ -95,7 +95,7 @@ class Machine:
 
     def clock(self, t: int) -> int:
         """This node's clock at virtual time `t`."""
-        return t if self.true_clock else shown(t, self.offset_us, self.drift_ppm)
+        return t if self.true_clock else clock_reading(t, self.offset_us, self.drift_ppm)
 
     # ---- slow, skewed ----------------------------------------------------------------------------
     def _set_pace(self, index: int, factor: int, service_us: int) -> None:
@@ -195,7 +195,7 @@ def _back(forgot: bool) -> tuple[Any, ...]:
 PPM = 1_000_000
 
 
-def shown(t: int, offset_us: int, drift_ppm: int) -> int:
+def clock_reading(t: int, offset_us: int, drift_ppm: int) -> int:
     """What the clock shows at virtual time `t`, microseconds."""
     return t + offset_us + t * drift_ppm // PPM
 
@@ -204,28 +204,28 @@ def true_delay(t: int, delay: int, drift_ppm: int) -> int:
     """How much virtual time passes from `t` until the clock has advanced by `delay`: never a
     microsecond less, or a replica that looks at its clock would find its deadline not yet come, and
     set the timer again for no time at all."""
-    due = shown(t, 0, drift_ppm) + delay
+    due = clock_reading(t, 0, drift_ppm) + delay
     true = delay * PPM // (PPM + drift_ppm)
-    while shown(t + true, 0, drift_ppm) < due:
+    while clock_reading(t + true, 0, drift_ppm) < due:
         true += 1
     return true
 
 
-def _draws(times: Table, stream: Stream) -> Iterator[int]:
+def _draws(times: InverseCdf, stream: Stream) -> Iterator[int]:
     while True:  # a function: of a generator expression mypyc makes a whole list
         yield times.least if times.constant else times.drawn(stream.word())
 
 
 @lru_cache(maxsize=128)
-def _drawn_times(times: Table, seed: int, node: int) -> Iterator[int]:
+def _drawn_times(times: InverseCdf, seed: int, node: int) -> Iterator[int]:
     stream = Stream(seed, "disk", node)
     drawn = _draws(times, stream)
     if IN_BLOCKS and not times.constant:
-        drawn = chain(islice(drawn, ALONE), chain.from_iterable(times_ahead(times, stream)))
+        drawn = chain(islice(drawn, ALONE), chain.from_iterable(sample_time_batches(times, stream)))
     return tee(drawn, 1)[0]  # which can be copied: so each trial reads them from the first
 
 
-def sync_times(times: Table, seed: int, node: int) -> Iterator[int]:
+def sync_times(times: InverseCdf, seed: int, node: int) -> Iterator[int]:
     """What a disk's syncs take, one after another. Trials that share a seed have the same disks:
     what one of them drew the others of this process read."""
     return copy(_drawn_times(times, seed, node))

@@ -17,7 +17,7 @@ from capray.clients.base import Library
 from capray.replica.membership import Change
 from capray.replica.messages import Notice, Request
 from capray.replica.replica import Replica
-from capray.replica.validation import takes_name
+from capray.replica.validation import takes_connection_name
 from capray.scenario.scenario import Scenario
 from capray.simulation.events import (
     ARRIVAL,
@@ -33,14 +33,14 @@ from capray.simulation.events import (
     SERVED,
     TIMER,
     Entry,
+    pop_pending_service,
     push,
-    unserved,
 )
 from capray.simulation.net.wire_interface import Wire
-from capray.simulation.nodes.client import Client, script_of
+from capray.simulation.nodes.client import Client, request_schedule
 from capray.simulation.nodes.held_values import newest_held
 from capray.simulation.nodes.process import SYNCED, Process
-from capray.simulation.nodes.remote_client import VisitingClient
+from capray.simulation.nodes.remote_client import RemoteClient
 
 
 class Node(Process):
@@ -53,21 +53,21 @@ class Node(Process):
         self, scenario: Scenario, node: int, seed: int, queue: list[Entry], wire: Wire
     ) -> None:
         # nodes from `scenario.nodes` on are clients' machines; their replica is the client's library
-        kind = VisitingClient if node >= scenario.nodes else Client
+        kind = RemoteClient if node >= scenario.nodes else Client
         deletes = scenario.policy_class.deletes(scenario.policy_settings)
         client = kind(scenario.workload_of(node), node, scenario.hosts, seed, deletes)
         client.of_logs = scenario.keeps_logs
         super().__init__(scenario, node, seed, queue, wire, client)
-        if isinstance(client, VisitingClient):
+        if isinstance(client, RemoteClient):
             client.library = cast(Library, self.replica)
         policy: Any = type(self.replica)
-        self.opens_by_name = takes_name(policy, "on_connected")
-        self.ends_by_name = takes_name(policy, "on_disconnected")
+        self.opens_by_name = takes_connection_name(policy, "on_connected")
+        self.ends_by_name = takes_connection_name(policy, "on_disconnected")
         self.blocking = scenario.workload.arrivals == "blocking"
         self.load_us = scenario.load_us
         self.deadline_at = 0  # when the next deadline event is due (0: none)
         self._push(0, FAULT, "start")
-        first, self.requests = script_of(client, seed)
+        first, self.requests = request_schedule(client, seed)
         if first < self.load_us:
             self._push(first, REQUEST, ARRIVAL)
         # where nobody asks but the schedule, there are no last reads
@@ -346,7 +346,7 @@ class Node(Process):
         self._pause(index)
         if self.paused and self.busy > t:
             self.busy = 0
-            for served in unserved(self.queue, self.id, self.generation):
+            for served in pop_pending_service(self.queue, self.id, self.generation):
                 self._hold(served)
 
     def _fill_disk(self, t: int, index: int) -> None:
@@ -361,7 +361,7 @@ class Node(Process):
         self._set_pace(index, factor, service_us)
         if self.busy > t:
             self.busy = t
-            for served in unserved(self.queue, self.id, self.generation):
+            for served in pop_pending_service(self.queue, self.id, self.generation):
                 self._serve(t, served)
 
 

@@ -1,7 +1,7 @@
 """What a node knows of its connections.
 
 Decides: which news of a connection is news to a replica, and which messages it still takes.
-May not know: what a connection is like right now. The network knows that (sockets.py), and a node
+May not know: what a connection is like right now. The network knows that (simulation/net/sockets.py), and a node
 learns it later, by a `Notice` that travels as messages do. So both count a pair's connections (its
 epoch) and how often a node hung up: news that bears another count is of an earlier connection.
 """
@@ -19,14 +19,14 @@ from capray.simulation.events import (
     REFUSED,
     SPECIAL,
     Entry,
-    ended_in,
-    number_of,
+    connection_name_code,
+    connections_ended_in_pause,
 )
 
 Which = tuple[int, int]  # a connection: the peer, and the number of its name
 
 
-class End:
+class ConnectionEnd:
     """A node's end of the connections that it has with a peer under one name."""
 
     __slots__ = ("epoch", "hung_up", "number")
@@ -38,7 +38,7 @@ class End:
 
 
 # one each for all peers, since most never have any
-NO_ENDS: Final[dict[str, End]] = {}
+NO_ENDS: Final[dict[str, ConnectionEnd]] = {}
 NONE_NAMED: Final[set[int]] = set()
 
 
@@ -55,11 +55,13 @@ class Peers:
         # those that ended during a pause: until the process hears of it, what it sends there is lost
         self.ended: set[Which] = set()
 
-    def _new_end(self, peer: int, name: str) -> End:
+    def _new_end(self, peer: int, name: str) -> ConnectionEnd:
         if self.ends[peer] is NO_ENDS:
             self.ends[peer], self.named[peer] = {}, set()
         is_open = not name and peer not in self.closed
-        end = self.ends[peer][name] = End(number_of(name), 0 if is_open else -1)
+        end = self.ends[peer][name] = ConnectionEnd(
+            connection_name_code(name), 0 if is_open else -1
+        )
         return end
 
     def takes(self, src: int, kind: int) -> bool:
@@ -100,7 +102,7 @@ class Peers:
         end.hung_up += 1
         return True
 
-    def _forget(self, peer: int, end: End) -> None:
+    def _forget(self, peer: int, end: ConnectionEnd) -> None:
         end.epoch = -1
         if end.number:
             self.named[peer].discard(end.number)
@@ -118,6 +120,6 @@ class Peers:
         """A pause ends: note the open connections that have ended meanwhile."""
         self.ended = {
             (peer, number)
-            for peer, number in ended_in(waiting)
+            for peer, number in connections_ended_in_pause(waiting)
             if (number in self.named[peer] if number else peer not in self.closed)
         }

@@ -30,7 +30,7 @@ from capray.replica.replica import (
     WHEN_SYNCED,
     Replica,
 )
-from capray.replica.validation import require_named
+from capray.replica.validation import require_declared_message
 from capray.scenario.scenario import Scenario
 from capray.simulation.events import (
     CLIENT,
@@ -41,13 +41,13 @@ from capray.simulation.events import (
     TIMER,
     Entry,
     answers_client,
-    number_of,
+    connection_name_code,
     push,
 )
 from capray.simulation.net.wire_interface import EXITED, LEFT, Wire
 from capray.simulation.nodes.client import Client
-from capray.simulation.nodes.fault_trigger_disk import watched
-from capray.simulation.nodes.held_values import all_dropped
+from capray.simulation.nodes.fault_trigger_disk import wrap_disk_for_triggers
+from capray.simulation.nodes.held_values import make_discard_versions
 from capray.simulation.nodes.machine import Machine, true_delay
 
 SYNCED: Final = -1  # in the place of WHEN_SYNCED, once the disk has what it waited for
@@ -74,12 +74,12 @@ class Process(Machine):
         self.queue = queue
         self.wire = wire
         self.client = client
-        self.disk = watched(self.disk, scenario, node, wire)
+        self.disk = wrap_disk_for_triggers(self.disk, scenario, node, wire)
         self.clients_outside = scenario.workload.client_placement == "outside"
         # else `call_synced` is left out: it is dear to hand arguments on
         self.wrapped = type(self.replica).call_synced is not Replica.call_synced
         self.facts: dict[type[Message], tuple[int, int]] = {}
-        self.numbers: dict[str, int] = {}  # `number_of` each name that it has sent on
+        self.numbers: dict[str, int] = {}  # `connection_name_code` each name that it has sent on
         self.counter = 0  # of events and messages; even, so that a datagram's double has the next
         self.versions: list[Version] = []
         self.members: list[MemberEvent] = []
@@ -93,7 +93,7 @@ class Process(Machine):
         """Carry out what a handler has recorded, in its order, and clear it; what follows a synced
         persist waits for the disk (one of the two hottest functions of a trial)."""
         me, peers = self.id, self.peers
-        todo = without_lost(effects, peers.ended) if peers.ended else effects
+        todo = drop_dead_connection_sends(effects, peers.ended) if peers.ended else effects
         for effect in todo:
             tag: int = effect[0]
             if tag == SEND or tag == SEND_ON:
@@ -150,7 +150,9 @@ class Process(Machine):
         """A message's class for the network, and its bytes, looked at once for all messages of its
         type; -1 for bytes that each message has of its own."""
         what = type(message)
-        require_named(self.scenario.policy_class.__qualname__, self.scenario.messages, what)
+        require_declared_message(
+            self.scenario.policy_class.__qualname__, self.scenario.messages, what
+        )
         facts = (
             message.kind
             + ((CLIENT_LANE if self.clients_outside else CLIENT) if message.client else 0),
@@ -161,7 +163,7 @@ class Process(Machine):
         return facts
 
     def _number_of(self, name: str) -> int:
-        number = self.numbers[name] = number_of(name)
+        number = self.numbers[name] = connection_name_code(name)
         return number
 
     def _set_timer(self, t: int, name: Any, delay: int) -> None:
@@ -206,7 +208,7 @@ class Process(Machine):
         """The disk is emptied: for the record, each write that was held here is dropped."""
         self.disk.erase()
         self.fresh = why
-        self.versions += all_dropped(self.versions, t, self.id)
+        self.versions += make_discard_versions(self.versions, t, self.id)
 
     def _sync(self, t: int, effects: list[tuple[Any, ...]], persist: tuple[Any, ...]) -> bool:
         """Sync the journal for one of a handler's effects; True where those after it wait. What the
@@ -255,7 +257,7 @@ class Process(Machine):
             method(*about)
 
 
-def without_lost(
+def drop_dead_connection_sends(
     effects: list[tuple[Any, ...]], ended: set[tuple[int, int]]
 ) -> list[tuple[Any, ...]]:
     """A handler's effects without what it sends on connections that have ended, which it takes for open
@@ -269,7 +271,7 @@ def without_lost(
             if tag == SEND_ALL:
                 left = tuple([peer for peer in effect[1] if (peer, 0) not in ended])
                 effect = (SEND_ALL, left, effect[2])
-            elif (effect[1], number_of(effect[3]) if tag == SEND_ON else 0) in ended:
+            elif (effect[1], connection_name_code(effect[3]) if tag == SEND_ON else 0) in ended:
                 continue
         kept.append(effect)
     return kept

@@ -11,17 +11,17 @@ from collections.abc import Iterator
 from typing import Any
 
 from capray.clients.base import Library
-from capray.clients.transactions.application import Application, Try
-from capray.clients.transactions.programs import order_of
-from capray.clients.transactions.workload import rounds, transfers_or_counts
+from capray.clients.transactions.application import Application, TransactionAttempt
+from capray.clients.transactions.programs import parse_transaction_request
+from capray.clients.transactions.workload import generate_on_call_rounds, generate_transactions
 from capray.record.record import Operation
 from capray.replica.clocks import NEVER_US
-from capray.scenario.latency.distributions import Exponential, table
+from capray.scenario.latency.distributions import Exponential, inverse_cdf_table
 from capray.scenario.workload import TRANSACTS
 from capray.simulation.nodes.client import Client
 
 
-class VisitingClient(Client):
+class RemoteClient(Client):
     """A client whose operations name the server that was asked, and the client itself."""
 
     library: Library
@@ -34,7 +34,7 @@ class VisitingClient(Client):
             if library.settings.work == "on_call":
                 return self.even_gap
             if load.arrivals == "blocking":
-                self.gaps = table(Exponential(1_000_000 / load.rate))
+                self.gaps = inverse_cdf_table(Exponential(1_000_000 / load.rate))
         return super().first()
 
     def requests(self) -> Iterator[tuple[str, str, Any, int]]:
@@ -44,8 +44,8 @@ class VisitingClient(Client):
             return usual
         client, how = self.node - library.nodes, library.settings
         if how.work == "on_call":
-            return rounds(client, self.even_gap, how.together_us, self.stream)
-        return transfers_or_counts(how, client, self.keys, usual, self.stream)
+            return generate_on_call_rounds(client, self.even_gap, how.together_us, self.stream)
+        return generate_transactions(how, client, self.keys, usual, self.stream)
 
     def begin(self, now: int, f: str, key: str, value: Any, final: bool = False) -> int:
         """An operation is invoked. A transaction goes on for as long as its application waits."""
@@ -88,15 +88,18 @@ class VisitingClient(Client):
         for request, operation in zip(self.open, found):
             if operation.f in TRANSACTS and isinstance(library, Application):
                 # the application of a machine that stands still has not heard of it
-                one = library.tries.get(request) or Try(
-                    request, order_of(operation.f, str(operation.key), operation.value, 0), 0, -1
+                one = library.tries.get(request) or TransactionAttempt(
+                    request,
+                    parse_transaction_request(operation.f, str(operation.key), operation.value, 0),
+                    0,
+                    -1,
                 )
                 self._describe(operation, one, now)
             else:
                 self._name(operation, library.asked.get(request))
         return found + [self._news(*news) for news in library.news]
 
-    def _describe(self, operation: Operation, one: Try, now: int) -> None:
+    def _describe(self, operation: Operation, one: TransactionAttempt, now: int) -> None:
         """Write a try into its operation. Without a COMMIT nothing was done."""
         if operation.type == "info" and not one.may_be_done:
             operation.type, operation.complete = "fail", now

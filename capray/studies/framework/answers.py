@@ -55,7 +55,7 @@ class Answer(msgspec.Struct, frozen=True, kw_only=True):
         return {name: self[name] for name in wanted or (*FIRST, *place, *self.about)}
 
 
-def answer_of(
+def answer_from_summary(
     measure: str,
     found: Summary,
     place: str = "",
@@ -95,14 +95,14 @@ def answer_from(
     """
     summary = summarize(values)
     mean, low, high = (None if x is None else x * scale for x in summary[:3])
-    summary = bounded(summary._replace(mean=mean, low=low, high=high))
+    summary = clamp_summary_interval(summary._replace(mean=mean, low=low, high=high))
     within = None
     if accepted is not None:
-        within = mean is not None and agrees(mean, mean, *accepted)
-    return answer_of(measure, summary, place, published, within, **about)
+        within = mean is not None and intervals_overlap(mean, mean, *accepted)
+    return answer_from_summary(measure, summary, place, published, within, **about)
 
 
-def grouped(rows: Iterable[T], key: Callable[[T], Key]) -> dict[Key, list[T]]:
+def group_by(rows: Iterable[T], key: Callable[[T], Key]) -> dict[Key, list[T]]:
     """Rows that belong together, in the order in which the first of each comes."""
     groups: dict[Key, list[T]] = {}
     for row in rows:
@@ -110,18 +110,18 @@ def grouped(rows: Iterable[T], key: Callable[[T], Key]) -> dict[Key, list[T]]:
     return groups
 
 
-def agrees(low: float, high: float, least: float, most: float) -> bool:
+def intervals_overlap(low: float, high: float, least: float, most: float) -> bool:
     """Whether an interval has a value in common with the range that is accepted."""
     return low <= most and high >= least
 
 
-def bounded(found: Summary, most: float = float("inf")) -> Summary:
+def clamp_summary_interval(found: Summary, most: float = float("inf")) -> Summary:
     """A summary whose interval stays where the measure can be: from 0, to `most`."""
     low, high = (None if x is None else max(0.0, min(x, most)) for x in (found.low, found.high))
     return found._replace(low=low, high=high)
 
 
-def agreement(within: Iterable[bool | None]) -> str:
+def describe_agreement(within: Iterable[bool | None]) -> str:
     """How many of the published values are met; those that nobody published are None."""
     known = [one for one in within if one is not None]
     if not known:
@@ -130,21 +130,21 @@ def agreement(within: Iterable[bool | None]) -> str:
 
 
 # ---- for people ----------------------------------------------------------------------------------
-def number(value: Any) -> str:
+def format_answer_value(value: Any) -> str:
     """A value as a person reads it: four digits, or its words."""
     if isinstance(value, float):
         return f"{value:.4g}"
     return "not seen" if value is None else str(value)
 
 
-def interval(answer: Answer) -> str:
+def format_answer_interval(answer: Answer) -> str:
     """`low to high`; empty where there is no interval."""
     if answer.low is None and answer.high is None:
         return ""
-    return f"{number(answer.low)} to {number(answer.high)}"
+    return f"{format_answer_value(answer.low)} to {format_answer_value(answer.high)}"
 
 
-def say(answers: Sequence[Answer], columns: Sequence[str], as_json: bool) -> None:
+def print_answers(answers: Sequence[Answer], columns: Sequence[str], as_json: bool) -> None:
     """Print the answers: an object a line, or a line of words. Of many, people are told those that
     are not as published."""
     if as_json:
@@ -154,14 +154,16 @@ def say(answers: Sequence[Answer], columns: Sequence[str], as_json: bool) -> Non
     told = [answer for answer in answers if len(answers) <= MANY or answer.within is False]
     wide = max((len(answer.place) for answer in told), default=0)
     for answer in told:
-        simulated = f"{number(answer.simulated)} [{interval(answer)}]".removesuffix(" []")
+        simulated = f"{format_answer_value(answer.simulated)} [{format_answer_interval(answer)}]".removesuffix(
+            " []"
+        )
         line = f"{answer.place:{wide}}  {answer.measure:20} {simulated}"
         if answer.published is not None:
             verdict = {True: "as published", False: "NOT as published", None: "published"}
-            line += f"  {verdict[answer.within]}: {number(answer.published)}"
+            line += f"  {verdict[answer.within]}: {format_answer_value(answer.published)}"
         print(line)
     if len(told) < len(answers):
-        print(f"{len(answers)} answers. {agreement(answer.within for answer in answers)}")
+        print(f"{len(answers)} answers. {describe_agreement(answer.within for answer in answers)}")
 
 
 def as_csv(answers: Sequence[Answer]) -> str:
@@ -181,19 +183,19 @@ def answers_table(answers: Sequence[Answer]) -> str:
         (
             answer.place,
             answer.measure.replace("_", " "),
-            number(answer.simulated),
-            interval(answer),
-            "" if answer.published is None else number(answer.published),
+            format_answer_value(answer.simulated),
+            format_answer_interval(answer),
+            "" if answer.published is None else format_answer_value(answer.published),
             {True: "yes", False: "NO", None: ""}[answer.within],
             str(answer.about.get("trials", answer.about.get("samples", ""))),
             *([answer.about.get("source") or ""] if several else []),
         )
         for answer in answers
     ]
-    return table([*heads, "source"][: len(heads) + several], rows)
+    return render_html_table([*heads, "source"][: len(heads) + several], rows)
 
 
-def table(heads: Sequence[str], rows: Iterable[Sequence[str]]) -> str:
+def render_html_table(heads: Sequence[str], rows: Iterable[Sequence[str]]) -> str:
     """Plain texts as a table of a page."""
     head = "".join(f"<th>{html.escape(text)}</th>" for text in heads)
     body = "".join(

@@ -12,22 +12,32 @@ from typing import Any, NamedTuple
 import plotly.graph_objects as go
 from plotly.subplots import make_subplots
 
-from capray.report.figures.interactive.style import INK, Look, looks, style
+from capray.report.figures.interactive.style import (
+    INK,
+    LineStyle,
+    apply_common_layout,
+    assign_line_styles,
+)
 from capray.studies.framework.answers import Answer, error_bars
 
 Panel = dict[str, int]  # its row and column, as plotly takes them
 EDGE = 0.46  # rows from the middle of a row to the edge of a table's cell
 
 
-def panels(titles: Sequence[str], across: int, **more: Any) -> tuple[go.Figure, list[Panel]]:
+def make_panels(titles: Sequence[str], across: int, **more: Any) -> tuple[go.Figure, list[Panel]]:
     """A figure with a panel for each title, so many beside each other, and where each stands."""
     down = -(-len(titles) // across) or 1
     figure = make_subplots(rows=down, cols=across, subplot_titles=titles, **more)
     return figure, [{"row": i // across + 1, "col": i % across + 1} for i in range(len(titles))]
 
 
-def dots(
-    name: str | None, x: Iterable[Any], y: Iterable[Any], look: Look, size: int = 8, **more: Any
+def make_scatter(
+    name: str | None,
+    x: Iterable[Any],
+    y: Iterable[Any],
+    look: LineStyle,
+    size: int = 8,
+    **more: Any,
 ) -> go.Scatter:
     """Marks of one look. A place that is (middle, low, high) gets the bar of that interval.
 
@@ -52,10 +62,10 @@ def dots(
     return go.Scatter(name=name, mode=mode, **more)
 
 
-def trials_told(trials: Iterable[int], mark: str = "point") -> str:
+def describe_trial_count(trials: Iterable[int], mark: str = "point") -> str:
     """How many trials a mark of a figure has, and what it shows of them. A cell has no interval.
 
-    >>> trials_told([8, 8]), trials_told([1], "cell")
+    >>> describe_trial_count([8, 8]), describe_trial_count([1], "cell")
     ('8 trials a point, mean and 95 % interval', '1 trial a cell')
     """
     most = max(trials, default=0)
@@ -63,10 +73,10 @@ def trials_told(trials: Iterable[int], mark: str = "point") -> str:
     return said if mark == "cell" else f"{said}, mean and 95 % interval"
 
 
-def against(
+def plot_against_setting(
     lines: Mapping[str, Sequence[Answer]],
     place: Callable[[Answer], float],
-    beside: Mapping[str, tuple[str, Look]],
+    beside: Mapping[str, tuple[str, LineStyle]],
     aside: float = 0,
     **more: Any,
 ) -> go.Figure:
@@ -74,25 +84,27 @@ def against(
 
     `place`: an answer's setting on the x axis. `beside`: a field of the answers, such as `published`,
     -> its name in the legend, and its look; one without a colour has the line's. `aside`: the
-    distance between lines. `more`: what `dots` takes for the measured marks.
+    distance between lines. `more`: what `make_scatter` takes for the measured marks.
     """
     figure, thick = go.Figure(), {"marker": {"line": {"width": 2}}}
-    for i, (name, look) in enumerate(looks(list(lines)).items()):
+    for i, (name, look) in enumerate(assign_line_styles(list(lines)).items()):
         own = lines[name]
         x = [place(one) + aside * (i - (len(lines) - 1) / 2) for one in own]
         marks = [(one.simulated, one.low, one.high) for one in own]
-        figure.add_trace(dots(name, x, marks, look, **more))
+        figure.add_trace(make_scatter(name, x, marks, look, **more))
         for field, (known, other) in beside.items():
             mark = other._replace(colour=other.colour or look.colour)
             told = {"showlegend": False, "hover": f"{name}, {known}: %{{y:,.4g}}"}
-            figure.add_trace(dots(None, x, [one[field] for one in own], mark, 13, **thick, **told))
+            figure.add_trace(
+                make_scatter(None, x, [one[field] for one in own], mark, 13, **thick, **told)
+            )
     for known, other in beside.values():
         mark = other._replace(colour=other.colour or INK)
-        figure.add_trace(dots(known, [None], [None], mark, 13, **thick))
+        figure.add_trace(make_scatter(known, [None], [None], mark, 13, **thick))
     return figure
 
 
-class Box(NamedTuple):
+class ColouredCell(NamedTuple):
     """A cell of a table: its place in columns and rows, its colour, and its text, which is black: the
     colour must be light enough."""
 
@@ -102,10 +114,10 @@ class Box(NamedTuple):
     text: str
 
 
-def cells(
+def plot_cell_table(
     title: str,
     said: str,
-    boxes: Sequence[Box],
+    boxes: Sequence[ColouredCell],
     meaning: Mapping[str, str],
     heads: Mapping[float, str],
     names: Sequence[str],
@@ -125,8 +137,10 @@ def cells(
     figure = go.Figure(layout={"shapes": shapes, "annotations": texts})
     for colour, text in meaning.items():
         if any(box.colour == colour for box in boxes):
-            figure.add_trace(dots(text, [None], [None], Look(colour, "square", ""), 12))
-    style(figure, title, said, height).update_annotations(font_size=size)
+            figure.add_trace(
+                make_scatter(text, [None], [None], LineStyle(colour, "square", ""), 12)
+            )
+    apply_common_layout(figure, title, said, height).update_annotations(font_size=size)
     plain = {"tickmode": "array", "showgrid": False, "showline": False, "ticks": ""}
     across = {"tickvals": list(heads), "ticktext": list(heads.values()), "tickangle": 0}
     ends = [min(heads) - 0.55, max(heads) + 0.55]

@@ -15,13 +15,13 @@ from typing import Any, NamedTuple
 
 import msgspec
 
-from capray.report.pages.figure_html import figure_as_html, untitled
-from capray.report.pages.html import folded, write_page
+from capray.report.pages.figure_html import figure_as_html, split_off_title
+from capray.report.pages.html import collapsible_section, write_page
 from capray.report.pages.trial_table import trials_table
 from capray.report.plot_series import deadline_of
 from capray.sweep.results import Row
 
-__all__ = ["Page", "Part", "untitled", "write_study"]
+__all__ = ["Page", "Part", "split_off_title", "write_study"]
 
 TOLD = ("name", "version", "engine", "digest", "command")
 
@@ -81,7 +81,7 @@ def write_study(
         for name, value in known.items()
     )
     table = trials_table(rows, manifest, deadline_of(manifest)) if page.trials else ""
-    reading = folded("reading", "How to read it", page.reading) if page.reading else ""
+    reading = collapsible_section("reading", "How to read it", page.reading) if page.reading else ""
     sections = [
         *(
             (anchor, heading, section(anchor, heading, text))

@@ -20,15 +20,21 @@ from typing import Any, NamedTuple
 
 from capray._compat.manifests import RENAMED
 from capray._compat.variant_labels import with_coordinates
-from capray.errors import Failed, InputError, with_place, wrong
+from capray.errors import InputError, TrialsFailed, describe_user_exception, invalid_value
 from capray.record.record import Record
 from capray.scenario.scenario import Scenario
-from capray.studies.framework.answers import Answer, agreement, answers_table, number, table
+from capray.studies.framework.answers import (
+    Answer,
+    answers_table,
+    describe_agreement,
+    format_answer_value,
+    render_html_table,
+)
 from capray.studies.framework.page import Page, Part, write_study
 from capray.sweep.grid import Sweep, sweep_of
 from capray.sweep.replay import replay, scenario_of_row
 from capray.sweep.results import Results, Row
-from capray.sweep.run import measured
+from capray.sweep.run import build_default_row
 
 # name -> where its STUDY is
 STUDIES = {
@@ -57,11 +63,11 @@ def page_of_answers(sweep: Sweep, rows: Sequence[Row], answers: Sequence[Answer]
     """The page of a study that draws nothing: its answers as a table."""
     if not answers:
         return Page(answer="")
-    said = html.escape(agreement(answer.within for answer in answers))
-    return Page(answer=said, parts=[every_answer(answers)])
+    said = html.escape(describe_agreement(answer.within for answer in answers))
+    return Page(answer=said, parts=[all_answers_section(answers)])
 
 
-def every_answer(answers: Sequence[Answer]) -> Part:
+def all_answers_section(answers: Sequence[Answer]) -> Part:
     """All answers as a section of the page."""
     return Part("Every answer", answers_table(answers))
 
@@ -91,7 +97,7 @@ class Study(NamedTuple):
     page: Callable[[Sweep, Sequence[Row], list[Answer]], Page] = page_of_answers
     options: Callable[[ArgumentParser], None] = no_options
     before: Callable[[Namespace], None] | None = None
-    row_of: Callable[[Scenario, Record], Row] = measured
+    row_of: Callable[[Scenario, Record], Row] = build_default_row
     seeds: Mapping[str, int] = {"ci": 2, "default": 8, "full": 40}  # for each point, by the scale
     beside: tuple[str, ...] = ()
     columns: tuple[str, ...] = ()
@@ -100,12 +106,16 @@ class Study(NamedTuple):
     @property
     def is_any_sweep(self) -> bool:
         """Whether it has nothing of its own but the sweep: then it is measured and drawn as any is."""
-        return self.answers is None and self.row_of is measured and self.page is page_of_answers
+        return (
+            self.answers is None
+            and self.row_of is build_default_row
+            and self.page is page_of_answers
+        )
 
     @property
     def has_usual_rows(self) -> bool:
         """Whether its rows have all of capray's measures, so that any sweep's page can show them."""
-        return self.row_of is measured or bool(self.beside)
+        return self.row_of is build_default_row or bool(self.beside)
 
 
 def study_named(name: str) -> Study:
@@ -113,7 +123,7 @@ def study_named(name: str) -> Study:
     is none."""
     study = getattr(module_of(name), "STUDY", None)
     if not isinstance(study, Study):
-        raise wrong("study", name, "a module with a value STUDY, which is a Study")
+        raise invalid_value("study", name, "a module with a value STUDY, which is a Study")
     return study
 
 
@@ -123,31 +133,35 @@ def module_of(name: str) -> ModuleType:
     if place is None and name.endswith(":STUDY"):
         place = name.removesuffix(":STUDY")
     if place is None:
-        raise wrong("study", name, "one of " + ", ".join(STUDIES) + ", or module:STUDY of your own")
+        raise invalid_value(
+            "study", name, "one of " + ", ".join(STUDIES) + ", or module:STUDY of your own"
+        )
     try:
-        with mistakes_named(name):
+        with report_user_errors(name):
             return import_module(place)
     except ModuleNotFoundError:
-        raise wrong(
+        raise invalid_value(
             "study", name, f"a module that is found; is {place}.py on PYTHONPATH?"
         ) from None
 
 
 @contextmanager
-def mistakes_named(name: str) -> Iterator[None]:
+def report_user_errors(name: str) -> Iterator[None]:
     """Report an error in a user's own study in one line, with its place. Raises InputError."""
     try:
         yield
-    except (InputError, Failed):
+    except (InputError, TrialsFailed):
         raise
     except Exception as error:
         own = isinstance(error, ModuleNotFoundError) and error.name == name.partition(":")[0]
         if own or ":" not in name:
             raise
-        raise InputError(f"study: {name!r} is not accepted; {with_place(error)}") from None
+        raise InputError(
+            f"study: {name!r} is not accepted; {describe_user_exception(error)}"
+        ) from None
 
 
-def measured_again(study: Study, manifest: dict[str, Any], row: Row) -> Row:
+def backfill_study_columns(study: Study, manifest: dict[str, Any], row: Row) -> Row:
     """A row with its missing columns, from its trial run again; null where that trial has
     changed."""
     try:
@@ -156,7 +170,7 @@ def measured_again(study: Study, manifest: dict[str, Any], row: Row) -> Row:
         return {**dict.fromkeys(study.beside), **row}
 
 
-class Studied(NamedTuple):
+class StudyResults(NamedTuple):
     """What a study's directory says."""
 
     study: Study
@@ -166,35 +180,35 @@ class Studied(NamedTuple):
     page: Page
 
 
-def read(directory: str | Path) -> Studied:
+def read_study_results(directory: str | Path) -> StudyResults:
     """Read a study's directory. Raises InputError where it holds no finished trial."""
     results = Results(directory)
     manifest, rows = results.manifest(), list(results.ordered())
     if not rows:
-        raise wrong(
+        raise invalid_value(
             "directory", str(directory), "a results directory with at least one finished trial"
         )
     study, sweep = study_named(manifest["spec"]["study"]), with_coordinates(sweep_of(manifest))
     rows = [
-        row if row.keys() >= set(study.beside) else measured_again(study, manifest, row)
+        row if row.keys() >= set(study.beside) else backfill_study_columns(study, manifest, row)
         for row in rows
     ]
-    with mistakes_named(manifest["spec"]["study"]):
+    with report_user_errors(manifest["spec"]["study"]):
         answers = study.answers(sweep, rows) if study.answers else []
         if not (isinstance(answers, list) and all(isinstance(one, Answer) for one in answers)):
             raise InputError(f"study: answers gave {answers!r:.80}; it takes a list of Answer")
         page = study.page(sweep, rows, answers)
         if not isinstance(page, Page):
             raise InputError(f"study: page gave {page!r:.80}; it takes a Page")
-        return Studied(study, manifest, rows, answers, page)
+        return StudyResults(study, manifest, rows, answers, page)
 
 
 def draw(directory: str | Path) -> Path:
     """Write report.html of a study's directory. Returns its path. Raises InputError."""
-    return draw_read(read(directory), Path(directory))
+    return write_study_report(read_study_results(directory), Path(directory))
 
 
-def draw_read(studied: Studied, directory: Path, single: str = "") -> Path:
+def write_study_report(studied: StudyResults, directory: Path, single: str = "") -> Path:
     """Write the page of what was read; `single`: its section with single trials."""
     path, question = directory / "report.html", studied.study.question
     write_study(path, studied.manifest, studied.rows, question, studied.page, single)
@@ -203,18 +217,18 @@ def draw_read(studied: Studied, directory: Path, single: str = "") -> Path:
 
 def figures(results: Results) -> dict[str, Any]:
     """The figures of a study's page by name, for files."""
-    return dict(read(results.path).page.figures)
+    return dict(read_study_results(results.path).page.figures)
 
 
-def one_of(field: str, asked: Sequence[str] | None, known: Sequence[str]) -> list[str]:
+def select_names(field: str, asked: Sequence[str] | None, known: Sequence[str]) -> list[str]:
     """The names that were asked for, else all known ones. Raises InputError for an unknown one."""
     for name in asked or ():
         if name not in known:
-            raise wrong(field, name, "one of " + "; ".join(known))
+            raise invalid_value(field, name, "one of " + "; ".join(known))
     return list(dict.fromkeys(asked or known))
 
 
-def what_differs(
+def build_mismatch_section(
     real: str,
     found: Sequence[Answer],
     measures: Mapping[str, str],
@@ -226,7 +240,10 @@ def what_differs(
     for one in (one for one in found if not one.within):
         both = one["least"], one["most"]
         ends = (round(x, decimals) if isinstance(x, float) else x for x in both)
-        values = number(one.published), " to ".join(dict.fromkeys(map(number, ends)))
+        values = (
+            format_answer_value(one.published),
+            " to ".join(dict.fromkeys(map(format_answer_value, ends))),
+        )
         rows.append((place(one), measures[one.measure], *values, one["why"] or ""))
     heads = ("setting", "measure", real, "simulated", "why")
-    return Part(f"What differs from {real}", table(heads, rows))
+    return Part(f"What differs from {real}", render_html_table(heads, rows))

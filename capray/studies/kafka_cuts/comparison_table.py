@@ -11,7 +11,7 @@ from __future__ import annotations
 import sys
 from collections.abc import Iterable, Sequence
 
-from capray.studies.framework.answers import Answer, grouped
+from capray.studies.framework.answers import Answer, group_by
 from capray.studies.kafka_cuts.real_data import EVENTS, SETTINGS
 from capray.studies.kafka_cuts.study import answers
 from capray.sweep.results import Results
@@ -34,11 +34,11 @@ COLUMNS = {
 }
 
 
-def table(found: Iterable[Answer]) -> str:
+def format_comparison_table(found: Iterable[Answer]) -> str:
     """The table, in Markdown."""
     lines = [("fault", "client", *COLUMNS.values()), ("---",) * (2 + len(COLUMNS))]
     last = ""
-    for (event, setting), group in grouped(
+    for (event, setting), group in group_by(
         found, lambda one: (one["event"], one["setting"])
     ).items():
         if event in SHOWN_EVENTS and (setting in SHOWN or event in ALL_SHOWN):
@@ -61,9 +61,9 @@ def _ends(answer: Answer) -> tuple[float, float]:
     return answer["least"], answer["most"]
 
 
-def differences(found: Iterable[Answer]) -> str:
+def format_mismatch_table(found: Iterable[Answer]) -> str:
     """How many medians lie outside of the trials, by the reason."""
-    outside = grouped([one for one in found if not one.within], lambda one: one["why"] or "")
+    outside = group_by([one for one in found if not one.within], lambda one: one["why"] or "")
     lines = [("faults", "medians", "why"), ("---",) * 3]
     for why, group in outside.items():
         events = dict.fromkeys(EVENTS[one["event"]].says for one in group)
@@ -74,7 +74,7 @@ def differences(found: Iterable[Answer]) -> str:
 def main(places: Sequence[str]) -> None:
     """Print the table of one results directory, or of several with a part each."""
     found = answers(None, [row for place in places for row in Results(place).rows()])
-    print(table(found), differences(found), sep="\n\n")
+    print(format_comparison_table(found), format_mismatch_table(found), sep="\n\n")
     print(f"\n{sum(one.within is True for one in found)} of {len(found)} medians")
 
 

@@ -38,7 +38,7 @@ MEASURES = {
 Range = tuple[float, float, float]  # median, least, most
 
 
-class Event(NamedTuple):
+class FaultCase(NamedTuple):
     """What goes wrong: (from, for, what) in seconds after AT_S; `run_s`: how long clients write."""
 
     says: str
@@ -71,65 +71,73 @@ LAST = (
     (22, 28.2, {"shape": "unplug", "nodes": [0]}),
 )
 EVENTS = {
-    "follower_60": Event("a follower cut off, 60 s", 95, _cut(60, "1|0,2"), sides=(1, 0)),
-    "kill_10": Event("leader killed, 10 s", 40, _crash(10, "crash-process")),
-    "kill_10_controller": Event(
+    "follower_60": FaultCase("a follower cut off, 60 s", 95, _cut(60, "1|0,2"), sides=(1, 0)),
+    "kill_10": FaultCase("leader killed, 10 s", 40, _crash(10, "crash-process")),
+    "kill_10_controller": FaultCase(
         "leader killed that is the active controller, 10 s",
         40,
         _crash(10, "crash-process"),
         settings=LEADS,
     ),
-    "leader_10": Event("leader cut off, 10 s", 45, _cut(10, "0|1,2")),
-    "leader_30": Event("leader cut off, 30 s", 65, _cut(30, "0|1,2")),
-    "leader_30_controller": Event(
+    "leader_10": FaultCase("leader cut off, 10 s", 45, _cut(10, "0|1,2")),
+    "leader_30": FaultCase("leader cut off, 30 s", 65, _cut(30, "0|1,2")),
+    "leader_30_controller": FaultCase(
         "leader and active controller in one cut off, 30 s", 65, _cut(30, "0|1,2"), settings=LEADS
     ),
-    "leader_60": Event("leader cut off, 60 s", 105, _cut(60, "0|1,2")),
-    "leader_60_controller": Event(
+    "leader_60": FaultCase("leader cut off, 60 s", 105, _cut(60, "0|1,2")),
+    "leader_60_controller": FaultCase(
         "leader and active controller in one cut off, 60 s", 105, _cut(60, "0|1,2"), settings=LEADS
     ),
-    "leader_150": Event("leader cut off, 150 s", 205, _cut(150, "0|1,2")),
-    "unplug_30": Event("leader's machine gone, 30 s", 65, _crash(30, "crash-host")),
-    "leader_30_apart": Event(
+    "leader_150": FaultCase("leader cut off, 150 s", 205, _cut(150, "0|1,2")),
+    "unplug_30": FaultCase("leader's machine gone, 30 s", 65, _crash(30, "crash-host")),
+    "leader_30_apart": FaultCase(
         "leader cut off, 30 s, separate controllers", 65, _cut(30, "0|1,2,3,4,5"), **APART
     ),
-    "leader_30_lag10_apart": Event(
+    "leader_30_lag10_apart": FaultCase(
         "leader cut off, 30 s, separate controllers, lag 10 s", 65, _cut(30, "0|1,2,3,4,5"), **LAG
     ),
-    "link1_30_lag10": Event("link to one follower cut, 30 s, lag 10 s", 55, _cut(30, "0-1"), **LAG),
-    "link1_60_lag10": Event(
+    "link1_30_lag10": FaultCase(
+        "link to one follower cut, 30 s, lag 10 s", 55, _cut(30, "0-1"), **LAG
+    ),
+    "link1_60_lag10": FaultCase(
         "link to one follower cut, 60 s, lag 10 s", 85, _cut(59.6, "0-1"), **LAG
     ),
-    "links_30_lag10": Event("links to both cut, 30 s, lag 10 s", 55, _cut(27.8, "0-1, 0-2"), **LAG),
-    "links_60": Event("links to both followers cut, 60 s", 90, _cut(60, "0-1, 0-2"), **APART),
-    "links_60_lag10": Event("links to both cut, 60 s, lag 10 s", 90, _cut(60, "0-1, 0-2"), **LAG),
-    "last_50": Event("followers gone for 22 s, then the leader for 28 s", 90, LAST, **APART),
-    "five_alone_30": Event("every broker alone, 30 s", 65, _cut(30, ALONE), 5, sides=(-1, -1)),
-    "five_alone_60": Event("every broker alone, 60 s", 105, _cut(60, ALONE), 5, sides=(-1, -1)),
-    "five_two_30_both": Event(
+    "links_30_lag10": FaultCase(
+        "links to both cut, 30 s, lag 10 s", 55, _cut(27.8, "0-1, 0-2"), **LAG
+    ),
+    "links_60": FaultCase("links to both followers cut, 60 s", 90, _cut(60, "0-1, 0-2"), **APART),
+    "links_60_lag10": FaultCase(
+        "links to both cut, 60 s, lag 10 s", 90, _cut(60, "0-1, 0-2"), **LAG
+    ),
+    "last_50": FaultCase("followers gone for 22 s, then the leader for 28 s", 90, LAST, **APART),
+    "five_alone_30": FaultCase("every broker alone, 30 s", 65, _cut(30, ALONE), 5, sides=(-1, -1)),
+    "five_alone_60": FaultCase("every broker alone, 60 s", 105, _cut(60, ALONE), 5, sides=(-1, -1)),
+    "five_two_30_both": FaultCase(
         "leader and a follower, the active controller, cut off, 30 s",
         65,
         _cut(30, "0,1|2,3,4"),
         **BOTH,
     ),
-    "five_two_30_other": Event(
+    "five_two_30_other": FaultCase(
         "leader and active controller cut off, 30 s", 65, _cut(30, "0,4|1,2,3"), **OTHER
     ),
-    "five_two_60_other": Event(
+    "five_two_60_other": FaultCase(
         "leader and active controller cut off, 60 s", 105, _cut(60, "0,4|1,2,3"), **OTHER
     ),
-    "five_client_40": Event(
+    "five_client_40": FaultCase(
         "clients cut off, 40 s",
         75,
         ((0, 40, {"shape": "unplug", "nodes": [5]}),),
         5,
         sides=(-1, -1),
     ),
-    "five_kill_10": Event("leader killed, 200 writes a second", 45, _crash(10, "crash-process"), 5),
+    "five_kill_10": FaultCase(
+        "leader killed, 200 writes a second", 45, _crash(10, "crash-process"), 5
+    ),
 }
 
 
-class Setting(NamedTuple):
+class ClientTopicConfig(NamedTuple):
     """What clients and the topic are set to."""
 
     says: str
@@ -143,21 +151,21 @@ UNCLEAN = {"unclean_leader_election_enable": True}
 NOT_IDEMPOTENT = {"enable_idempotence": False}
 IMPATIENT = {"request_timeout": "5s", "delivery_timeout": "10s"}
 SETTINGS = {
-    "acks0": Setting("`acks=0`", {"acks": 0}),
-    "acks1": Setting("`acks=1`", {"acks": 1}),
-    "acks1_unclean": Setting("`acks=1`, unclean", {"acks": 1}, UNCLEAN),
-    "all_mi1": Setting("`all`, min 1"),
-    "all_mi1_unclean": Setting("`all`, min 1, unclean", {}, UNCLEAN),
-    "all_mi2": Setting("`all`, min 2", {}, TWO),
-    "all_mi2_unclean": Setting("`all`, min 2, unclean", {}, {**TWO, **UNCLEAN}),
-    "all_mi2_noidem": Setting("`all`, min 2, not idempotent", NOT_IDEMPOTENT, TWO),
-    "all_mi2_req5": Setting("`all`, min 2, time-outs 5 and 10 s", IMPATIENT, TWO),
-    "all_mi2_flow": Setting("`all`, min 2", {}, TWO, True),
-    "all_mi2_noidem_flow": Setting("the same, not idempotent", NOT_IDEMPOTENT, TWO, True),
+    "acks0": ClientTopicConfig("`acks=0`", {"acks": 0}),
+    "acks1": ClientTopicConfig("`acks=1`", {"acks": 1}),
+    "acks1_unclean": ClientTopicConfig("`acks=1`, unclean", {"acks": 1}, UNCLEAN),
+    "all_mi1": ClientTopicConfig("`all`, min 1"),
+    "all_mi1_unclean": ClientTopicConfig("`all`, min 1, unclean", {}, UNCLEAN),
+    "all_mi2": ClientTopicConfig("`all`, min 2", {}, TWO),
+    "all_mi2_unclean": ClientTopicConfig("`all`, min 2, unclean", {}, {**TWO, **UNCLEAN}),
+    "all_mi2_noidem": ClientTopicConfig("`all`, min 2, not idempotent", NOT_IDEMPOTENT, TWO),
+    "all_mi2_req5": ClientTopicConfig("`all`, min 2, time-outs 5 and 10 s", IMPATIENT, TWO),
+    "all_mi2_flow": ClientTopicConfig("`all`, min 2", {}, TWO, True),
+    "all_mi2_noidem_flow": ClientTopicConfig("the same, not idempotent", NOT_IDEMPOTENT, TWO, True),
 }
 
 
-class Real(NamedTuple):
+class RealMeasurement(NamedTuple):
     """One setting under one fault, and what was measured: its median, or that with the least and the
     most."""
 
@@ -176,11 +184,11 @@ def _range(text: str) -> Range:
     return median, least, most
 
 
-def _read(table: str) -> tuple[Real, ...]:
+def _read(table: str) -> tuple[RealMeasurement, ...]:
     found = []
     for event, setting, *cells in table_lines(table):
         known = {name: _range(cell) for name, cell in zip(MEASURES, cells) if cell != "-"}
-        found.append(Real(event, setting, known))
+        found.append(RealMeasurement(event, setting, known))
     return tuple(found)
 
 

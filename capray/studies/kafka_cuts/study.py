@@ -16,12 +16,17 @@ from collections.abc import Iterable, Sequence
 from itertools import pairwise
 from typing import Any
 
-from capray.errors import wrong
+from capray.errors import invalid_value
 from capray.record.record import Operation, Record
 from capray.scenario.scenario import Scenario
-from capray.studies.framework.answers import Answer, answer_of, bounded, grouped
+from capray.studies.framework.answers import (
+    Answer,
+    answer_from_summary,
+    clamp_summary_interval,
+    group_by,
+)
 from capray.studies.framework.page import Page, Part
-from capray.studies.framework.study import Study, every_answer, what_differs
+from capray.studies.framework.study import Study, all_answers_section, build_mismatch_section
 from capray.studies.kafka_cuts.real_data import (
     AT_S,
     EVENTS,
@@ -29,9 +34,9 @@ from capray.studies.kafka_cuts.real_data import (
     REAL,
     SETTINGS,
     WHY,
-    Event,
-    Real,
-    Setting,
+    ClientTopicConfig,
+    FaultCase,
+    RealMeasurement,
 )
 from capray.sweep.grid import Grid, Sweep, Variant
 from capray.sweep.results import Row
@@ -51,7 +56,9 @@ def options(parser: ArgumentParser) -> None:
     )
 
 
-def _clients(event: Event, setting: Setting, measures: Iterable[str]) -> list[dict[str, Any]]:
+def _clients(
+    event: FaultCase, setting: ClientTopicConfig, measures: Iterable[str]
+) -> list[dict[str, Any]]:
     """Those whom the real run had, each a producer or a consumer."""
     sides = dict(zip(PLACES, (-1, *event.sides)))
     found: list[dict[str, Any]] = []
@@ -67,7 +74,7 @@ def _clients(event: Event, setting: Setting, measures: Iterable[str]) -> list[di
     return found
 
 
-def _variant(real: Real) -> Variant:
+def _variant(real: RealMeasurement) -> Variant:
     event, setting = EVENTS[real.event], SETTINGS[real.setting]
     faults = [
         {"at_us": int((AT_S + at) * SECOND), "for_us": int(lasts * SECOND), **what}
@@ -94,9 +101,9 @@ def sweep_of(given: Namespace) -> Sweep:
     only = given.only or (QUICK if given.scale == "ci" else EVENTS)
     for name in only:
         if name not in EVENTS:
-            raise wrong("only", name, f"one of {', '.join(EVENTS)}")
+            raise invalid_value("only", name, f"one of {', '.join(EVENTS)}")
     wanted = [real for real in REAL if real.event in only]
-    sizes = grouped(wanted, lambda real: (EVENTS[real.event].nodes, EVENTS[real.event].run_s))
+    sizes = group_by(wanted, lambda real: (EVENTS[real.event].nodes, EVENTS[real.event].run_s))
     grids = [
         Grid(nodes=(nodes,), durations=(f"{run - AT_S}s",), labels=tuple(one.name for one in group))
         for (nodes, run), group in sizes.items()
@@ -159,7 +166,7 @@ def _in_sync(roles: list[tuple[int, int, str]], ended: int) -> float | None:
 def answers(sweep: Sweep | None, rows: Sequence[Row]) -> list[Answer]:
     """Each measure of each setting, beside the real one's median; in the order of the facts."""
     reals = {real.name: real for real in REAL}
-    groups = grouped(rows, lambda row: str(row["label"]))
+    groups = group_by(rows, lambda row: str(row["label"]))
     return [
         _answer(measure, real, groups[label])
         for label, real in reals.items()
@@ -168,7 +175,7 @@ def answers(sweep: Sweep | None, rows: Sequence[Row]) -> list[Answer]:
     ]
 
 
-def _answer(measure: str, real: Real, rows: list[Row]) -> Answer:
+def _answer(measure: str, real: RealMeasurement, rows: list[Row]) -> Answer:
     """Whether the real median lies in the range, as exactly as it was measured."""
     known = [float(row[measure]) for row in rows if row.get(measure) is not None]
     published = real.ranges[measure][0]
@@ -180,9 +187,11 @@ def _answer(measure: str, real: Real, rows: list[Row]) -> Answer:
     within = bool(known) and low - slack <= published <= high + slack
     why = None if within else WHY.get(real.event)
     about = {"event": real.event, "setting": real.setting, "least": least, "most": most}
-    found = bounded(summarize(known))
+    found = clamp_summary_interval(summarize(known))
     trials = len(rows)
-    return answer_of(measure, found, real.name, published, within, **about, trials=trials, why=why)
+    return answer_from_summary(
+        measure, found, real.name, published, within, **about, trials=trials, why=why
+    )
 
 
 # ---- the page ------------------------------------------------------------------------------------
@@ -192,12 +201,12 @@ def page(sweep: Sweep, rows: Sequence[Row], found: list[Answer]) -> Page:
     words = (
         f"Of {len(found)} medians of a real Kafka, <b>{within}</b> lie among the simulated trials."
     )
-    return Page(answer=words, parts=[differences(found), every_answer(found)])
+    return Page(answer=words, parts=[mismatch_section(found), all_answers_section(found)])
 
 
-def differences(found: list[Answer]) -> Part:
+def mismatch_section(found: list[Answer]) -> Part:
     """The medians that lie outside of the simulated trials, and why."""
-    return what_differs("a real Kafka", found, MEASURES, lambda one: one.place)
+    return build_mismatch_section("a real Kafka", found, MEASURES, lambda one: one.place)
 
 
 STUDY = Study(

@@ -21,7 +21,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 from typing import Any, NamedTuple
 
-from capray.plain_tables import entries, table_lines
+from capray.plain_tables import parse_named_entries, table_lines
 from capray.scenario.policy_presets import QUORUM, SENTINEL, STORES
 
 SECOND = 1_000_000
@@ -49,7 +49,7 @@ class Claim(NamedTuple):
         return self.level if self.beside is None else f"{self.level}, {self.beside}"
 
 
-class Rung(NamedTuple):
+class LadderConfig(NamedTuple):
     """One line of the table: a policy with its settings; `claims` by the fault's name, else its
     group, else `""`; what its clients ask beside WORKLOAD."""
 
@@ -239,7 +239,7 @@ MONGO_STEADY: MongoDB manual 8.0, Read Preference: while there is one primary, i
 ROWA: Bernstein, Hadzilacos and Goodman 1987, 8.2: write all, read one, under two-phase commit:
   one-copy serializable, for single operations linearizable
 """
-SOURCES = dict(entries(_SOURCES))
+SOURCES = dict(parse_named_entries(_SOURCES))
 globals().update(SOURCES)  # each under its own name, too: earlier versions had them so
 
 # What each line is promised: a level (two where the first does not imply the second), `!` where
@@ -411,7 +411,7 @@ mongodb w=1: The primary confirms alone. What it took while it was cut off, or h
 mongodb linearizable: After each read the primary writes a no-op and waits until a majority has it.
   One that was replaced gets no such majority: only answers are lost.
 """
-WHY = dict(entries(_WHY))
+WHY = dict(parse_named_entries(_WHY))
 _ASKED = dict.fromkeys(("crdt, PN counter", "crdt, observed-remove set"), TAKES_AWAY)
 
 
@@ -426,7 +426,7 @@ def _claims(promises: Iterable[str]) -> Iterator[tuple[str, Claim]]:
 
 
 RUNGS = tuple(
-    Rung(name, *_STORES[name], dict(_claims(promises)), _ASKED.get(name))
+    LadderConfig(name, *_STORES[name], dict(_claims(promises)), _ASKED.get(name))
     for name, *promises in table_lines(_PROMISES)
 )
 _NOT_IN_CI = {

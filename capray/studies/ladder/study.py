@@ -30,16 +30,15 @@ from typing import Any
 import plotly.graph_objects as go
 
 from capray.checkers.linearizability import evidence
-from capray.checkers.linearizability.check import linearizable
+from capray.checkers.linearizability.check import check_linearizable
 from capray.checkers.specs.builtin import model_named
 from capray.errors import InputError
 from capray.plain_tables import table_lines
-from capray.report.figures.interactive.style import INK, Look, style
-from capray.studies.framework.answers import Answer, grouped
-from capray.studies.framework.answers import table as html_table
-from capray.studies.framework.drawing import dots
+from capray.report.figures.interactive.style import INK, LineStyle, apply_common_layout
+from capray.studies.framework.answers import Answer, group_by, render_html_table
+from capray.studies.framework.drawing import make_scatter
 from capray.studies.framework.page import Page, Part
-from capray.studies.framework.study import Study, one_of
+from capray.studies.framework.study import Study, select_names
 from capray.studies.ladder.claims import (
     AT_US,
     CI_FAULTS,
@@ -52,25 +51,25 @@ from capray.studies.ladder.claims import (
     WHY,
     WORKLOAD,
     FaultColumn,
-    Rung,
+    LadderConfig,
 )
 from capray.studies.ladder.trial import (
     BUDGET,
     CHAIN,
     LEVELS,
     NONE,
-    Cell,
+    LadderCell,
     Row,
-    cells,
-    commutes,
+    build_ladder_cells,
+    has_merge_versions,
     rank,
     row_of,
-    unbroken_below,
+    violation_rate_bound,
 )
 from capray.sweep.grid import Grid, Sweep, Variant
 from capray.sweep.replay import replay_command
 from capray.sweep.run import manifest_of
-from capray.theme import listed
+from capray.theme import join_names
 
 QUIET_US = 8_000_000  # beyond the TCP back-off after a cut of 8 s
 
@@ -87,8 +86,8 @@ def options(parser: ArgumentParser) -> None:
 def sweep_of(given: Namespace) -> Sweep:
     """Every line with every column, each a variant of its own.  Raises InputError."""
     small = given.scale == "ci"
-    rungs = one_of("policy", given.policy, [rung.name for rung in RUNGS])
-    faults = one_of("fault", given.fault, [fault.name for fault in FAULTS])
+    rungs = select_names("policy", given.policy, [rung.name for rung in RUNGS])
+    faults = select_names("fault", given.fault, [fault.name for fault in FAULTS])
     return Sweep(
         name="ladder",
         variants=tuple(
@@ -105,7 +104,7 @@ def sweep_of(given: Namespace) -> Sweep:
     )
 
 
-def variant(rung: Rung, fault: FaultColumn) -> Variant:
+def variant(rung: LadderConfig, fault: FaultColumn) -> Variant:
     """One cell: a policy with its settings, and what its clients ask, under a fault."""
     asks = {"workload": {**WORKLOAD, **rung.workload}} if rung.workload else {}
     return Variant(
@@ -145,22 +144,22 @@ LETTER = 11  # a cell has room for one in so many, in a line that may end with a
 
 def page(sweep: Sweep, rows: Sequence[Row], answers: Sequence[Answer]) -> Page:
     """What a ladder's page says."""
-    table = cells(rows)
+    table = build_ladder_cells(rows)
     return Page(
-        answer=answer(table),
+        answer=summarize_ladder(table),
         figures={"ladder": figure(table)},
         parts=[
-            Part("Against the promises", deviations(table)),
-            Part("Line by line", lines(table)),
+            Part("Against the promises", render_deviations(table)),
+            Part("Line by line", render_policy_tables(table)),
             Part("Counterexamples", counterexamples(table, manifest_of(sweep, "", ""))),
-            Part("The levels", levels()),
+            Part("The levels", render_level_glossary()),
         ],
-        reading=reading(rows, table),
+        reading=render_reading_guide(rows, table),
     )
 
 
 # ---- the table as a figure -----------------------------------------------------------------------
-def figure(table: Sequence[Cell]) -> go.Figure:
+def figure(table: Sequence[LadderCell]) -> go.Figure:
     """Policies downwards, faults to the right; a cell's words and colour are the strongest level
     that held in every trial."""
     at = {(cell.rung.name, cell.fault.name): cell for cell in table}
@@ -169,7 +168,7 @@ def figure(table: Sequence[Cell]) -> go.Figure:
     grid = [[at.get((name, fault)) for fault in faults] for name in names]
     width = max(WIDTH, len(faults) * COLUMN)
     letters = width // len(faults) // LETTER
-    tallest = max(code(cell, letters).count("<br>") for cell in table)
+    tallest = max(cell_label(cell, letters).count("<br>") for cell in table)
     steps = len(COLOURS)
     drawn = go.Figure(
         go.Heatmap(
@@ -182,35 +181,41 @@ def figure(table: Sequence[Cell]) -> go.Figure:
             colorscale=[[(i + j) / steps, COLOURS[i]] for i in range(steps) for j in (0, 1)],
             zmin=-0.5,
             zmax=steps - 0.5,
-            customdata=[[hover(cell) for cell in row] for row in grid],
+            customdata=[[format_hover_text(cell) for cell in row] for row in grid],
             hovertemplate="%{customdata}<extra></extra>",
         )
     )
     for cell in (cell for row in grid for cell in row if cell is not None):
-        said = f"<i>{code(cell, letters)}</i>" if silent(cell) else code(cell, letters)
+        said = (
+            f"<i>{cell_label(cell, letters)}</i>"
+            if is_mostly_unavailable(cell)
+            else cell_label(cell, letters)
+        )
         font = {"size": 9, "color": "white" if rank(cell.level) in DARK else INK}
         place = {"x": cell.fault.name, "y": cell.rung.name}
         drawn.add_annotation(**place, text=said, showarrow=False, font=font)
     broken = [cell for cell in table if cell.within is False]
-    frames = dots(
+    frames = make_scatter(
         "promise broken",
         [cell.fault.name for cell in broken],
         [cell.rung.name for cell in broken],
-        Look("#e6007e", "square-open", ""),
+        LineStyle("#e6007e", "square-open", ""),
         30,
         marker={"line": {"width": 3}},
         hoverinfo="skip",
     )
     drawn.add_trace(frames)
     height = TOP + 20 + (14 + LINE * (1 + max(1, tallest))) * len(names)
-    style(drawn, "Which consistency held in every trial", legend(table), height, False)
+    apply_common_layout(
+        drawn, "Which consistency held in every trial", legend(table), height, False
+    )
     drawn.update_xaxes(side="top", tickangle=-40, showgrid=False, range=[-0.5, len(faults) - 0.5])
     drawn.update_yaxes(autorange="reversed", showgrid=False, tickfont={"size": 11})
     margin = {"l": LEFT, "t": TOP, "b": 20, "r": 60}
     return drawn.update_layout(width=LEFT + 60 + width, margin=margin)
 
 
-def legend(table: Sequence[Cell]) -> str:
+def legend(table: Sequence[LadderCell]) -> str:
     """What the letters of a cell mean."""
     trials = sorted({len(cell.rows) for cell in table})
     return (
@@ -223,7 +228,7 @@ def legend(table: Sequence[Cell]) -> str:
     )
 
 
-def code(cell: Cell, letters: int = COLUMN // LETTER) -> str:
+def cell_label(cell: LadderCell, letters: int = COLUMN // LETTER) -> str:
     """A cell's level in lines of a few letters; `!` where acknowledged writes were lost, or
     overwritten by the past; where some trials were linearizable and some not, how many were not."""
     plain = cell.level.removeprefix("at least ")
@@ -242,12 +247,12 @@ def code(cell: Cell, letters: int = COLUMN // LETTER) -> str:
     return "<br>".join(lines)
 
 
-def silent(cell: Cell) -> bool:
+def is_mostly_unavailable(cell: LadderCell) -> bool:
     """Whether so little was answered in the fault that what held there says less: half, or less."""
     return cell.answered is not None and cell.answered <= 0.5
 
 
-def hover(cell: Cell | None) -> str:
+def format_hover_text(cell: LadderCell | None) -> str:
     """A cell's numbers."""
     if cell is None:
         return "not run"
@@ -274,11 +279,11 @@ unknown, never valid: {unknown} of {verdicts} verdicts; such a cell says <i>at l
 beside what was measured below.</p>"""
 
 
-def reading(rows: Sequence[Row], table: Sequence[Cell]) -> str:
+def render_reading_guide(rows: Sequence[Row], table: Sequence[LadderCell]) -> str:
     few = min(len(cell.rows) for cell in table)
     return READING.format(
         few=few,
-        below=unbroken_below(few),
+        below=violation_rate_bound(few),
         budget=BUDGET,
         unknown=sum(
             row.get(f"holds_{name}", "unknown") == "unknown" for row in rows for name in LEVELS
@@ -289,13 +294,13 @@ def reading(rows: Sequence[Row], table: Sequence[Cell]) -> str:
     )
 
 
-def answer(table: Sequence[Cell]) -> str:
+def summarize_ladder(table: Sequence[LadderCell]) -> str:
     """Who never answered out of date, and who lost writes; then the promises, small."""
     names = dict.fromkeys(cell.rung.name for cell in table)
     weak = {cell.rung.name for cell in table if cell.level != CHAIN[0] or cell.loses}
     losing = {cell.rung.name for cell in table if cell.loses}
     true, lost = (
-        listed([f"<b>{html.escape(name)}</b>" for name in names if name in own] or ["none"])
+        join_names([f"<b>{html.escape(name)}</b>" for name in names if name in own] or ["none"])
         for own in (names.keys() - weak, losing)
     )
     return (
@@ -304,7 +309,7 @@ def answer(table: Sequence[Cell]) -> str:
     )
 
 
-def promises_kept(table: Sequence[Cell]) -> str:
+def promises_kept(table: Sequence[LadderCell]) -> str:
     """How many promises were kept, and how sharply."""
     sharp = sum(cell.within is True and cell.sharp for cell in table)
     weaker = sum(cell.claim.level != "linearizable" for cell in table)
@@ -318,14 +323,18 @@ def promises_kept(table: Sequence[Cell]) -> str:
 kept = promises_kept  # its name in earlier versions
 
 
-def deviations(table: Sequence[Cell]) -> str:
+def render_deviations(table: Sequence[LadderCell]) -> str:
     """The promises that were broken or left open; empty where there are none."""
     rows = [
         (cell.rung.name, cell.fault.name, cell.claim.words, cell.level, cell.verdict)
         for cell in table
         if cell.within is not True
     ]
-    return html_table(["policy", "fault", "promised", "measured", "verdict"], rows) if rows else ""
+    return (
+        render_html_table(["policy", "fault", "promised", "measured", "verdict"], rows)
+        if rows
+        else ""
+    )
 
 
 RUNG = """
@@ -336,10 +345,10 @@ HEADS = (
 )
 
 
-def lines(table: Sequence[Cell]) -> str:
+def render_policy_tables(table: Sequence[LadderCell]) -> str:
     """A table for each policy: each fault, what is promised and by whom, what held."""
     blocks = []
-    for name, own in grouped(table, lambda cell: cell.rung.name).items():
+    for name, own in group_by(table, lambda cell: cell.rung.name).items():
         sources, rung = list(dict.fromkeys(cell.claim.source for cell in own)), own[0].rung
         settings = ", ".join(f"{name} {value}" for name, value in rung.settings.items())
         rows = [_line(cell, sources.index(cell.claim.source) + 1) for cell in own]
@@ -348,7 +357,7 @@ def lines(table: Sequence[Cell]) -> str:
             policy=html.escape(rung.policy),
             settings=html.escape(settings or "its defaults"),
             why=html.escape(WHY[name]),
-            table=html_table(HEADS, rows),
+            table=render_html_table(HEADS, rows),
             sources="".join(f"<li>{html.escape(source)}</li>" for source in sources),
         )
         blocks.append(block)
@@ -356,7 +365,7 @@ def lines(table: Sequence[Cell]) -> str:
     return f"<p class=caption>{said}</p>{''.join(blocks)}"
 
 
-def _line(cell: Cell, source: int) -> tuple[str, ...]:
+def _line(cell: LadderCell, source: int) -> tuple[str, ...]:
     by_rank = sorted(cell.rows, key=lambda row: row["rank"])
     low, high = by_rank[-1]["level"], by_rank[0]["level"]
     return (
@@ -380,11 +389,11 @@ EXAMPLE = """
 <pre>{command}</pre></details>"""
 
 
-def counterexamples(table: Sequence[Cell], manifest: Mapping[str, Any]) -> str:
+def counterexamples(table: Sequence[LadderCell], manifest: Mapping[str, Any]) -> str:
     """For each policy and level that any trial broke: the first such trial (faults in the table's
     order, then seeds), why, and the command that replays it."""
     blocks = []
-    for name, own in grouped(table, lambda cell: cell.rung.name).items():
+    for name, own in group_by(table, lambda cell: cell.rung.name).items():
         items = []
         for level in LEVELS:
             broken = [(cell, row) for cell in own if (row := cell.example(level)) is not None]
@@ -411,13 +420,17 @@ def smallest_window(manifest: Mapping[str, Any], row: Row) -> str:
         record = replay(dict(manifest), row)
     except InputError as error:  # made by another version: the row's own words must do
         return f"<p class=faint>{html.escape(str(error))}</p>"
-    if commutes(record):
+    if has_merge_versions(record):
         return ""
     history, register = record.history, model_named("register")
     broken = evidence.explain(
-        history, register, None, linearizable(history, register, None, BUDGET)
+        history, register, None, check_linearizable(history, register, None, BUDGET)
     )
-    return "" if broken is None else f"<pre>{html.escape(evidence.text(history, broken))}</pre>"
+    return (
+        ""
+        if broken is None
+        else f"<pre>{html.escape(evidence.format_evidence(history, broken))}</pre>"
+    )
 
 
 ORDER = """
@@ -429,7 +442,7 @@ which updates a read must have seen (capray/checkers/weak/commuting.py); REG is 
 acknowledged before it began.</p><dl>{items}</dl>"""
 
 
-def levels() -> str:
+def render_level_glossary() -> str:
     """What each level means."""
     return ORDER.format(
         items="".join(
@@ -445,7 +458,7 @@ STUDY = Study(
     sweep=sweep_of,
     options=options,
     row_of=row_of,
-    answers=lambda sweep, rows: [cell.answer() for cell in cells(rows)],
+    answers=lambda sweep, rows: [cell.answer() for cell in build_ladder_cells(rows)],
     page=page,
     seeds={"ci": 2, "default": 6, "full": 40},
 )

@@ -35,23 +35,23 @@ from typing import Any, NamedTuple
 
 import msgspec
 
-from capray.checkers.linearizability.check import linearizable
+from capray.checkers.linearizability.check import check_linearizable
 from capray.checkers.linearizability.counters import is_update
 from capray.checkers.specs.builtin import model_named
 from capray.checkers.value_equality import canonical
 from capray.checkers.verdict import Evidence, Verdict, end_of
-from capray.checkers.weak.causal import causal_all, pram
-from capray.checkers.weak.sequential import sequential, version_order
+from capray.checkers.weak.causal import check_causal_levels, check_pram
+from capray.checkers.weak.sequential import check_sequential, version_order
 from capray.checkers.weak.sessions import sessions_verdicts
-from capray.measures.consistency.commuting import kind_of, verdicts
+from capray.measures.consistency.commuting import check_commuting_trial, infer_set_or_counter
 from capray.measures.consistency.staleness import stale_reads
-from capray.measures.inputs.version_intervals import holdings
+from capray.measures.inputs.version_intervals import build_key_versions
 from capray.measures.measure import measure
 from capray.record.record import Operation, Record
 from capray.scenario.scenario import Scenario
-from capray.studies.framework.answers import Answer, grouped
-from capray.studies.ladder.claims import FAULTS, RUNGS, Claim, FaultColumn, Rung
-from capray.sweep.stats import mean_of, tidy, wilson_interval
+from capray.studies.framework.answers import Answer, group_by
+from capray.studies.ladder.claims import FAULTS, RUNGS, Claim, FaultColumn, LadderConfig
+from capray.sweep.stats import mean_of, round_significant, wilson_interval
 
 Row = dict[str, Any]
 # configurations a level and trial; past it the level is `unknown` there, and so shown
@@ -76,35 +76,41 @@ def row_of(scenario: Scenario, record: Record) -> Row:
     0), one `holds_<level>` a level (valid, invalid, unknown), `why_<level>` in words where it is
     invalid, and the measures KEPT."""
     measures = measure(record)
-    verdicts = levels(record)
+    verdicts = check_trial_levels(record)
     row: Row = {"record": record.digest(), **{name: measures.get(name) for name in KEPT}}
-    row["reordered_writes"] = reordered(record)
-    row["level"] = strongest({name: verdict.status for name, verdict in verdicts.items()})
+    row["reordered_writes"] = count_reordered_writes(record)
+    row["level"] = strongest_level({name: verdict.status for name, verdict in verdicts.items()})
     row["rank"] = rank(row["level"])
     for name in LEVELS:
         status, evidence = verdicts[name].status, verdicts[name].evidence
         row[f"holds_{name}"] = status
-        row[f"why_{name}"] = words(evidence) if status == "invalid" else None
+        row[f"why_{name}"] = describe_evidence(evidence) if status == "invalid" else None
     return row
 
 
-def levels(record: Record) -> dict[str, Verdict]:
+def check_trial_levels(record: Record) -> dict[str, Verdict]:
     """The verdict on every level."""
     history, register = record.history, model_named("register")
-    if commutes(record):
-        return {**verdicts(record, BUDGET), "eventual": eventual(history, kind_of(history))}
-    plain = one_value_a_read(history)
-    judged = dict(causal_all(plain))
-    judged.update({v.consistency: v for v in sessions_verdicts(newest_sibling(history))})
+    if has_merge_versions(record):
+        return {
+            **check_commuting_trial(record, BUDGET),
+            "eventual": check_eventual(history, infer_set_or_counter(history)),
+        }
+    plain = split_sibling_reads(history)
+    judged = dict(check_causal_levels(plain))
+    judged.update({v.consistency: v for v in sessions_verdicts(keep_newest_siblings(history))})
     if siblings := [i for i, op in enumerate(history) if is_siblings(op)]:
         for name in ("linearizable", "sequential", "regular"):
             judged[name] = _siblings(name, history, siblings)
     else:
-        order = version_order(history, orders(record))
-        judged["linearizable"] = linearizable(history, register, None, BUDGET)
-        judged["sequential"] = sequential(history, register, None, BUDGET, order)
-        judged["regular"] = regular(history)
-    judged["PRAM"], judged["eventual"] = pram(plain, None, judged["causal"]), eventual(history)
+        order = version_order(history, store_write_order(record))
+        judged["linearizable"] = check_linearizable(history, register, None, BUDGET)
+        judged["sequential"] = check_sequential(history, register, None, BUDGET, order)
+        judged["regular"] = check_no_stale_reads(history)
+    judged["PRAM"], judged["eventual"] = (
+        check_pram(plain, None, judged["causal"]),
+        check_eventual(history),
+    )
     for strong, weaker in IMPLIES.items():
         for name in weaker:
             if judged[strong].status == "valid" and judged[name].status == "unknown":
@@ -114,7 +120,7 @@ def levels(record: Record) -> dict[str, Verdict]:
     return judged
 
 
-def commutes(record: Record) -> bool:
+def has_merge_versions(record: Record) -> bool:
     """Whether the updates are of a counter or a set."""
     return any(version.kind == "merge" for version in record.versions or ())
 
@@ -124,7 +130,7 @@ def is_siblings(op: Operation) -> bool:
     return op.f == "read" and op.type == "ok" and isinstance(op.result, (list, tuple))
 
 
-def one_value_a_read(history: Sequence[Operation]) -> list[Operation]:
+def split_sibling_reads(history: Sequence[Operation]) -> list[Operation]:
     """The history with each read of siblings as reads of each, there and back, so that every one of
     them is read after every other."""
     out: list[Operation] = []
@@ -134,7 +140,7 @@ def one_value_a_read(history: Sequence[Operation]) -> list[Operation]:
     return out
 
 
-def newest_sibling(history: Sequence[Operation]) -> list[Operation]:
+def keep_newest_siblings(history: Sequence[Operation]) -> list[Operation]:
     """The history with each read of siblings as a read of the one whose write was invoked last."""
     asked = {(op.key, op.value): op.invoke for op in history if op.f == "write"}
 
@@ -165,7 +171,7 @@ def _siblings(name: str, history: Sequence[Operation], positions: list[int]) -> 
     return Verdict(status="invalid", consistency=name, ops=len(history), evidence=evidence)
 
 
-def regular(history: Sequence[Operation]) -> Verdict:
+def check_no_stale_reads(history: Sequence[Operation]) -> Verdict:
     """No read is stale."""
     stale = stale_reads(history, None)
     verdict = Verdict(
@@ -181,7 +187,7 @@ def regular(history: Sequence[Operation]) -> Verdict:
     return verdict
 
 
-def eventual(history: Sequence[Operation], kind: str = "register") -> Verdict:
+def check_eventual(history: Sequence[Operation], kind: str = "register") -> Verdict:
     """The last reads of each key agree, at every node that answered; unknown where fewer than two
     did."""
     last: dict[str | None, list[int]] = {}
@@ -247,7 +253,7 @@ def _lacks(history: Sequence[Operation], key: str | None, answer: Any, kind: str
     )
 
 
-def orders(record: Record) -> dict[tuple[str | None, Any], Any]:
+def store_write_order(record: Record) -> dict[tuple[str | None, Any], Any]:
     """What the store itself ordered each write by: a witness to be verified, not believed."""
     places: dict[tuple[str | None, Any], Any] = {}
     for version in record.versions or ():
@@ -256,14 +262,14 @@ def orders(record: Record) -> dict[tuple[str | None, Any], Any]:
     return places
 
 
-def reordered(record: Record) -> int | None:
+def count_reordered_writes(record: Record) -> int | None:
     """Acknowledged writes that the store ordered before one which had completed before they were
     asked for: acknowledged, and overwritten by the past. Null where some replica held siblings, or
     updates commute: their store orders writes in part only, or not at all."""
-    keys = holdings(record)
+    keys = build_key_versions(record)
     if keys is None or any(found.siblings or found.merges for found in keys.values()):
         return None
-    ordered = orders(record)
+    ordered = store_write_order(record)
     writes = [
         op
         for op in record.history
@@ -281,7 +287,7 @@ def reordered(record: Record) -> int | None:
     return count
 
 
-def words(evidence: Evidence | None) -> str | None:
+def describe_evidence(evidence: Evidence | None) -> str | None:
     """Evidence as one sentence with its window."""
     if evidence is None:
         return None
@@ -292,7 +298,7 @@ def words(evidence: Evidence | None) -> str | None:
 
 
 # ---- one or many trials together -----------------------------------------------------------------
-def strongest(statuses: Mapping[str, str]) -> str:
+def strongest_level(statuses: Mapping[str, str]) -> str:
     """The strongest level that is valid, `at least` before it where a stronger one is unknown;
     below the chain all that hold."""
 
@@ -324,7 +330,7 @@ def rank(level: str) -> int:
     )
 
 
-def weakest(rows: Sequence[Row]) -> dict[str, str]:
+def worst_status_by_level(rows: Sequence[Row]) -> dict[str, str]:
     """What held in every trial: for each level `invalid` where one trial broke it, else `unknown`
     where one left it open, else `valid`."""
     worst = ("invalid", "unknown", "valid").index
@@ -346,14 +352,14 @@ ABOVE: dict[str, tuple[str, ...]] = {
 }
 
 
-class Cell(NamedTuple):
+class LadderCell(NamedTuple):
     """One policy under one fault, against what is promised. One trial that breaks the promised level, or
     loses an acknowledged write that the promise keeps, breaks the promise: that is a proof. A promise is
     kept `in n trials`, which is none. `held`: each level's status over all trials; `loses`, `reorders`:
     how many trials lost acknowledged writes, or had some overwritten by the past; `within`: whether
     the promise was kept (None: left open)."""
 
-    rung: Rung
+    rung: LadderConfig
     fault: FaultColumn
     rows: list[Row]
     claim: Claim
@@ -444,9 +450,9 @@ class Cell(NamedTuple):
                 "policy": self.rung.policy,
                 "settings": self.rung.settings,
                 "trials": len(self.rows),
-                "unbroken_below": unbroken_below(len(self.rows)),
+                "unbroken_below": violation_rate_bound(len(self.rows)),
                 "held": self.held,
-                "answered": None if self.answered is None else tidy(self.answered),
+                "answered": None if self.answered is None else round_significant(self.answered),
                 "trials_losing_writes": self.loses,
                 "trials_reordering_writes": self.reorders,
                 "may_lose_writes": self.claim.loses,
@@ -460,17 +466,17 @@ class Cell(NamedTuple):
         return self.answer().as_json()
 
 
-def unbroken_below(trials: int) -> float:
+def violation_rate_bound(trials: int) -> float:
     """With so many trials and none that broke a level: below which share of trials it is broken,
     with 95 % confidence (Clopper and Pearson 1934; the rule of three, exactly)."""
-    return tidy(1 - 0.05 ** (1 / trials))
+    return round_significant(1 - 0.05 ** (1 / trials))
 
 
-def cells(rows: Sequence[Row]) -> list[Cell]:
+def build_ladder_cells(rows: Sequence[Row]) -> list[LadderCell]:
     """The cells of a ladder's rows, in the order of the claims' tables; rows of other labels are
     left out."""
     by_seed = sorted(rows, key=lambda row: row["seed"])
-    by_label = grouped(by_seed, lambda row: str(row["label"]))
+    by_label = group_by(by_seed, lambda row: str(row["label"]))
     return [
         cell_of(rung, fault, by_label[label])
         for rung, fault in product(RUNGS, FAULTS)
@@ -478,12 +484,14 @@ def cells(rows: Sequence[Row]) -> list[Cell]:
     ]
 
 
-def cell_of(rung: Rung, fault: FaultColumn, rows: list[Row]) -> Cell:
+def cell_of(rung: LadderConfig, fault: FaultColumn, rows: list[Row]) -> LadderCell:
     """One cell."""
-    claim, held = rung.claim(fault), weakest(rows)
+    claim, held = rung.claim(fault), worst_status_by_level(rows)
     loses = sum(bool(row["lost_writes"] or row["lost_writes_provable"]) for row in rows)
     reorders = sum(bool(row["reordered_writes"]) for row in rows)
     statuses = {held[name] for name in (claim.level, claim.beside) if name not in (None, NONE)}
     broken = "invalid" in statuses or (loses > 0 and not claim.loses)
     within = False if broken else None if "unknown" in statuses else True
-    return Cell(rung, fault, rows, claim, held, strongest(held), loses, reorders, within)
+    return LadderCell(
+        rung, fault, rows, claim, held, strongest_level(held), loses, reorders, within
+    )

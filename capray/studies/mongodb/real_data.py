@@ -13,10 +13,10 @@ from __future__ import annotations
 
 from typing import Any, NamedTuple
 
-from capray.plain_tables import entries, table_lines
+from capray.plain_tables import parse_named_entries, table_lines
 
 
-class Source(NamedTuple):
+class MeasurementSource(NamedTuple):
     """Who measured; how exactly, in seconds; their client's writes a second and its settings."""
 
     says: str
@@ -27,21 +27,23 @@ class Source(NamedTuple):
 
 NODE = {"connect_timeout": "30s"}  # the default of the driver for Node.js
 SOURCES = {
-    "ours": Source("Our own runs: MongoDB 8.3.7, PyMongo 4.20, medians of 6", 0.2, 9.6, {}),
-    "real-rock": Source(
+    "ours": MeasurementSource(
+        "Our own runs: MongoDB 8.3.7, PyMongo 4.20, medians of 6", 0.2, 9.6, {}
+    ),
+    "real-rock": MeasurementSource(
         "Others' runs, by real-rock: real-rock.github.io, posts on MongoDB 8.0.32 in three containers",
         0.5,
         10,
         {},
     ),
-    "mongodb-poc": Source(
+    "mongodb-poc": MeasurementSource(
         "Others' runs, by ephico2real2: mongodb-poc, election tuning; three clusters of "
         "Kubernetes in one machine, Node driver 6.19",
         2,
         2,
         NODE,
     ),
-    "course": Source(
+    "course": MeasurementSource(
         "Others' runs, of a course: a Vietnamese course on MongoDB 8.0, lessons 7.2 and 7.6, Node driver 7.9",
         0.5,
         50,
@@ -119,10 +121,10 @@ mongodb-poc gone: their election came 3 to 5 s later than in our own runs, which
 mongodb-poc frozen: there a majority confirmed at once. Here, as in our own runs, the other secondary
   waits 17 s for its silent source; it does not where it was copying from the new primary already
 """
-WHY = dict(entries(_WHY))
+WHY = dict(parse_named_entries(_WHY))
 
 
-class Real(NamedTuple):
+class RealMeasurement(NamedTuple):
     """One measured row."""
 
     source: str
@@ -147,11 +149,13 @@ class Real(NamedTuple):
         return {name.lstrip("."): value for name, value in pairs if (name[0] == ".") == of_client}
 
 
-def _real(source: str, fault: str, typed: str, measured: str) -> Real:
+def _real(source: str, fault: str, typed: str, measured: str) -> RealMeasurement:
     kind, lasts = fault.split()
     pairs = (one.split("=") for one in measured.split())
     typed = typed.removeprefix("-")
-    return Real(source, kind, float(lasts), typed, {name: float(value) for name, value in pairs})
+    return RealMeasurement(
+        source, kind, float(lasts), typed, {name: float(value) for name, value in pairs}
+    )
 
 
 REAL = tuple(_real(*line) for line in table_lines(_REAL))

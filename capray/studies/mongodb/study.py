@@ -17,26 +17,33 @@ from itertools import pairwise
 from statistics import fmean
 from typing import Any, NamedTuple
 
-from capray.errors import wrong
+from capray.errors import invalid_value
 from capray.measures.consistency.wrong_answers import wrong_answers
 from capray.record.record import Record
 from capray.scenario.scenario import Scenario
-from capray.studies.framework.answers import Answer, answer_from, answer_of, bounded, grouped, table
+from capray.studies.framework.answers import (
+    Answer,
+    answer_from,
+    answer_from_summary,
+    clamp_summary_interval,
+    group_by,
+    render_html_table,
+)
 from capray.studies.framework.page import Page, Part
-from capray.studies.framework.study import Study, every_answer
-from capray.studies.mongodb.real_data import FAULTS, MEASURES, REAL, SOURCES, WHY, Real
+from capray.studies.framework.study import Study, all_answers_section
+from capray.studies.mongodb.real_data import FAULTS, MEASURES, REAL, SOURCES, WHY, RealMeasurement
 from capray.sweep.grid import Grid, Sweep, Variant
 from capray.sweep.results import Row
-from capray.sweep.run import measured
+from capray.sweep.run import build_default_row
 from capray.sweep.stats import summarize
-from capray.theme import percent, took
+from capray.theme import format_duration, percent
 
 SECOND = 1_000_000
 AT_S, CUT_S, AFTER_S = 10, 60, 25
 QUESTION = "question"
 
 
-class Choice(NamedTuple):
+class ConcernConfig(NamedTuple):
     """A line of the answer's table."""
 
     w: int | str
@@ -51,12 +58,12 @@ class Choice(NamedTuple):
 
 
 CHOICES = (
-    Choice(1, "local", "primary", "AP until the old primary notices"),
-    Choice(
+    ConcernConfig(1, "local", "primary", "AP until the old primary notices"),
+    ConcernConfig(
         "majority", "local", "primary", "the default: CP for writes; reads may see what is undone"
     ),
-    Choice("majority", "majority", "nearest", "CP for writes, AP for reads"),
-    Choice("majority", "linearizable", "primary", "CP"),
+    ConcernConfig("majority", "majority", "nearest", "CP for writes, AP for reads"),
+    ConcernConfig("majority", "linearizable", "primary", "CP"),
 )
 SHARES = (
     *("stale_share_during", "availability_during_minority_write"),
@@ -75,7 +82,7 @@ def options(parser: ArgumentParser) -> None:
     )
 
 
-def _asking(choice: Choice) -> Variant:
+def _asking(choice: ConcernConfig) -> Variant:
     settings = dict(zip(("w", "read_concern", "read_preference"), choice))
     load = {"workload": {"rate": 5, "keys": 5}}  # as in the main job
     return Variant(
@@ -83,7 +90,7 @@ def _asking(choice: Choice) -> Variant:
     )
 
 
-def _repeating(real: Real) -> Variant:
+def _repeating(real: RealMeasurement) -> Variant:
     source, fault = SOURCES[real.source], FAULTS[real.fault][1]
     when = {"at": f"{AT_S}s", "for": f"{real.lasts_s}s"}
     planned = {} if fault else {"step_down_at": when["at"]}
@@ -108,7 +115,7 @@ def sweep_of(given: Namespace) -> Sweep:
     only = given.only or ((QUESTION, "real-rock") if given.scale == "ci" else parts)
     for name in only:
         if name not in parts:
-            raise wrong("only", name, f"one of {', '.join(parts)}")
+            raise invalid_value("only", name, f"one of {', '.join(parts)}")
     choices = CHOICES if QUESTION in only else ()
     reals = [real for real in REAL if real.source in only]
     sizes = {(5, float(CUT_S)): [choice.name for choice in choices]} if choices else {}
@@ -131,7 +138,7 @@ def sweep_of(given: Namespace) -> Sweep:
 def row_of(scenario: Scenario, record: Record) -> Row:
     """Of a real run's trial, seconds and counts; null where something did not happen."""
     if not scenario.clients:
-        row = measured(scenario, record)
+        row = build_default_row(scenario, record)
         return {name: row[name] for name in ("record", "messages", "linearizable", *ASKED)}
     began = AT_S * SECOND
     ended = max((fault.until or 0 for fault in record.faults), default=began)
@@ -159,7 +166,7 @@ def row_of(scenario: Scenario, record: Record) -> Row:
 
 def answers(sweep: Sweep | None, rows: Sequence[Row]) -> list[Answer]:
     """What each setting gave up, then each measure beside the real one."""
-    groups = grouped(rows, lambda row: str(row["label"]))
+    groups = group_by(rows, lambda row: str(row["label"]))
     asked = [
         answer_from(measure, [row[measure] for row in groups[choice.name]], choice.name)
         for choice in CHOICES
@@ -174,7 +181,7 @@ def answers(sweep: Sweep | None, rows: Sequence[Row]) -> list[Answer]:
     ]
 
 
-def _beside(real: Real, measure: str, rows: list[Row]) -> Answer:
+def _beside(real: RealMeasurement, measure: str, rows: list[Row]) -> Answer:
     """Whether the real value lies in the range, as exactly as it was measured."""
     known = [float(row[measure]) for row in rows if row[measure] is not None]
     published, source = real.measured[measure], SOURCES[real.source]
@@ -184,45 +191,57 @@ def _beside(real: Real, measure: str, rows: list[Row]) -> Answer:
     within = bool(known) and min(known) - exact <= published <= max(known) + exact
     why = None if within else WHY.get(f"{real.source} {real.fault}")
     about: dict[str, Any] = {"source": real.source, "least": least, "most": most, "why": why}
-    return answer_of(measure, bounded(summarize(known)), real.name, published, within, **about)
+    return answer_from_summary(
+        measure, clamp_summary_interval(summarize(known)), real.name, published, within, **about
+    )
 
 
 # ---- the page ------------------------------------------------------------------------------------
-def span(values: Sequence[float], shown: Any = "{:.3g}".format) -> str:
+def format_min_max(values: Sequence[float], shown: Any = "{:.3g}".format) -> str:
     """From the least to the most; once where both read alike."""
     return " to ".join(dict.fromkeys((shown(min(values)), shown(max(values)))))
 
 
-def simulated(answer: Answer) -> str:
+def format_simulated_range(answer: Answer) -> str:
     """The range of the trials."""
     ends = [round(answer[end], 1) for end in ("least", "most") if answer[end] is not None]
-    return span(ends) if ends else "not seen"
+    return format_min_max(ends) if ends else "not seen"
 
 
-def answer_table(rows: Sequence[Row]) -> tuple[Sequence[str], list[Sequence[str]]]:
+def tabulate_concerns(rows: Sequence[Row]) -> tuple[Sequence[str], list[Sequence[str]]]:
     """Heads and lines: what each setting gave up."""
     heads = ["set to", "so it is", "one truth", "confirmed writes lost", "reads out of date"]
     heads += ["side of 2: writes answered", "side of 2: reads answered"]
-    groups = grouped(rows, lambda row: str(row["label"]))
+    groups = group_by(rows, lambda row: str(row["label"]))
     lines: list[Sequence[str]] = []
     for choice in CHOICES:
         if own := groups.get(choice.name):
             shares = (percent(fmean(row[name] or 0 for row in own)) for name in SHARES)
-            lost = span([row["lost_writes"] for row in own], "{:,}".format)
+            lost = format_min_max([row["lost_writes"] for row in own], "{:,}".format)
             truthful = sum(row["linearizable"] == "valid" for row in own)
             truth = f"{truthful} of {len(own)} runs"
             lines.append((choice.name, choice.verdict, truth, lost, *shares))
     return heads, lines
 
 
-def beside_table(found: Sequence[Answer], source: str) -> tuple[Sequence[str], list[Sequence[str]]]:
+def tabulate_real_vs_simulated(
+    found: Sequence[Answer], source: str
+) -> tuple[Sequence[str], list[Sequence[str]]]:
     """Heads and lines: one source's rows beside the trials."""
     lines: list[Sequence[str]] = []
     for one in found:
         if one.about.get("source") == source:
             why = "" if one.within else one["why"] or "not explained"
             fault = one.place.partition(": ")[2]
-            lines.append((fault, MEASURES[one.measure], f"{one.published:g}", simulated(one), why))
+            lines.append(
+                (
+                    fault,
+                    MEASURES[one.measure],
+                    f"{one.published:g}",
+                    format_simulated_range(one),
+                    why,
+                )
+            )
     return ("what happens", "seconds until, or how many", "real", "simulated", "why not"), lines
 
 
@@ -234,17 +253,20 @@ def page(sweep: Sweep, rows: Sequence[Row], found: list[Answer]) -> Page:
         said.append(
             "<b>It depends on two settings</b>: the write concern and the read concern. With 2 of 5 "
             "machines cut off for a minute, the primary among them, the other 3 took no write for "
-            f"{span(gaps, took)} however it was set: that is luck."
+            f"{format_min_max(gaps, format_duration)} however it was set: that is luck."
         )
     if within := [one.within for one in found if one.within is not None]:
         said.append(f"Of {len(within)} values of real servers {sum(within)} lie among the trials.")
     parts = []
     for name, source in SOURCES.items():
-        (heads, lines), (whose, _, how) = beside_table(found, name), source.says.partition(": ")
+        (heads, lines), (whose, _, how) = (
+            tabulate_real_vs_simulated(found, name),
+            source.says.partition(": "),
+        )
         if lines:
-            parts.append(Part(whose, f"<p>{escape(how)}.</p>{table(heads, lines)}"))
-    drawn = table(*answer_table(rows)) if gaps else ""
-    return Page(answer=" ".join(said), drawn=drawn, parts=[*parts, every_answer(found)])
+            parts.append(Part(whose, f"<p>{escape(how)}.</p>{render_html_table(heads, lines)}"))
+    drawn = render_html_table(*tabulate_concerns(rows)) if gaps else ""
+    return Page(answer=" ".join(said), drawn=drawn, parts=[*parts, all_answers_section(found)])
 
 
 STUDY = Study(

@@ -27,14 +27,19 @@ from typing import Any
 
 import plotly.graph_objects as go
 
-from capray.errors import duration_us, wrong
+from capray.errors import duration_us, invalid_value
 from capray.report.figures.interactive.style import COLOURS as COLOUR_RING
-from capray.report.figures.interactive.style import INK, MARKERS, Look, hollow, style
-from capray.studies.framework.answers import Answer, grouped
-from capray.studies.framework.answers import table as html_table
-from capray.studies.framework.drawing import dots, panels
+from capray.report.figures.interactive.style import (
+    INK,
+    MARKERS,
+    LineStyle,
+    apply_common_layout,
+    hollow_marker,
+)
+from capray.studies.framework.answers import Answer, group_by, render_html_table
+from capray.studies.framework.drawing import make_panels, make_scatter
 from capray.studies.framework.page import Page, Part
-from capray.studies.framework.study import Study, one_of
+from capray.studies.framework.study import Study, select_names
 from capray.studies.pacelc.trials import (
     AT_US,
     CUT,
@@ -49,18 +54,18 @@ from capray.studies.pacelc.trials import (
     ROLES,
     TOLERANCE,
     WORST_AVAILABLE,
-    Place,
+    PacelcPoint,
     Row,
     Slope,
     answers,
+    build_pacelc_points,
     pattern_rows,
-    places,
     row_of,
     slopes,
 )
 from capray.sweep.grid import Grid, Sweep, Variant
 from capray.sweep.stats import Summary, summarize
-from capray.theme import LINES, listed
+from capray.theme import LINES, join_names
 
 DELAYS = {
     "ci": ("2ms", "10ms", "40ms"),
@@ -93,13 +98,13 @@ def options(parser: ArgumentParser) -> None:
 
 def sweep_of(given: Namespace) -> Sweep:
     """Each policy at every delay, healthy and cut, each a variant of its own.  Raises InputError."""
-    names = one_of("policy", given.policy, [pattern.name for pattern in PATTERNS])
+    names = select_names("policy", given.policy, [pattern.name for pattern in PATTERNS])
     delays = list(dict.fromkeys(given.delay or DELAYS[given.scale]))
     for delay in delays:
         if not 0 < duration_us(delay, "delay") <= LONGEST_US:
-            raise wrong("delay", delay, "a duration above 0 and up to 50ms")
+            raise invalid_value("delay", delay, "a duration above 0 and up to 50ms")
     if len(delays) < 2:
-        raise wrong("delay", " ".join(delays), "two different delays or more")
+        raise invalid_value("delay", " ".join(delays), "two different delays or more")
     cut = {"kind": "partition", "shape": "leader-minority", "at_us": CUT_AT_US, "for_us": CUT_US}
     parts = {
         delay: {
@@ -136,7 +141,7 @@ COLOURS = {"read": LINES["blue"], "write": LINES["red"]}
 SYMBOLS = {"leader": "diamond", "other": "circle"}
 DASHES = {"leader": "dash", "other": "solid"}
 LOOKS = {
-    (kind, role): Look(COLOURS[kind], SYMBOLS[role], DASHES[role])
+    (kind, role): LineStyle(COLOURS[kind], SYMBOLS[role], DASHES[role])
     for kind, role in product(KINDS, ROLES)
 }
 COLUMNS = 5
@@ -147,13 +152,15 @@ def slope_figure(lines: Sequence[Slope]) -> go.Figure:
     names = [pattern.name for pattern in PATTERNS if any(line.pattern is pattern for line in lines)]
     aside = dict(zip(LOOKS, (-0.24, -0.08, 0.08, 0.24)))
     y = [names.index(line.pattern.name) + aside[line.kind, line.role] for line in lines]
-    expected, bar = [line.expected for line in lines], Look(INK, "line-ns-open", "")
+    expected, bar = [line.expected for line in lines], LineStyle(INK, "line-ns-open", "")
     drawn = go.Figure(
-        dots("expected", expected, y, bar, 13, marker={"line": {"width": 2}}, hoverinfo="skip")
+        make_scatter(
+            "expected", expected, y, bar, 13, marker={"line": {"width": 2}}, hoverinfo="skip"
+        )
     )
     for (kind, role), look in LOOKS.items():
         own = [(line, at) for line, at in zip(lines, y) if (line.kind, line.role) == (kind, role)]
-        marks = dots(
+        marks = make_scatter(
             f"{kind}s at {'the leader' if role == 'leader' else 'other nodes'}",
             [line.found[:3] for line, _ in own],
             [at for _, at in own],
@@ -165,7 +172,7 @@ def slope_figure(lines: Sequence[Slope]) -> go.Figure:
         drawn.add_trace(marks)
     said = f"bars: expected from the message pattern; {_seeds(lines)} seeds, 95 % intervals; no leader: all nodes are others"
     title = "What a delay costs: slope of the median latency on the one-way delay"
-    style(drawn, title, said, 200 + 34 * len(names))
+    apply_common_layout(drawn, title, said, 200 + 34 * len(names))
     reach, places = [-0.3, max(expected, default=1) + 0.6], list(range(len(names)))
     drawn.update_xaxes(title_text="slope, in one-way delays d", dtick=1, range=reach)
     drawn.update_yaxes(tickvals=places, ticktext=names, range=[len(names) - 0.5, -0.5])
@@ -180,7 +187,7 @@ def delay_figure(rows: Sequence[Row], most: int = COLUMNS) -> go.Figure:
     down = -(-len(shown) // across) or 1
     titles = [pattern.name.replace(", ", ",<br>") for pattern in shown]
     room = {"horizontal_spacing": 0.1 / across, "vertical_spacing": 0.28 / (down + 1)}
-    drawn, at = panels(titles, across, shared_xaxes=True, shared_yaxes=True, **room)
+    drawn, at = make_panels(titles, across, shared_xaxes=True, shared_yaxes=True, **room)
     lines = slopes(rows)
     for line in lines:
         if line.found.mean is not None:
@@ -190,7 +197,7 @@ def delay_figure(rows: Sequence[Row], most: int = COLUMNS) -> go.Figure:
     said = (
         f"ms; points: mean over {_seeds(lines)} seeds; lines: fitted for each seed, then averaged"
     )
-    style(drawn, "Median latency against the one-way delay", said, 160 + 190 * down)
+    apply_common_layout(drawn, "Median latency against the one-way delay", said, 160 + 190 * down)
     for column in range(1, across + 1):  # the lowest panel of each column tells the delay
         lowest = (len(shown) - column) // across + 1
         drawn.update_xaxes(title_text="delay, ms", showticklabels=True, row=lowest, col=column)
@@ -199,12 +206,12 @@ def delay_figure(rows: Sequence[Row], most: int = COLUMNS) -> go.Figure:
 
 def _delays(own: Sequence[Row], line: Slope, legend: bool) -> tuple[go.Scatter, go.Scatter]:
     """A policy's medians for one kind of request and role, and the line fitted to them."""
-    by_delay = grouped(own, lambda row: row["delay_us"])
+    by_delay = group_by(own, lambda row: row["delay_us"])
     delays, column = sorted(by_delay), f"latency_{line.kind}_{line.role}_us"
     medians = [summarize([row[column] for row in by_delay[delay]]).mean for delay in delays]
     name = f"{line.kind}s, {'leader' if line.role == 'leader' else 'others'}"
     look, ends = LOOKS[line.kind, line.role], [0.0, delays[-1] / 1000]
-    points = dots(
+    points = make_scatter(
         name,
         [delay / 1000 for delay in delays],
         [None if median is None else median / 1000 for median in medians],
@@ -214,14 +221,16 @@ def _delays(own: Sequence[Row], line: Slope, legend: bool) -> tuple[go.Scatter, 
         hovertemplate=f"d %{{x}} ms: %{{y:.2f}} ms<extra>{name}</extra>",
     )
     fitted = [(line.base_us or 0) / 1000 + (line.found.mean or 0) * x for x in ends]
-    return points, dots(name, ends, fitted, look, 0, legend=legend, line=1.4, hoverinfo="skip")
+    return points, make_scatter(
+        name, ends, fitted, look, 0, legend=legend, line=1.4, hoverinfo="skip"
+    )
 
 
-def plane_figure(plane: Sequence[Place], across: int = 2) -> go.Figure:
+def plane_figure(plane: Sequence[PacelcPoint], across: int = 2) -> go.Figure:
     """Healthy median to the right, answered during the cut upwards; hollow where reads were stale
     or acknowledged writes lost."""
     spacing = {"horizontal_spacing": 0.04, "vertical_spacing": 0.16}
-    drawn, at = panels(["reads", "writes"], across, shared_yaxes=True, **spacing)
+    drawn, at = make_panels(["reads", "writes"], across, shared_yaxes=True, **spacing)
     for i, place in enumerate(plane):
         answered = (place.read_us, place.answered_read), (place.write_us, place.answered_write)
         for panel, (x, y) in zip(at, answered):
@@ -232,7 +241,7 @@ def plane_figure(plane: Sequence[Place], across: int = 2) -> go.Figure:
         f"in the cut, or acknowledged writes lost; mean and 95 % interval over {max((place.worst.trials for place in plane), default=0)} seeds"
     )
     title = "PACELC: what is answered under a cut, against what it costs without one"
-    style(drawn, title, said, 640)
+    apply_common_layout(drawn, title, said, 640)
     medians = [one.mean or 0 for place in plane for one in (place.read_us, place.write_us)]
     longest = max(medians, default=1000) / 1000
     reach = [-0.04 * longest, 1.06 * longest]
@@ -242,16 +251,16 @@ def plane_figure(plane: Sequence[Place], across: int = 2) -> go.Figure:
     return drawn.update_layout(margin={"t": 120, "b": 160})
 
 
-def _mark(i: int, place: Place, x: Summary, y: Summary, legend: bool) -> go.Scatter:
+def _mark(i: int, place: PacelcPoint, x: Summary, y: Summary, legend: bool) -> go.Scatter:
     """A policy in the plane of reads or of writes."""
     name, colour = place.pattern.name, COLOUR_RING[i % len(COLOUR_RING)]
     marker = MARKERS[(i + 3 * (i // len(COLOUR_RING))) % len(MARKERS)]
     stale, lost = place.stale.mean or 0, place.lost.mean or 0
-    return dots(
+    return make_scatter(
         name,
         [tuple(None if end is None else end / 1000 for end in x[:3])],
         [y[:3]],
-        Look(colour, hollow(marker) if stale > 0 or lost > 0 else marker, ""),
+        LineStyle(colour, hollow_marker(marker) if stale > 0 or lost > 0 else marker, ""),
         12,
         legend=legend,
         marker={"line": {"width": 2, "color": colour}},
@@ -294,14 +303,14 @@ healthy.</p>"""
 
 def page(sweep: Sweep, rows: Sequence[Row], answers: Sequence[Answer]) -> Page:
     """What the page says."""
-    lines, plane = slopes(rows), places(rows)
+    lines, plane = slopes(rows), build_pacelc_points(rows)
     drawn = {"slopes": slope_figure(lines), "delay": delay_figure(rows)}
     narrow = {"delay": delay_figure(rows, 2)}
     if plane:
         drawn["plane"] = plane_figure(plane)
         narrow["plane"] = plane_figure(plane, 1).update_layout(height=960, margin_b=60)
     return Page(
-        answer=answer(lines, plane),
+        answer=summarize_pacelc(lines, plane),
         figures=drawn,
         narrow=narrow,
         parts=[
@@ -312,7 +321,7 @@ def page(sweep: Sweep, rows: Sequence[Row], answers: Sequence[Answer]) -> Page:
     )
 
 
-def answer(lines: Sequence[Slope], plane: Sequence[Place]) -> str:
+def summarize_pacelc(lines: Sequence[Slope], plane: Sequence[PacelcPoint]) -> str:
     """What waiting for other machines costs a write, and who does not wait, but is out of date."""
     writes = [line.found.mean or 0 for line in lines if line.kind == "write"]
     longer = sorted({round(10 * delays) for delays in writes if delays >= 1})
@@ -320,7 +329,7 @@ def answer(lines: Sequence[Slope], plane: Sequence[Place]) -> str:
     close = sum(line.within is True for line in lines)
     said = EXACTLY.format(close=close, all=len(lines), tolerance=TOLERANCE)
     if early:
-        said = NOT_WAITING.format(names=listed([f"<b>{name}</b>" for name in early])) + said
+        said = NOT_WAITING.format(names=join_names([f"<b>{name}</b>" for name in early])) + said
     if longer:
         ends = dict.fromkeys((longer[0], longer[-1]))
         said = WAITING.format(longer=" to ".join(map(str, ends))) + said
@@ -337,7 +346,7 @@ def slope_table(lines: Sequence[Slope]) -> str:
     close = sum(line.within is True for line in lines)
     heads = ("policy", "reads, leader", "reads, others", "writes, leader", "writes, others")
     said = f"In units of d: expected; measured [95 % interval]. {close} of {len(lines)} within {TOLERANCE} d."
-    return f"{html_table([*heads, 'expected, and why'], rows)}<p class=caption>{said}</p>"
+    return f"{render_html_table([*heads, 'expected, and why'], rows)}<p class=caption>{said}</p>"
 
 
 def _slope_cell(line: Slope | None) -> str:
@@ -346,7 +355,7 @@ def _slope_cell(line: Slope | None) -> str:
     return f"{line.expected}; {_show(line.found, 1, 3)}" + (" NOT within" * (not line.within))
 
 
-def plane_table(plane: Sequence[Place]) -> str:
+def plane_table(plane: Sequence[PacelcPoint]) -> str:
     """The numbers of the plane; empty where no policy was run healthy and cut."""
     if not plane:
         return ""
@@ -363,7 +372,7 @@ def plane_table(plane: Sequence[Place]) -> str:
     ]
     below = [place for place in plane if place.below_bound]
     said = BOUND.format(below=len(below), broken=sum(place.broken > 0 for place in below))
-    return html_table([*heads, *(head for *_, head, _, _ in MEASURED.values())], rows) + said
+    return render_html_table([*heads, *(head for *_, head, _, _ in MEASURED.values())], rows) + said
 
 
 def _show(summary: Summary, scale: float, digits: int) -> str:

@@ -29,7 +29,7 @@ from capray.plain_tables import table_lines
 from capray.record.record import Operation, Record
 from capray.scenario.policy_presets import STORES
 from capray.scenario.scenario import Scenario
-from capray.studies.framework.answers import Answer, answer_of, bounded
+from capray.studies.framework.answers import Answer, answer_from_summary, clamp_summary_interval
 from capray.sweep.stats import Summary, summarize
 
 Row = dict[str, Any]
@@ -52,7 +52,7 @@ KEPT = (  # of capray's measures
 )
 
 
-class Pattern(NamedTuple):
+class MessagePattern(NamedTuple):
     """A policy with settings. `read` and `write` are the expected latencies in units of d, counted
     along the messages of the protocol (at the leader's node, elsewhere); a client stands beside its
     node. `why` says how they are counted; `published` is Abadi's class."""
@@ -102,12 +102,12 @@ _ALL: dict[str, Any] = {
 _ABADI = dict.fromkeys(("cassandra ONE", "dynamo, merging", "dynamo, last write wins"), "PA/EL")
 
 
-def _pattern(name: str, read: str, write: str, why: str) -> Pattern:
+def _pattern(name: str, read: str, write: str, why: str) -> MessagePattern:
     """A line of the table as a value."""
     policy, settings = STORES[name]
     settings = {**_ALL.get(policy, {}), **settings}
     reads, writes = ((int(count[0]), int(count[2])) for count in (read, write))
-    return Pattern(name, policy, settings, reads, writes, why, _ABADI.get(name))
+    return MessagePattern(name, policy, settings, reads, writes, why, _ABADI.get(name))
 
 
 PATTERNS = tuple(_pattern(*line) for line in table_lines(_PATTERNS))
@@ -155,7 +155,7 @@ class Slope(NamedTuple):
     """Latency against delay: how many d it grows by a d (over seeds, with its interval), what it
     would be without delay, and what the message pattern implies."""
 
-    pattern: Pattern
+    pattern: MessagePattern
     kind: str
     role: str
     found: Summary
@@ -169,7 +169,7 @@ class Slope(NamedTuple):
         return None if slope is None else abs(slope - self.expected) <= TOLERANCE
 
 
-def pattern_rows(rows: Sequence[Row], pattern: Pattern, part: str = "") -> list[Row]:
+def pattern_rows(rows: Sequence[Row], pattern: MessagePattern, part: str = "") -> list[Row]:
     """A pattern's rows: of the sweep of delays, or of `healthy` or `cut`."""
     if part:
         return [row for row in rows if row["label"] == pattern.under(part)]
@@ -187,7 +187,7 @@ def slopes(rows: Sequence[Row]) -> list[Slope]:
         for row in pattern_rows(rows, pattern):
             if row[column] is not None:
                 by_seed.setdefault(row["seed"], []).append((row["delay_us"], row[column]))
-        lines = [line for _, points in sorted(by_seed.items()) if (line := fit(points))]
+        lines = [line for _, points in sorted(by_seed.items()) if (line := fit_line(points))]
         if lines:
             slope = summarize([slope for slope, _ in lines])
             base_us = sum(base for _, base in lines) / len(lines)
@@ -196,7 +196,7 @@ def slopes(rows: Sequence[Row]) -> list[Slope]:
     return fitted
 
 
-def fit(points: Sequence[tuple[int, int]]) -> tuple[float, float] | None:
+def fit_line(points: Sequence[tuple[int, int]]) -> tuple[float, float] | None:
     """Least squares: (slope, value at 0); None with fewer than two different delays."""
     if len({x for x, _ in points}) < 2:
         return None
@@ -207,11 +207,11 @@ def fit(points: Sequence[tuple[int, int]]) -> tuple[float, float] | None:
     return slope, mean_y - slope * mean_x
 
 
-class Place(NamedTuple):
+class PacelcPoint(NamedTuple):
     """A pattern in the PACELC plane, each over seeds: healthy medians, and what is answered, and
     stale, during a cut."""
 
-    pattern: Pattern
+    pattern: MessagePattern
     read_us: Summary
     write_us: Summary
     read_p99_us: Summary
@@ -265,7 +265,7 @@ MEASURED: dict[str, tuple[str, str, float, str, int, int]] = {
 }
 
 
-def places(rows: Sequence[Row]) -> list[Place]:
+def build_pacelc_points(rows: Sequence[Row]) -> list[PacelcPoint]:
     """Every pattern that was run healthy and cut."""
     lines, plane = slopes(rows), []
     for pattern in PATTERNS:
@@ -278,12 +278,12 @@ def places(rows: Sequence[Row]) -> list[Place]:
             for kind in KINDS
         ]
         summaries = {
-            name: bounded(summarize([row[column] for row in parts[part]]), most)
+            name: clamp_summary_interval(summarize([row[column] for row in parts[part]]), most)
             for name, (part, column, most, *_) in MEASURED.items()
         }
         broken = sum(row["linearizable"] == "invalid" for row in parts[HEALTHY])
         together = None if None in longest else sum(x or 0.0 for x in longest)
-        plane.append(Place(pattern, **summaries, broken=broken, together=together))
+        plane.append(PacelcPoint(pattern, **summaries, broken=broken, together=together))
     return plane
 
 
@@ -292,7 +292,7 @@ def answers(rows: Sequence[Row]) -> list[Answer]:
     and every measure in the plane. What is published is the number that the message pattern implies,
     and Abadi's class."""
     answers = [
-        answer_of(
+        answer_from_summary(
             f"slope_{line.kind}_{line.role}",
             line.found,
             line.pattern.name,
@@ -305,7 +305,7 @@ def answers(rows: Sequence[Row]) -> list[Answer]:
         )
         for line in slopes(rows)
     ]
-    for place in places(rows):
+    for place in build_pacelc_points(rows):
         name, trials = place.pattern.name, place.worst.trials
         about: dict[str, Any] = {"place": name, "about": {"label": name, "trials": trials}}
         known: dict[str, Any] = {"published": place.pattern.published, "within": place.within}
@@ -313,13 +313,13 @@ def answers(rows: Sequence[Row]) -> list[Answer]:
             Answer(measure="class", simulated=place.measured, **known, **about),
             Answer(measure="read_and_write", simulated=place.together, **about),
             *(
-                answer_of(one, getattr(place, one), name, label=name, trials=trials)
+                answer_from_summary(one, getattr(place, one), name, label=name, trials=trials)
                 for one in MEASURED
             ),
         ]
     return answers
 
 
-def told(rows: Sequence[Row]) -> list[dict[str, Any]]:
+def answers_as_json(rows: Sequence[Row]) -> list[dict[str, Any]]:
     """The answers as `--json` prints them."""
     return [answer.as_json() for answer in answers(rows)]

@@ -31,7 +31,7 @@ from typing import Any
 
 import msgspec
 
-from capray.errors import wrong
+from capray.errors import invalid_value
 from capray.record.record import Operation
 from capray.replica import majority
 from capray.replica.random_streams import Stream
@@ -41,7 +41,7 @@ from capray.scenario.scenario import Scenario
 from capray.scenario.workload import Workload
 from capray.simulation.trial import Trial
 from capray.sweep.results import Row
-from capray.sweep.stats import tidy
+from capray.sweep.stats import round_significant
 
 VERSIONS = "k-staleness"  # the fit of setups that count versions, not time
 FAR_US = 75_000  # WAN: one way to a replica that is not local
@@ -90,17 +90,19 @@ class Setup(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=Tru
         return self.fit == VERSIONS
 
 
-def level(count: int, n: int, field: str) -> str:
+def consistency_level_for(count: int, n: int, field: str) -> str:
     """Cassandra's consistency level that waits for so many of `n` replicas. Raises InputError where
     there is none."""
     named = {**LEVELS, majority(n): "QUORUM", n: "ALL"}
     if not 1 <= count <= n or count not in named:
         counts = ", ".join(str(one) for one in sorted(named) if one <= n)
-        raise wrong(field, count, f"what a consistency level waits for with {n} replicas: {counts}")
+        raise invalid_value(
+            field, count, f"what a consistency level waits for with {n} replicas: {counts}"
+        )
     return named[count]
 
 
-def beyond(k: int, n: int, r: int, w: int) -> float:
+def miss_probability(k: int, n: int, r: int, w: int) -> float:
     """P(a read misses the newest k versions) = (C(N - W, R) / C(N, R))**k, where each write reaches
     exactly W replicas (section 3, equation 2)."""
     return (comb(n - w, r) / comb(n, r)) ** k
@@ -144,7 +146,7 @@ def link_of(setup: Setup) -> Link:
         accepts = (
             f"one of {named}, or exp-M for a mean of M ms of write messages (exp-0.25, exp-10)"
         )
-        raise wrong("fit", setup.fit, accepts)
+        raise invalid_value("fit", setup.fit, accepts)
     return msgspec.structs.replace(LINKS[setup.fit], transport="datagram")
 
 
@@ -154,7 +156,7 @@ def _mean_us(fit: str) -> int:
     except (ValueError, OverflowError):
         mean_us = 0
     if not 1 <= mean_us <= 1_000_000:
-        raise wrong("fit", fit, "exp-M with M from 0.001 to 1000 ms")
+        raise invalid_value("fit", fit, "exp-M with M from 0.001 to 1000 ms")
     return mean_us
 
 
@@ -176,10 +178,10 @@ def scenario_of(setup: Setup) -> Scenario:
     """The scenario of a setup: the real policy with everything off that the model leaves out.
     Raises InputError."""
     if not 1 <= setup.n <= 100:
-        raise wrong("n", setup.n, "a number of replicas from 1 to 100")
+        raise invalid_value("n", setup.n, "a number of replicas from 1 to 100")
     settings: dict[str, Any] = {
-        "read_consistency": level(setup.r, setup.n, "r"),
-        "write_consistency": level(setup.w, setup.n, "w"),
+        "read_consistency": consistency_level_for(setup.r, setup.n, "r"),
+        "write_consistency": consistency_level_for(setup.w, setup.n, "w"),
         "replication_factor": setup.n,
         "reads_sent_to": "all",
         "read_repair": "none",
@@ -196,10 +198,10 @@ def scenario_of(setup: Setup) -> Scenario:
     }
     if setup.counts_versions and settings["coordinator_only"] > MOST_COORDINATORS:
         accepts = f"a number with at most {MOST_COORDINATORS} sets of W and of R replicas"
-        raise wrong("n", setup.n, f"for k-staleness, {accepts}")
+        raise invalid_value("n", setup.n, f"for k-staleness, {accepts}")
     if any(not 0 < t <= DEADLINE_US for t in setup.times_us):
         accepts = f"times above 0 and up to {DEADLINE_US // 1_000_000} s"
-        raise wrong("t", list(setup.times_us), accepts)
+        raise invalid_value("t", list(setup.times_us), accepts)
     return Scenario(
         policy="cassandra",
         settings=settings,
@@ -279,7 +281,7 @@ class Batch:
         self.left -= 1
         key, kind, answered = int(str(operation.key)[1:]), operation.f, operation.type == "ok"
         if answered:
-            self.latencies[kind][bucket(at - operation.invoke)] += 1
+            self.latencies[kind][latency_bucket(at - operation.invoke)] += 1
         else:
             self.unanswered += 1
         if kind == "write" and self.written[key] < self.writes_a_key:
@@ -326,16 +328,20 @@ class Batch:
         if setup.counts_versions:
             out["behind"] = list(self.behind)
             for k in range(1, self.writes_a_key + 1):
-                out[f"p_within_{k}"] = tidy(sum(self.behind[:k]) / self.samples)
+                out[f"p_within_{k}"] = round_significant(sum(self.behind[:k]) / self.samples)
             return out
         out["t_us"] = list(setup.t_us)
         out["fresh"] = [[t, good, asked] for t, (good, asked) in self.fresh.items() if asked]
-        out["p_fresh_0"] = tidy(self.fresh[0][0] / self.fresh[0][1]) if self.fresh[0][1] else None
+        out["p_fresh_0"] = (
+            round_significant(self.fresh[0][0] / self.fresh[0][1]) if self.fresh[0][1] else None
+        )
         for kind, counts in self.latencies.items():
             buckets = sorted(counts.items())
             out[f"{kind}_latencies"] = [[at, count] for at, count in buckets]
             for name, share in QUANTILES:
-                out[f"{kind}_p{name}_us"] = tidy(quantile(buckets, share)) if buckets else None
+                out[f"{kind}_p{name}_us"] = (
+                    round_significant(quantile(buckets, share)) if buckets else None
+                )
         return out
 
 
@@ -352,7 +358,7 @@ def batch_row(setup: Setup, samples: int, seed: int) -> Row:
 # ---- latencies, counted in buckets (after HdrHistogram: OCTAVE for each doubling) ----------------
 
 
-def bucket(latency_us: int) -> int:
+def latency_bucket(latency_us: int) -> int:
     """The bucket of a latency: itself below OCTAVE, then OCTAVE buckets for each doubling."""
     if latency_us < OCTAVE:
         return latency_us
@@ -360,7 +366,7 @@ def bucket(latency_us: int) -> int:
     return shift * OCTAVE + (latency_us >> shift)
 
 
-def bounds(at: int) -> tuple[int, int]:
+def bucket_bounds_us(at: int) -> tuple[int, int]:
     """The smallest latency of a bucket, and the smallest of the next one, microseconds."""
     shift = max(0, at // OCTAVE - 1)
     mantissa = at - shift * OCTAVE
@@ -374,7 +380,7 @@ def quantile(counts: list[tuple[int, int]], share: float) -> float:
     reached = 0
     for at, count in counts:
         if reached + count >= wanted:
-            low, high = bounds(at)
+            low, high = bucket_bounds_us(at)
             return low + (high - low) * max(0.0, wanted - reached) / count
         reached += count
-    return float(bounds(counts[-1][0])[1])
+    return float(bucket_bounds_us(counts[-1][0])[1])

@@ -18,23 +18,30 @@ from typing import Any
 import msgspec
 import plotly.graph_objects as go
 
-from capray.errors import wrong
+from capray.errors import invalid_value
 from capray.report.figures.interactive.style import (
     FAINT,
     INK,
     SHADE,
-    Look,
+    LineStyle,
+    apply_common_layout,
+    assign_line_styles,
     legend_room,
-    looks,
-    style,
 )
-from capray.report.plot_series import LogLike
-from capray.studies.framework.answers import Answer, agreement
-from capray.studies.framework.drawing import dots, panels
+from capray.report.plot_series import SymlogScale
+from capray.studies.framework.answers import Answer, describe_agreement
+from capray.studies.framework.drawing import make_panels, make_scatter
 from capray.studies.framework.page import Page, write_study
-from capray.studies.framework.study import every_answer
-from capray.studies.pbs.batch import VERSIONS, beyond
-from capray.studies.pbs.study import Anchor, Found, Pool, Study, answers_of, pools
+from capray.studies.framework.study import all_answers_section
+from capray.studies.pbs.batch import VERSIONS, miss_probability
+from capray.studies.pbs.study import (
+    PooledBatches,
+    PublishedValue,
+    SampledEstimate,
+    Study,
+    answers_of,
+    pool_batches,
+)
 from capray.sweep.results import Results
 
 QUESTION = "How soon does a read at partial quorums see a write?"
@@ -51,12 +58,14 @@ def nines(p: float) -> float:
     return min(TOP, -math.log10(1 - p)) if p < 1 else TOP
 
 
-def _with_interval(value: Found, digits: int) -> str:
+def _with_interval(value: SampledEstimate, digits: int) -> str:
     return f"{value.value:.{digits}f} [{value.low:.{digits}f}, {value.high:.{digits}f}]"
 
 
 # ---- P(fresh) against time -----------------------------------------------------------------------
-def curves(pools: list[Pool], anchors: list[Anchor], most: int = 3) -> go.Figure | None:
+def plot_freshness_curves(
+    pools: list[PooledBatches], anchors: list[PublishedValue], most: int = 3
+) -> go.Figure | None:
     """P(fresh) against the time since the commit, a panel for each fit, so many beside each other at
     most; published values as open diamonds."""
     drawn = [pool for pool in pools if len(pool.fresh) > 1]
@@ -66,11 +75,11 @@ def curves(pools: list[Pool], anchors: list[Anchor], most: int = 3) -> go.Figure
     across = min(most, len(fits))
     lines = -(-len(fits) // across)
     room = {"horizontal_spacing": 0.04, "vertical_spacing": 0.34 / lines}
-    figure, places = panels(fits, across, shared_yaxes=True, **room)
-    look, named = looks(list(dict.fromkeys(pool.quorums for pool in drawn))), set()
+    figure, places = make_panels(fits, across, shared_yaxes=True, **room)
+    look, named = assign_line_styles(list(dict.fromkeys(pool.quorums for pool in drawn))), set()
     for fit, at in zip(fits, places):
         own = [pool for pool in drawn if pool.fit == fit]
-        scale = LogLike(min(t for pool in own for t in pool.fresh if t), 2)
+        scale = SymlogScale(min(t for pool in own for t in pool.fresh if t), 2)
         for pool in own:
             figure.add_traces(
                 _curve(pool, look[pool.quorums], scale, pool.quorums not in named),
@@ -84,7 +93,7 @@ def curves(pools: list[Pool], anchors: list[Anchor], most: int = 3) -> go.Figure
         figure.update_xaxes(**_times(scale, own), **at)
     figure.update_xaxes(title_text="time after the commit (log-like)", title_standoff=6)
     total = sum(pool.samples for pool in drawn)
-    style(
+    apply_common_layout(
         figure,
         "P(a read is fresh) against the time since the write's commit",
         f"{total:,} fresh keys; points with their 95 % interval; open triangles: no read was stale, at least this; open diamonds: published",
@@ -96,7 +105,9 @@ def curves(pools: list[Pool], anchors: list[Anchor], most: int = 3) -> go.Figure
     return figure.update_yaxes(title_text="P(fresh), a step for each nine", col=1)
 
 
-def _curve(pool: Pool, look: Look, scale: LogLike, legend: bool) -> list[go.Scatter]:
+def _curve(
+    pool: PooledBatches, look: LineStyle, scale: SymlogScale, legend: bool
+) -> list[go.Scatter]:
     """A set-up's curve; and where no read was stale, the lower end of the interval as an open
     triangle."""
     shares = [(t, pool.fresh_at(t)) for t in sorted(pool.fresh)]
@@ -104,7 +115,7 @@ def _curve(pool: Pool, look: Look, scale: LogLike, legend: bool) -> list[go.Scat
     none = [(t, one) for t, one in shares if one.value == 1]
     head = f"<b>{html.escape(pool.label)}</b><br>%{{customdata[0]}} after the commit<br>"
     return [
-        dots(
+        make_scatter(
             pool.quorums,
             [scale(t) for t, _ in some],
             [(nines(one.value), nines(one.low), nines(one.high)) for _, one in some],
@@ -117,7 +128,7 @@ def _curve(pool: Pool, look: Look, scale: LogLike, legend: bool) -> list[go.Scat
             ],
             hover=f"{head}P(fresh): %{{customdata[1]}}<br>%{{customdata[2]}} reads",
         ),
-        dots(
+        make_scatter(
             pool.quorums,
             [scale(t) for t, _ in none],
             [nines(one.low) for _, one in none],
@@ -129,12 +140,12 @@ def _curve(pool: Pool, look: Look, scale: LogLike, legend: bool) -> list[go.Scat
     ]
 
 
-def _published(points: list[Anchor], scale: LogLike, legend: bool) -> go.Scatter:
-    return dots(
+def _published(points: list[PublishedValue], scale: SymlogScale, legend: bool) -> go.Scatter:
+    return make_scatter(
         "published",
         [scale(one.at or 0) for one in points],
         [nines(one.value) for one in points],
-        Look(INK, "diamond-open", ""),
+        LineStyle(INK, "diamond-open", ""),
         15,
         legend=legend,
         marker={"line": {"width": 2}},
@@ -144,7 +155,7 @@ def _published(points: list[Anchor], scale: LogLike, legend: bool) -> go.Scatter
     )
 
 
-def _times(scale: LogLike, own: list[Pool]) -> dict[str, Any]:
+def _times(scale: SymlogScale, own: list[PooledBatches]) -> dict[str, Any]:
     last = max(t for pool in own for t in pool.fresh)
     units = (unit * 10.0**power for power in range(8) for unit in (1, 3))
     ticks = [0.0, *(t for t in units if scale.unit <= t <= 1.2 * last)]
@@ -154,7 +165,9 @@ def _times(scale: LogLike, own: list[Pool]) -> dict[str, Any]:
 
 
 # ---- latencies -----------------------------------------------------------------------------------
-def latencies(pools: list[Pool], anchors: list[Anchor]) -> go.Figure | None:
+def plot_tail_latencies(
+    pools: list[PooledBatches], anchors: list[PublishedValue]
+) -> go.Figure | None:
     """The 99.9th percentiles, each as its difference from the published one; the band is the 3 %
     that are asked for."""
     known = {(anchor.label, anchor.measure): anchor.value for anchor in anchors}
@@ -167,11 +180,11 @@ def latencies(pools: list[Pool], anchors: list[Anchor]) -> go.Figure | None:
         return None
     names = list(dict.fromkeys(name for name, *_ in lines))
     figure, furthest = go.Figure(), 0.0
-    for i, (kind, look) in enumerate(looks(["read", "write"]).items()):
+    for i, (kind, look) in enumerate(assign_line_styles(["read", "write"]).items()):
         own = [(name, one, published) for name, what, one, published in lines if what == kind]
         off = [tuple(100 * (x / published - 1) for x in one[:3]) for _, one, published in own]
         furthest = max([furthest, *(abs(middle) for middle, *_ in off)])
-        marks = dots(
+        marks = make_scatter(
             f"{kind}, 99.9th percentile",
             off,
             [names.index(name) + 0.16 * (2 * i - 1) for name, *_ in own],
@@ -187,7 +200,7 @@ def latencies(pools: list[Pool], anchors: list[Anchor]) -> go.Figure | None:
     reach = min(60.0, max(6.0, 1.3 * furthest))
     figure.add_vrect(x0=-3, x1=3, fillcolor=SHADE, line_width=0, layer="below")
     figure.add_vline(x=0, line={"color": FAINT, "width": 1, "dash": "dot"})
-    style(
+    apply_common_layout(
         figure,
         "99.9th percentiles of latency beside the published ones",
         "difference in percent with its 95 % interval; shaded: 3 %",
@@ -201,20 +214,23 @@ def latencies(pools: list[Pool], anchors: list[Anchor]) -> go.Figure | None:
 
 
 # ---- versions ------------------------------------------------------------------------------------
-def versions(pools: list[Pool]) -> go.Figure | None:
+def plot_k_staleness(pools: list[PooledBatches]) -> go.Figure | None:
     """P(a read returns one of the newest k versions) against k; lines: the closed form."""
     drawn = {pool.quorums: pool for pool in pools if pool.fit == VERSIONS}
     if not drawn:
         return None
     figure = go.Figure()
-    for name, look in looks(list(drawn)).items():
+    for name, look in assign_line_styles(list(drawn)).items():
         pool = drawn[name]
         ks = list(range(1, len(pool.behind)))
-        exact, shares = [1 - beyond(k, *pool.shape) for k in ks], [pool.within(k) for k in ks]
+        exact, shares = (
+            [1 - miss_probability(k, *pool.shape) for k in ks],
+            [pool.within(k) for k in ks],
+        )
         line = {"color": look.colour, "dash": look.dash, "width": 1.4}
         plain = {"mode": "lines", "hoverinfo": "skip", "legendgroup": name}
         figure.add_scatter(x=ks, y=exact, name=f"{name}, closed form", line=line, **plain)
-        marks = dots(
+        marks = make_scatter(
             f"{name}, simulated",
             ks,
             [one[:3] for one in shares],
@@ -227,7 +243,7 @@ def versions(pools: list[Pool]) -> go.Figure | None:
             "%{customdata[2]} reads",
         )
         figure.add_trace(marks)
-    style(
+    apply_common_layout(
         figure,
         "Versions behind: P(a read returns one of the newest k versions)",
         "partial quorums that no write spreads beyond; points: simulated, with their 95 % interval",
@@ -240,31 +256,31 @@ def versions(pools: list[Pool]) -> go.Figure | None:
 
 def figures(results: Results) -> dict[str, go.Figure]:
     """Every figure that the pools allow, by name."""
-    return _figures(*answers(results))
+    return _figures(*load_pools_and_published(results))
 
 
-def _figures(pools: list[Pool], anchors: list[Anchor]) -> dict[str, go.Figure]:
+def _figures(pools: list[PooledBatches], anchors: list[PublishedValue]) -> dict[str, go.Figure]:
     drawn = {
-        "curves": curves(pools, anchors),
-        "latencies": latencies(pools, anchors),
-        "versions": versions(pools),
+        "curves": plot_freshness_curves(pools, anchors),
+        "latencies": plot_tail_latencies(pools, anchors),
+        "versions": plot_k_staleness(pools),
     }
     return {name: figure for name, figure in drawn.items() if figure is not None}
 
 
 # ---- the page ------------------------------------------------------------------------------------
-def answers(results: Results) -> tuple[list[Pool], list[Anchor]]:
+def load_pools_and_published(results: Results) -> tuple[list[PooledBatches], list[PublishedValue]]:
     """What was simulated, in the order of the set-ups, and what was published. Raises InputError
     where there is no finished batch."""
     manifest, rows = results.manifest(), results.rows()
     if not rows:
         accepts = "a results directory with at least one finished trial"
-        raise wrong("directory", str(results.path), accepts)
-    anchors = msgspec.convert(manifest.get("published", []), list[Anchor])
-    return pools(rows, msgspec.convert(manifest["spec"], Study)), anchors
+        raise invalid_value("directory", str(results.path), accepts)
+    anchors = msgspec.convert(manifest.get("published", []), list[PublishedValue])
+    return pool_batches(rows, msgspec.convert(manifest["spec"], Study)), anchors
 
 
-def at_once(answers: Sequence[Answer]) -> str:
+def describe_immediate_reads(answers: Sequence[Answer]) -> str:
     """How many reads at one replica see a write that was committed at one, at once, in a sentence."""
     shares = [
         f"<b>{answer.simulated:.0%}</b> on {html.escape(answer['fit'])}"
@@ -279,13 +295,14 @@ def draw(directory: Path) -> Path:
     """Write `report.html` of a study's results directory. Returns its path. Raises InputError where
     it holds no finished batch."""
     results, path = Results(directory), Path(directory) / "report.html"
-    pooled, anchors = answers(results)
+    pooled, anchors = load_pools_and_published(results)
     found, rows = [one for pool in pooled for one in answers_of(pool, anchors)], results.rows()
     page = Page(
-        answer=at_once(found) + agreement(answer.within for answer in found),
+        answer=describe_immediate_reads(found)
+        + describe_agreement(answer.within for answer in found),
         figures=_figures(pooled, anchors),
-        narrow={"curves": curves(pooled, anchors, 1)},
-        parts=[every_answer(found)],
+        narrow={"curves": plot_freshness_curves(pooled, anchors, 1)},
+        parts=[all_answers_section(found)],
         reading=READING.format(batches=len(rows), messages=sum(row["messages"] for row in rows)),
         trials=False,
     )

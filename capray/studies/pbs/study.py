@@ -28,21 +28,21 @@ import msgspec
 from msgspec.structs import replace
 
 from capray.engines.engine import ENGINES
-from capray.errors import duration_us, wrong
-from capray.studies.framework.answers import Answer, agrees, grouped
+from capray.errors import duration_us, invalid_value
+from capray.studies.framework.answers import Answer, group_by, intervals_overlap
 from capray.studies.pbs.batch import (
     MOST_COORDINATORS,
     VERSIONS,
     Setup,
     batch_row,
-    beyond,
+    miss_probability,
     quantile,
     scenario_of,
 )
-from capray.sweep.provenance import made_of
-from capray.sweep.results import Results, Row, in_order, new_manifest
+from capray.sweep.provenance import build_provenance
+from capray.sweep.results import Results, Row, new_manifest, sort_rows_by_key
 from capray.sweep.run import Progress
-from capray.sweep.stats import Z, binomial_ranks, tidy, wilson_interval
+from capray.sweep.stats import Z, binomial_ranks, round_significant, wilson_interval
 
 KIND = "pbs"
 REPORTED = (("p50", 0.5), ("p99", 0.99), ("p999", 0.999))
@@ -79,13 +79,13 @@ class Study(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=Tru
     def validate(self) -> None:
         """Refuse what cannot be run.  Raises InputError."""
         if not self.setups:
-            raise wrong("setups", self.name, "at least one setup")
+            raise invalid_value("setups", self.name, "at least one setup")
         for name, value in (("samples", self.samples), ("version_samples", self.version_samples)):
             if not self.batches <= value <= 1_000_000_000:
                 accepts = f"a whole number from {self.batches} (one for each batch) to 1000000000"
-                raise wrong(name, value, accepts)
+                raise invalid_value(name, value, accepts)
         if not 1 <= self.batches <= 1_000_000:
-            raise wrong("seeds", self.batches, "a whole number from 1 to 1000000")
+            raise invalid_value("seeds", self.batches, "a whole number from 1 to 1000000")
         for setup in self.setups:
             scenario_of(setup)
 
@@ -100,7 +100,7 @@ class Study(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=Tru
         return jobs
 
 
-class Anchor(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
+class PublishedValue(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
     """A published value of `measure` (at `at`: microseconds after the commit, or versions) in setup
     `label`; `low` to `high` agrees with it."""
 
@@ -118,7 +118,7 @@ def run_jobs(jobs: Iterable[Job], engine: str, address: str | None = None) -> It
     """The rows of batches, as they end. A batch is whole in one process on every engine: `tasks` and
     `actors` both spread batches over Ray's workers. Raises InputError for an unknown engine."""
     if engine not in ENGINES:
-        raise wrong("engine", engine, "one of " + ", ".join(ENGINES))
+        raise invalid_value("engine", engine, "one of " + ", ".join(ENGINES))
     if engine == "local":
         yield from (batch_row(*job) for job in jobs)
         return
@@ -139,7 +139,7 @@ def run_jobs(jobs: Iterable[Job], engine: str, address: str | None = None) -> It
 
 def run_study(
     study: Study,
-    anchors: list[Anchor],
+    anchors: list[PublishedValue],
     directory: Path,
     engine: str,
     address: str | None = None,
@@ -151,7 +151,9 @@ def run_study(
     all anew. Returns (digest, rows in their order)."""
     study.validate()
     spec, known = msgspec.to_builtins(study), {"published": msgspec.to_builtins(anchors)}
-    manifest = new_manifest(KIND, study.name, engine, command, spec, **known, **made_of(()))
+    manifest = new_manifest(
+        KIND, study.name, engine, command, spec, **known, **build_provenance(())
+    )
     results, jobs = Results(directory), {key_of(job): job for job in study.jobs()}
     progress = progress or (lambda *_: None)
     with results.writing(manifest, lambda row: batch_row(*jobs[row["key"]]), fresh) as rows:
@@ -163,7 +165,7 @@ def run_study(
             rows.append(row)
             messages += row["messages"]
             progress(len(rows), len(jobs), messages, row)
-        return results.finish(manifest, rows), in_order(rows)
+        return results.finish(manifest, rows), sort_rows_by_key(rows)
 
 
 def rerun(manifest: dict[str, Any], engine: str, address: str | None) -> list[Row]:
@@ -172,7 +174,7 @@ def rerun(manifest: dict[str, Any], engine: str, address: str | None) -> list[Ro
 
 
 # ---- what the rows add up to ---------------------------------------------------------------------
-class Found(NamedTuple):
+class SampledEstimate(NamedTuple):
     """One measured value from `samples` samples; `low` to `high` is its 95 % interval, `least` to
     `most` its 99.9 % interval."""
 
@@ -184,7 +186,7 @@ class Found(NamedTuple):
     most: float
 
 
-class Pool:
+class PooledBatches:
     """All batches of one setup together."""
 
     def __init__(self, rows: list[Row]) -> None:
@@ -208,24 +210,24 @@ class Pool:
             if counts:
                 self.latencies[kind] = sorted(counts.items())
 
-    def fresh_at(self, t_us: int) -> Found:
+    def fresh_at(self, t_us: int) -> SampledEstimate:
         """P(fresh) of reads asked `t_us` after the commit."""
         return _share(*self.fresh[t_us])
 
-    def within(self, k: int) -> Found:
+    def within(self, k: int) -> SampledEstimate:
         """P(a read returns one of the newest k versions)."""
         return _share(sum(self.behind[:k]), sum(self.behind))
 
-    def latency_ms(self, kind: str, share: float) -> Found:
+    def latency_ms(self, kind: str, share: float) -> SampledEstimate:
         """A quantile of the latency of `read` or `write`, milliseconds."""
         counts = self.latencies[kind]
         n = sum(count for _, count in counts)
         deviation = math.sqrt(share * (1 - share) / n)
         at, low, high = (
-            tidy(quantile(counts, min(1.0, max(0.0, share + z * deviation))) / 1000)
+            round_significant(quantile(counts, min(1.0, max(0.0, share + z * deviation))) / 1000)
             for z in (0, -Z, Z)
         )
-        return Found(at, low, high, n, *_sure(counts, n, share))
+        return SampledEstimate(at, low, high, n, *_sure(counts, n, share))
 
 
 def _sure(counts: list[tuple[int, int]], n: int, share: float) -> tuple[float, float]:
@@ -234,44 +236,52 @@ def _sure(counts: list[tuple[int, int]], n: int, share: float) -> tuple[float, f
     then they bound it on one side only."""
 
     def at(above: int) -> float:
-        return tidy(quantile(counts, 1 - (above - 0.5) / n) / 1000)
+        return round_significant(quantile(counts, 1 - (above - 0.5) / n) / 1000)
 
     most, fewest = binomial_ranks(n, 1 - share, SURE_TAIL)
     return at(most + 1) if most < n else 0.0, at(fewest) if fewest else math.inf
 
 
-def _share(good: int, asked: int) -> Found:
+def _share(good: int, asked: int) -> SampledEstimate:
     sure = wilson_interval(good, asked, SURE_Z)
-    return Found(tidy(good / asked), *wilson_interval(good, asked), asked, *sure)
+    return SampledEstimate(
+        round_significant(good / asked), *wilson_interval(good, asked), asked, *sure
+    )
 
 
-def pools(rows: Iterable[Row], study: Study | None = None) -> list[Pool]:
+def pool_batches(rows: Iterable[Row], study: Study | None = None) -> list[PooledBatches]:
     """The batches of each setup pooled, in the order of a study, else as the setups come."""
     place = {setup.label: i for i, setup in enumerate(study.setups if study else ())}
-    pooled = [Pool(group) for group in grouped(rows, lambda row: str(row["label"])).values()]
+    pooled = [
+        PooledBatches(group) for group in group_by(rows, lambda row: str(row["label"])).values()
+    ]
     return sorted(pooled, key=lambda pool: place.get(pool.label, len(place)))
 
 
-def all_answers(study: Study, rows: Iterable[Row], anchors: Iterable[Anchor]) -> list[Answer]:
+def all_answers(
+    study: Study, rows: Iterable[Row], anchors: Iterable[PublishedValue]
+) -> list[Answer]:
     """Every measure of every set-up, in the study's order."""
-    return [answer for pool in pools(rows, study) for answer in answers_of(pool, anchors)]
+    return [answer for pool in pool_batches(rows, study) for answer in answers_of(pool, anchors)]
 
 
-def measures(pool: Pool, anchors: Iterable[Anchor]) -> list[dict[str, Any]]:
+def pool_answers_as_json(
+    pool: PooledBatches, anchors: Iterable[PublishedValue]
+) -> list[dict[str, Any]]:
     """A set-up's answers as `--json` prints them."""
     return [answer.as_json() for answer in answers_of(pool, anchors)]
 
 
-def answers_of(pool: Pool, anchors: Iterable[Anchor]) -> Iterator[Answer]:
+def answers_of(pool: PooledBatches, anchors: Iterable[PublishedValue]) -> Iterator[Answer]:
     """A set-up's measures beside what was published (null where nobody did). Times in milliseconds,
     but `at` of anchors."""
     if pool.fit == VERSIONS:
         for k in (k for k in VERSIONS_BACK if k < len(pool.behind)):
-            exact = 1 - beyond(k, *pool.shape)
-            form = Anchor(
+            exact = 1 - miss_probability(k, *pool.shape)
+            form = PublishedValue(
                 label=pool.label,
                 measure="p_within_k",
-                value=tidy(exact),
+                value=round_significant(exact),
                 low=exact - 0.005,
                 high=exact + 0.005,
                 source=CLOSED_FORM,
@@ -289,21 +299,29 @@ def answers_of(pool: Pool, anchors: Iterable[Anchor]) -> Iterator[Answer]:
             yield _answer(pool, measure, pool.latency_ms(kind, share), known.get((measure, None)))
 
 
-def _answer(pool: Pool, measure: str, found: Found, known: Anchor | None, **at: float) -> Answer:
+def _answer(
+    pool: PooledBatches,
+    measure: str,
+    found: SampledEstimate,
+    known: PublishedValue | None,
+    **at: float,
+) -> Answer:
     return Answer(
         measure=measure,
         published=known and known.value,
         simulated=found.value,
         low=found.low,
         high=found.high,
-        within=None if known is None else agrees(found.least, found.most, known.low, known.high),
+        within=None
+        if known is None
+        else intervals_overlap(found.least, found.most, known.low, known.high),
         place=pool.label + "".join(f", {name} {value:g}" for name, value in at.items()),
         about={
             "fit": pool.fit,
             **dict(zip("nrw", pool.shape)),
             **at,
             "samples": found.samples,
-            "accepted": known and [tidy(known.low), tidy(known.high)],
+            "accepted": known and [round_significant(known.low), round_significant(known.high)],
             "source": known and known.source,
         },
     )
@@ -353,13 +371,15 @@ GRIDS = {
 OTHER_GRID = (1, 2, 5, 10, 20, 40)
 
 
-def published() -> list[Anchor]:
+def published_values() -> list[PublishedValue]:
     """Every published value, with the range that agrees with it."""
     anchors = []
 
     def add(setup: Setup, measure: str, value: float, low: float, high: float, **more: Any) -> None:
         anchors.append(
-            Anchor(label=setup.label, measure=measure, value=value, low=low, high=high, **more)
+            PublishedValue(
+                label=setup.label, measure=measure, value=value, low=low, high=high, **more
+            )
         )
 
     for (i, fit), (r, w) in product(enumerate(FITS), TABLE_4):
@@ -396,7 +416,7 @@ VERSION_SAMPLES = {"ci": 1_500, "default": 10_000, "full": 50_000}
 BATCH = 25_000  # keys in one trial, at most
 
 
-def setup_of(plain: Setup, anchors: list[Anchor], asked: Sequence[int] = ()) -> Setup:
+def add_read_times(plain: Setup, anchors: list[PublishedValue], asked: Sequence[int] = ()) -> Setup:
     """A set-up, read again at the times asked for, or at the published one; and along the curve,
     where there is one to see."""
     own = [one for one in anchors if one.label == plain.label and one.value >= 0.999]
@@ -408,13 +428,15 @@ def setup_of(plain: Setup, anchors: list[Anchor], asked: Sequence[int] = ()) -> 
     return replace(plain, t_us=matter, curve_us=tuple(us for us in curve if us not in matter))
 
 
-def setups(alone: Setup | None, anchors: list[Anchor], asked: Sequence[int] = ()) -> list[Setup]:
+def setups(
+    alone: Setup | None, anchors: list[PublishedValue], asked: Sequence[int] = ()
+) -> list[Setup]:
     """The set-up asked for, or all with published values; then the versions of each N, R, W among
     them."""
     table = [Setup(fit=fit, r=r, w=w) for fit, (r, w) in product(FITS, TABLE_4)]
     table += [Setup(fit=fit, n=n) for fit, n, *_ in CURVES]
     table = [alone] if alone else list(dict.fromkeys(table))
-    setups = [setup_of(one, anchors, asked) for one in table if one.fit != VERSIONS]
+    setups = [add_read_times(one, anchors, asked) for one in table if one.fit != VERSIONS]
     for one in dict.fromkeys(replace(one, fit=VERSIONS) for one in table if one.r + one.w <= one.n):
         coordinators = comb(one.n, one.r) + comb(one.n, one.w)
         if coordinators <= MOST_COORDINATORS:
@@ -439,7 +461,7 @@ def options(parser: ArgumentParser) -> None:
     add("--samples", type=int, default=None, help=said)
 
 
-def study_of(given: Namespace, anchors: list[Anchor]) -> tuple[Study, bool]:
+def study_of(given: Namespace, anchors: list[PublishedValue]) -> tuple[Study, bool]:
     """What the options ask for, and whether that is the study's own question. Raises InputError."""
     scale, alone = given.scale, None
     own = {name: getattr(given, name) for name in "nrw" if getattr(given, name) is not None}
@@ -447,7 +469,7 @@ def study_of(given: Namespace, anchors: list[Anchor]) -> tuple[Study, bool]:
         alone = Setup(fit=given.fit.lower(), **own)
         scenario_of(alone)  # raises for what there is not
     elif own:
-        raise wrong("fit", given.fit, "the name of a fit, where n, r or w is given")
+        raise invalid_value("fit", given.fit, "the name of a fit, where n, r or w is given")
     times = [text if not text.replace(".", "", 1).isdigit() else f"{text}ms" for text in given.t]
     asked = [us for text in times if (us := duration_us(text, "t"))]
     samples = (

@@ -38,7 +38,7 @@ MEASURES = {
 Range = tuple[float, float, float]  # median, least, most
 
 
-class Real(NamedTuple):
+class RealMeasurement(NamedTuple):
     """A setting that was measured, and its fault."""
 
     name: str
@@ -78,20 +78,26 @@ class Real(NamedTuple):
 
 
 REAL = (
-    Real("primary cut off", REWIND, CUT),
-    Real("primary cut off, takes the key back", REWIND, CUT, returns=True),
-    Real("primary cut off, no pg_rewind", {}, CUT),
-    Real("primary cut off, synchronous_mode", {**REWIND, **SYNCHRONOUS}, CUT),
-    Real("synchronous_mode, takes the key back", {**REWIND, **SYNCHRONOUS}, CUT, returns=True),
-    Real("primary cut off, failsafe_mode", {**REWIND, "failsafe_mode": True}, CUT),
-    Real("primary's host dies", REWIND, crashed=(0,), host=True),
-    Real("primary's postmaster killed", {**REWIND, "kill_at": f"{AT_S}s"}),
-    Real("a replica cut off", REWIND, "1|0,2"),
-    Real("every host isolated", REWIND, "0|1|2", outside=True),
-    Real("two of three etcd killed", APART_REWIND, crashed=(3, 4)),
-    Real("etcd killed, failsafe_mode", {**APART_REWIND, "failsafe_mode": True}, crashed=(3, 4)),
-    Real("replicas killed, synchronous_mode", {**APART_REWIND, **SYNCHRONOUS}, crashed=(1, 2)),
-    Real(
+    RealMeasurement("primary cut off", REWIND, CUT),
+    RealMeasurement("primary cut off, takes the key back", REWIND, CUT, returns=True),
+    RealMeasurement("primary cut off, no pg_rewind", {}, CUT),
+    RealMeasurement("primary cut off, synchronous_mode", {**REWIND, **SYNCHRONOUS}, CUT),
+    RealMeasurement(
+        "synchronous_mode, takes the key back", {**REWIND, **SYNCHRONOUS}, CUT, returns=True
+    ),
+    RealMeasurement("primary cut off, failsafe_mode", {**REWIND, "failsafe_mode": True}, CUT),
+    RealMeasurement("primary's host dies", REWIND, crashed=(0,), host=True),
+    RealMeasurement("primary's postmaster killed", {**REWIND, "kill_at": f"{AT_S}s"}),
+    RealMeasurement("a replica cut off", REWIND, "1|0,2"),
+    RealMeasurement("every host isolated", REWIND, "0|1|2", outside=True),
+    RealMeasurement("two of three etcd killed", APART_REWIND, crashed=(3, 4)),
+    RealMeasurement(
+        "etcd killed, failsafe_mode", {**APART_REWIND, "failsafe_mode": True}, crashed=(3, 4)
+    ),
+    RealMeasurement(
+        "replicas killed, synchronous_mode", {**APART_REWIND, **SYNCHRONOUS}, crashed=(1, 2)
+    ),
+    RealMeasurement(
         "replicas killed, strict",
         {**APART_REWIND, **SYNCHRONOUS, "synchronous_mode_strict": True},
         crashed=(1, 2),

@@ -25,12 +25,17 @@ import plotly.graph_objects as go
 
 from capray.errors import duration_us
 from capray.record.record import Record
-from capray.report.figures.interactive.style import looks, style
+from capray.report.figures.interactive.style import apply_common_layout, assign_line_styles
 from capray.scenario.scenario import Scenario
-from capray.studies.framework.answers import Answer, answer_of, bounded, grouped
-from capray.studies.framework.drawing import dots, trials_told
+from capray.studies.framework.answers import (
+    Answer,
+    answer_from_summary,
+    clamp_summary_interval,
+    group_by,
+)
+from capray.studies.framework.drawing import describe_trial_count, make_scatter
 from capray.studies.framework.page import Page, Part
-from capray.studies.framework.study import Study, every_answer, what_differs
+from capray.studies.framework.study import Study, all_answers_section, build_mismatch_section
 from capray.studies.postgres_failover.real_data import (
     APART,
     AT_S,
@@ -41,7 +46,7 @@ from capray.studies.postgres_failover.real_data import (
     REWIND,
     TOGETHER,
     WHY,
-    Real,
+    RealMeasurement,
 )
 from capray.sweep.grid import Grid, Sweep, Variant
 from capray.sweep.results import Row
@@ -161,15 +166,15 @@ def row_of(scenario: Scenario, record: Record) -> Row:
         "gap_majority": gap("majority"),
         "gap_old_side": gap("old side"),
         "gap_patient": gap("patient"),
-        "lost": lost(record, leads[-1]),
-        "back": back(record, ended),
+        "lost": count_lost_writes(record, leads[-1]),
+        "back": rejoin_time_s(record, ended),
         "returned": len({node for _, node in new}) > 1 and leads[-1] == 0,
         "messages": record.counters["messages"],
         "operations": len(record.history),
     }
 
 
-def lost(record: Record, primary: int) -> int:
+def count_lost_writes(record: Record, primary: int) -> int:
     """How many acknowledged writes this server lacks in the end. `lost_writes` counts those as kept
     that an old primary, which nobody has stopped, still shows its clients."""
     kept: set[Any] = set()
@@ -181,7 +186,7 @@ def lost(record: Record, primary: int) -> int:
     )
 
 
-def back(record: Record, ended: int) -> float | None:
+def rejoin_time_s(record: Record, ended: int) -> float | None:
     """How long after the fault's end the server that it struck first shows a newer write; null:
     never."""
     struck = [min(fault.groups, key=len, default=fault.nodes) for fault in record.faults]
@@ -197,7 +202,7 @@ def answers(sweep: Sweep, rows: Sequence[Row]) -> list[Answer]:
     whether the old primary took the key back."""
     answers, hosts = [], {one.name: one for one in REAL}
     real_of = {one.label: hosts.get(one.about.get("real", "")) for one in sweep.variants}
-    for (label, _), group in grouped(rows, lambda row: (row["label"], row["duration"])).items():
+    for (label, _), group in group_by(rows, lambda row: (row["label"], row["duration"])).items():
         real = real_of[label]
         if real is not None:
             group = [row for row in group if row["returned"] == real.returns] or group
@@ -207,10 +212,10 @@ def answers(sweep: Sweep, rows: Sequence[Row]) -> list[Answer]:
     return answers
 
 
-def _answer(measure: str, rows: list[Row], real: Real | None) -> Answer:
+def _answer(measure: str, rows: list[Row], real: RealMeasurement | None) -> Answer:
     """A measure of trials alike, beside the hosts' median where there is one."""
     known = [float(row[measure]) for row in rows if row[measure] is not None]
-    summary = bounded(summarize(known))
+    summary = clamp_summary_interval(summarize(known))
     least, most = min(known, default=None), max(known, default=None)
     published = within = why = None
     if real is not None:  # to a tenth of a second, as that was measured
@@ -220,7 +225,7 @@ def _answer(measure: str, rows: list[Row], real: Real | None) -> Answer:
     label, cut = rows[0]["label"], rows[0]["duration"]
     place = label if real else f"{label}, {cut}"
     about = {"system": label, "cut": cut, "least": least, "most": most, "trials": len(rows)}
-    return answer_of(measure, summary, place, published, within, **about, why=why)
+    return answer_from_summary(measure, summary, place, published, within, **about, why=why)
 
 
 # ---- the page ------------------------------------------------------------------------------------
@@ -248,7 +253,7 @@ def page(sweep: Sweep, rows: Sequence[Row], answers: list[Answer]) -> Page:
     hosts = {one.label: one.about["real"] for one in sweep.variants if "real" in one.about}
     compared = [one for one in answers if one["system"] not in hosts]
     beside = [one for one in answers if one.within is not None]
-    parts = [*([differences(beside, hosts)] if beside else []), every_answer(answers)]
+    parts = [*([mismatch_section(beside, hosts)] if beside else []), all_answers_section(answers)]
     if not compared:
         within = sum(one.within is True for one in beside)
         words = f"Of {len(beside)} measures of real hosts, <b>{within}</b> lie among the simulated trials."
@@ -270,27 +275,27 @@ def page(sweep: Sweep, rows: Sequence[Row], answers: list[Answer]) -> Page:
     )
 
 
-def differences(beside: list[Answer], hosts: Mapping[str, str] = {}) -> Part:
+def mismatch_section(beside: list[Answer], hosts: Mapping[str, str] = {}) -> Part:
     """The measures of real hosts (by label) that lie outside of the simulated trials, and why."""
 
     def place(one: Answer) -> str:
         return hosts.get(one["system"]) or str(one["system"]).removeprefix(MEASURED)
 
-    return what_differs("real hosts", beside, MEASURES, place)
+    return build_mismatch_section("real hosts", beside, MEASURES, place)
 
 
 def figure(marks: dict[tuple[str, str], Answer], cut: str) -> go.Figure:
     """One mark a system."""
     names = [one.label for one in SYSTEMS if (one.label, "lost") in marks]
     drawn = go.Figure()
-    for name, look in looks(names).items():
+    for name, look in assign_line_styles(names).items():
         silent, gone = marks[name, "gap_majority"], marks[name, "lost"]
         x, y = ([(one.simulated, one.low, one.high)] for one in (silent, gone))
-        drawn.add_trace(dots(name, x, y, look, 13, cliponaxis=False))
+        drawn.add_trace(make_scatter(name, x, y, look, 13, cliponaxis=False))
     drawn.update_xaxes(title_text="nobody can write, seconds", rangemode="tozero")
     drawn.update_yaxes(title_text="writes confirmed, then lost", rangemode="tozero")
-    said = trials_told((one["trials"] for one in marks.values()), "mark")
-    return style(
+    said = describe_trial_count((one["trials"] for one in marks.values()), "mark")
+    return apply_common_layout(
         drawn,
         "PostgreSQL's primary is cut off: what a failover costs",
         f"a cut of {cut}, 4 writes a second beside the old server; {said}",

@@ -10,7 +10,7 @@ what the one run whose operations were kept gives, counted after every commit as
 
 from __future__ import annotations
 
-from capray.plain_tables import entries, table_lines
+from capray.plain_tables import parse_named_entries, table_lines
 
 MEASURES = {
     "done": "done, %",
@@ -140,6 +140,6 @@ missed | asynchronous | synchronous | ANY 1 of 2 | ANY 2 of 2: one replay in 25 
 """
 WHY = {
     (setting, where.partition(" | ")[0]): why
-    for where, why in entries(DIFFERENCES)
+    for where, why in parse_named_entries(DIFFERENCES)
     for setting in where.split(" | ")[1:]
 }

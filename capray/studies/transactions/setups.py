@@ -1,4 +1,4 @@
-"""The settings in which a real PostgreSQL was measured (measured.py), as scenarios.
+"""The settings in which a real PostgreSQL was measured (real_data.py), as scenarios.
 
 Decides: which scenario stands for each.
 May not know: what came out.

@@ -13,9 +13,14 @@ from __future__ import annotations
 from argparse import ArgumentParser, Namespace
 from collections.abc import Sequence
 
-from capray.studies.framework.answers import Answer, answer_of, grouped
+from capray.studies.framework.answers import Answer, answer_from_summary, group_by
 from capray.studies.framework.page import Page
-from capray.studies.framework.study import Study, every_answer, one_of, what_differs
+from capray.studies.framework.study import (
+    Study,
+    all_answers_section,
+    build_mismatch_section,
+    select_names,
+)
 from capray.studies.transactions.real_data import MEASURES, MEDIANS, NEVER, WHY
 from capray.studies.transactions.setups import SETUPS, Setup
 from capray.studies.transactions.trial_metrics import PARTS, row_of
@@ -34,7 +39,9 @@ def options(parser: ArgumentParser) -> None:
 
 def sweep_of(given: Namespace) -> Sweep:
     """Each setting for as long as it takes; its faults are its own."""
-    parts = one_of("part", given.part or (QUICK if given.scale == "ci" else None), list(PARTS))
+    parts = select_names(
+        "part", given.part or (QUICK if given.scale == "ci" else None), list(PARTS)
+    )
     asked = {label: one for label, one in SETUPS.items() if one.part in parts}
     return Sweep(
         name="transactions",
@@ -56,7 +63,7 @@ def _variant(label: str, setup: Setup) -> Variant:
 
 def answers(sweep: Sweep, rows: Sequence[Row]) -> list[Answer]:
     """Each median of the real server beside its trials."""
-    groups = grouped(rows, lambda row: row["label"])
+    groups = group_by(rows, lambda row: row["label"])
     return [
         _answer(label, measure, real, [row[measure] for row in groups[label]])
         for label, medians in MEDIANS.items()
@@ -76,17 +83,19 @@ def _answer(label: str, measure: str, real: str, trials: list[float | None]) -> 
     why = None if within else WHY.get((label, measure))
     about = {"setting": label, "least": least, "most": most, "trials": len(trials), "why": why}
     published = real if real == NEVER else float(real)
-    return answer_of(measure, summarize(known), label, published, within, **about)
+    return answer_from_summary(measure, summarize(known), label, published, within, **about)
 
 
 def page(sweep: Sweep, rows: Sequence[Row], answers: list[Answer]) -> Page:
     """How many agree, and those that do not."""
     within = sum(bool(one.within) for one in answers)
-    differs = what_differs("a real server", answers, MEASURES, lambda one: one["setting"], 4)
+    differs = build_mismatch_section(
+        "a real server", answers, MEASURES, lambda one: one["setting"], 4
+    )
     return Page(
         answer=f"Of {len(answers)} medians of a real PostgreSQL, "
         f"<b>{within}</b> lie among the simulated trials.",
-        parts=[*[differs] * (within < len(answers)), every_answer(answers)],
+        parts=[*[differs] * (within < len(answers)), all_answers_section(answers)],
     )
 
 

@@ -1,4 +1,4 @@
-"""A trial's numbers, counted as those of the real server were (measured.py).
+"""A trial's numbers, counted as those of the real server were (real_data.py).
 
 Decides: how each is read from a record. Times are seconds; null: not within the trial.
 May not know: what the real server did.
@@ -11,9 +11,14 @@ from collections import Counter
 from collections.abc import Callable, Sequence
 from itertools import pairwise, product
 
-from capray.measures.applications.bank import of_the_books, of_the_tries
-from capray.measures.applications.bank_anomalies import lost_among
-from capray.measures.inputs.transaction_ledger import books_of, has_written, last_books, tries_in
+from capray.measures.applications.bank import attempt_columns, ledger_columns
+from capray.measures.applications.bank_anomalies import find_lost_transactions
+from capray.measures.inputs.transaction_ledger import (
+    final_ledger,
+    has_written,
+    ledger_at,
+    transaction_attempts,
+)
 from capray.record.record import Operation, Record
 from capray.scenario.scenario import Scenario
 from capray.studies.transactions.setups import FAILS_AT_US, SILENT_AT_US, S
@@ -34,9 +39,9 @@ def _done(tries: Sequence[Operation]) -> list[Operation]:
     return [one for one in tries if one.type == "ok" and has_written(one)]
 
 
-def bank(record: Record, tries: list[Operation]) -> Row:
+def measure_bank(record: Record, tries: list[Operation]) -> Row:
     """Eight clients move money."""
-    done, met, books = _done(tries), of_the_tries(tries), of_the_books(record, tries)
+    done, met, books = _done(tries), attempt_columns(tries), ledger_columns(record, tries)
     unseen = 0  # rows that were written over a version that had not been read
     for one in done:
         read = {step[1]: step[3] for step in one.result if step[0] == "r"}
@@ -59,16 +64,16 @@ def bank(record: Record, tries: list[Operation]) -> Row:
     }
 
 
-def on_call(record: Record, tries: list[Operation]) -> Row:
+def measure_on_call(record: Record, tries: list[Operation]) -> Row:
     """Doctors leave."""
     rounds = len(tries) // 2
     return {
-        "nobody": _percent(of_the_books(record, tries)["nobody_on_call"], rounds),
+        "nobody": _percent(ledger_columns(record, tries)["nobody_on_call"], rounds),
         "refused": _percent(_refused(tries, "40001"), rounds),
     }
 
 
-def silence(record: Record, tries: list[Operation]) -> Row:
+def measure_unresponsive_client(record: Record, tries: list[Operation]) -> Row:
     """A client holds rows that two others want."""
     [own] = [one for one in tries if one.session == 0]
     others = [one for one in tries if one.session in (1, 2)]
@@ -78,21 +83,21 @@ def silence(record: Record, tries: list[Operation]) -> Row:
         "others_go_on": (min(free) - SILENT_AT_US) / S if free else None,
         "client_hears": (ended - SILENT_AT_US) / S if ended < record.end else None,
         "others_refused": _refused(others, "55P03"),
-        "is_done": int(own.value["id"] in last_books(record).transactions),
+        "is_done": int(own.value["id"] in final_ledger(record).transactions),
     }
 
 
-def at_commit(record: Record, tries: list[Operation]) -> Row:
+def measure_commit_retries(record: Record, tries: list[Operation]) -> Row:
     """COMMITs have no answer, and are tried again."""
     unknown = {one.value["id"] for one in tries if one.type == "info"}
     again = [one for one in tries if one.value["first_try"] in unknown]
     return {
-        "paid_twice": _percent(of_the_books(record, tries)["paid_twice"], len(unknown)),
+        "paid_twice": _percent(ledger_columns(record, tries)["paid_twice"], len(unknown)),
         "retry_waits": _percent(_refused(again, "55P03"), len(unknown)),
     }
 
 
-def fork(record: Record, tries: list[Operation]) -> Row:
+def measure_long_fork(record: Record, tries: list[Operation]) -> Row:
     """Counters are read at the primary and at a standby."""
     checks = [one for one in tries if one.type == "ok" and one.value["do"] == "check"]
     states: list[list[tuple[int, ...]]] = [
@@ -120,10 +125,10 @@ def _only_in(one: tuple[int, ...], other: tuple[int, ...]) -> list[tuple[int, in
     return [(i, n) for i, (a, b) in enumerate(zip(one, other)) for n in range(b + 1, a + 1)]
 
 
-def failover(record: Record, tries: list[Operation]) -> Row:
+def measure_failover(record: Record, tries: list[Operation]) -> Row:
     """The standby takes over."""
-    books, done = books_of(record, 1, record.end), _done(tries)
-    gone = lost_among(tries, books.transactions)
+    books, done = ledger_at(record, 1, record.end), _done(tries)
+    gone = find_lost_transactions(tries, books.transactions)
     ledger = Counter[str]()
     for one in tries:
         if one.value["id"] in books.transactions:
@@ -142,17 +147,17 @@ def failover(record: Record, tries: list[Operation]) -> Row:
 
 
 PARTS: dict[str, Callable[[Record, list[Operation]], Row]] = {
-    "bank": bank,
-    "on call": on_call,
-    "silence": silence,
-    "COMMIT": at_commit,
-    "fork": fork,
-    "failover": failover,
+    "bank": measure_bank,
+    "on call": measure_on_call,
+    "silence": measure_unresponsive_client,
+    "COMMIT": measure_commit_retries,
+    "fork": measure_long_fork,
+    "failover": measure_failover,
 }
 
 
 def row_of(scenario: Scenario, record: Record) -> Row:
     """A trial's row; its first client's name says of which part it is."""
-    numbers = PARTS[scenario.clients[0].name](record, tries_in(record.history))
+    numbers = PARTS[scenario.clients[0].name](record, transaction_attempts(record.history))
     sizes = {"messages": record.counters["messages"], "operations": len(record.history)}
     return {"record": record.digest(), **numbers, **sizes}

@@ -12,9 +12,9 @@ from hypothesis import given
 from hypothesis import strategies as st
 from test_cli import call
 
-from capray.browser.course.exercise import OURS, filled, folders_in, read_exercise
-from capray.browser.course.grading import grade_here, handed_in
-from capray.browser.packaging import engine_bundle as engine
+from capray.browser.course.exercise import OURS, fill_in_answer, folders_in, read_exercise
+from capray.browser.course.grading import grade_in_process, read_submission
+from capray.browser.packaging import engine_bundle
 from capray.errors import InputError
 from capray.scenario.toml_format import read_toml
 
@@ -40,9 +40,11 @@ def test_only_the_right_answer_survives_the_checks_that_come_along(ours):
     exercise, answers = read_exercise(ours), read_toml(ours / "answers.toml")
     assert len(exercise.checks) == len(list(ours.glob("checks/*.toml")))  # none had to be searched
     for seed in range(3 if FULL else 1):
-        right = grade_here(exercise, filled(exercise.code, answers["right"]), seed, 150 * FULL)
+        right = grade_in_process(
+            exercise, fill_in_answer(exercise.code, answers["right"]), seed, 150 * FULL
+        )
         assert (right.survived, right.says) == (len(exercise.checks), "")
-    assert grade_here(exercise, exercise.code, 0, 0).says
+    assert grade_in_process(exercise, exercise.code, 0, 0).says
 
 
 def test_a_check_is_made_from_a_wrong_answer_and_kept(folder, monkeypatch, capsys):
@@ -82,7 +84,7 @@ def test_a_wrong_answer_that_nothing_breaks_is_refused(folder, monkeypatch):
 
 
 def test_the_page_has_the_task_as_text_and_no_answer(folder, monkeypatch, capsys):
-    monkeypatch.setattr(engine, "engine_files", lambda tell: {"engine.js": b""})
+    monkeypatch.setattr(engine_bundle, "engine_files", lambda tell: {"engine.js": b""})
     (folder / "task.md").write_text("# <b>Mine</b>\r\n</script><img>", encoding="utf-8-sig")
     assert call(monkeypatch, capsys, "course", folder, "--out", folder / "site")[0] == 0
     page = (folder / "site" / "index.html").read_text(encoding="utf-8")
@@ -94,9 +96,9 @@ def test_who_has_learnt_the_checks_by_heart_fails_the_grade(folder, monkeypatch,
     """The page is left without a check on four machines."""
     (folder / "checks" / "found-1.toml").unlink()
     exercise = read_exercise(folder)
-    by_heart = filled(exercise.code, "return (self.nodes + 1) // 2")
-    assert grade_here(exercise, by_heart, 1, 0).says == ""
-    (folder / "ann.txt").write_text(link(filled(exercise.code, f"print(1); {RIGHT}")))
+    by_heart = fill_in_answer(exercise.code, "return (self.nodes + 1) // 2")
+    assert grade_in_process(exercise, by_heart, 1, 0).says == ""
+    (folder / "ann.txt").write_text(link(fill_in_answer(exercise.code, f"print(1); {RIGHT}")))
     (folder / "bob.py").write_text(by_heart)
     monkeypatch.chdir(folder)
     given = ("--grade", "ann.txt", "bob.py", "--seed", 1, "--schedules", 6)
@@ -109,6 +111,10 @@ def test_who_has_learnt_the_checks_by_heart_fails_the_grade(folder, monkeypatch,
 @given(st.text(list("ab #&=\n“é😀"), min_size=1), st.integers(1, 8))
 def test_a_link_gives_its_code_back_or_is_refused(code, lost):
     whole = link(code)
-    assert handed_in(whole) == (code, "majority") == handed_in(f"<{whole[:50]}\n {whole[50:]}>")
+    assert (
+        read_submission(whole)
+        == (code, "majority")
+        == read_submission(f"<{whole[:50]}\n {whole[50:]}>")
+    )
     with pytest.raises(InputError, match="a link that is whole"):
-        handed_in(whole[:-lost])
+        read_submission(whole[:-lost])

@@ -8,9 +8,9 @@ import pytest
 from test_cli import call
 
 from capray.browser.course.exercise import OURS
-from capray.browser.packaging import pinned_packages as packages
-from capray.browser.packaging.pinned_packages import NoEngine, fetched
-from capray.commands.course import write_touchable
+from capray.browser.packaging import pinned_packages
+from capray.browser.packaging.pinned_packages import EngineBuildError, fetch_package
+from capray.commands.course import write_interactive_pages
 
 PACKS = (
     'for word; do case $word in --pack-destination=*) echo "$HOLDS" > "${word#*=}/p";; esac; done'
@@ -33,7 +33,7 @@ def install(tmp_path, monkeypatch):
 def test_without_node_a_gallery_goes_on_and_a_course_does_not(
     install, tmp_path, monkeypatch, capsys
 ):
-    assert not write_touchable(tmp_path / "site")
+    assert not write_interactive_pages(tmp_path / "site")
     said = capsys.readouterr().err
     assert said.count("\n") == 1 and "Node.js 18 or later" in said
     code, _, err = call(
@@ -46,20 +46,20 @@ def test_without_node_a_gallery_goes_on_and_a_course_does_not(
 def test_without_a_network_the_gallery_says_what_npm_said(install, tmp_path, capsys):
     install("node", "exit 0")
     install("npm", "echo 'npm error code ENOTFOUND' >&2; echo more >&2; exit 1")
-    assert not write_touchable(tmp_path / "site")
+    assert not write_interactive_pages(tmp_path / "site")
     assert capsys.readouterr().err.endswith("could not be fetched (npm error code ENOTFOUND)\n")
 
 
 def test_a_package_is_taken_by_its_hash_alone_and_then_kept(install, monkeypatch):
-    pinned = packages.PYODIDE._replace(sha256=hashlib.sha256(b"right\n").hexdigest())
-    monkeypatch.setattr(packages, "PYODIDE", pinned)
+    pinned = pinned_packages.PYODIDE._replace(sha256=hashlib.sha256(b"right\n").hexdigest())
+    monkeypatch.setattr(pinned_packages, "PYODIDE", pinned)
     install("npm", f"HOLDS=other; {PACKS}")
-    with pytest.raises(NoEngine, match="another hash"):
-        fetched(pinned)
+    with pytest.raises(EngineBuildError, match="another hash"):
+        fetch_package(pinned)
     install("npm", f"HOLDS=right; {PACKS}")
-    assert fetched(pinned) == b"right\n"
+    assert fetch_package(pinned) == b"right\n"
     install("npm", "exit 1")
-    assert fetched(pinned) == b"right\n"
-    next(packages.cache().iterdir()).write_text("damaged")
-    with pytest.raises(NoEngine, match="could not be fetched"):
-        fetched(pinned)
+    assert fetch_package(pinned) == b"right\n"
+    next(pinned_packages.cache().iterdir()).write_text("damaged")
+    with pytest.raises(EngineBuildError, match="could not be fetched"):
+        fetch_package(pinned)

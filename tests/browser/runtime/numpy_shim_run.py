@@ -1,6 +1,6 @@
 """Prints what a page would be told, and measures, with numpy or as a browser has it:
 
-python stand_in_run.py numpy|stand-in NAME...
+python numpy_shim_run.py numpy|stand-in NAME...
 """
 
 import hashlib
@@ -15,11 +15,11 @@ def of_incident(name):
     import msgspec
 
     from capray.measures.measure import measure
-    from capray.play.films.build_stage import stage_of
+    from capray.play.films.build_stage import build_stage_from_file
     from capray.play.site.incidents import file_of
     from capray.simulation.trial import simulate
 
-    stage = stage_of(None if name == "lesson" else file_of(name), [], [], {})
+    stage = build_stage_from_file(None if name == "lesson" else file_of(name), [], [], {})
     films = hashlib.sha256(msgspec.json.encode(stage.show())).hexdigest()
     stories = [store.story for store in stage.stores]
     return films, [measure(simulate(story.scenario(), story.seed)) for story in stories]

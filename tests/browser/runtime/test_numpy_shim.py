@@ -1,6 +1,6 @@
 """The stand-in for numpy: it has what capray asks on a page's way, and gives the same results.
 
-Where a test here fails since new code asks more of numpy, add that to capray/browser/stand_in/.
+Where a test here fails since new code asks more of numpy, add that to capray/browser/runtime/numpy_shim/.
 With CAPRAY_FULL=1 all incidents are compared, else a few.
 """
 

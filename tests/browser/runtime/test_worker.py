@@ -12,11 +12,11 @@ import msgspec
 import pytest
 
 from capray.browser.course.exercise import OURS
-from capray.browser.runtime import loop_guard as loops
+from capray.browser.runtime import loop_guard
 from capray.browser.runtime.user_policy import LOOPS
 from capray.browser.runtime.worker import Worker
 from capray.engines import watchdog
-from capray.play.films.build_stage import stage_of
+from capray.play.films.build_stage import build_stage_from_file
 from capray.play.site.incidents import file_of
 from capray.scenario.stories.story import read_story
 from capray.simulation.trial import simulate
@@ -37,7 +37,9 @@ def ask(monkeypatch):
     monkeypatch.setattr(watchdog, "without_threads", None)
     monkeypatch.setattr(LOOPS, "alive", None)
     ticks = itertools.count()  # each statement takes a millisecond, however busy the machine is
-    monkeypatch.setattr(loops, "time", SimpleNamespace(perf_counter=lambda: next(ticks) / 1000))
+    monkeypatch.setattr(
+        loop_guard, "time", SimpleNamespace(perf_counter=lambda: next(ticks) / 1000)
+    )
     lines = []
     worker = Worker(lambda news: None, lines.append)
 
@@ -50,7 +52,7 @@ def ask(monkeypatch):
 
 
 def test_an_incident_has_the_films_of_capray_play(ask):
-    shown = stage_of(file_of("etcd-two-servers"), [], [], {}).show()
+    shown = build_stage_from_file(file_of("etcd-two-servers"), [], [], {}).show()
     expected = json.loads(msgspec.json.encode(shown)) | {"live": True}
     assert ask("/stage", {"story": "etcd-two-servers"}) == (200, expected)
 
@@ -101,7 +103,7 @@ def test_a_loop_is_stopped_though_it_catches_everything(ask):
 
 
 def test_timers_without_end_are_stopped_too(ask, monkeypatch):
-    monkeypatch.setattr(loops, "WHOLE_S", 1)
+    monkeypatch.setattr(loop_guard, "WHOLE_S", 1)
     code = SAMPLE.replace('self.role("leader" if', 'self.later(1, self.on_start); self.role("x" if')
     status, slip = ask("/stage", {"code": code})
     assert (status, slip["line"]) == (422, line_of("self.role(")) and "too often" in slip["says"]

@@ -19,9 +19,13 @@ from support.operations import operation
 from capray.benchmarks import history_generators as generate
 from capray.benchmarks.history_generators import KINDS, random_history, register_history
 from capray.checkers.linearizability import wing_gong as search_module
-from capray.checkers.linearizability.check import MEMORY_BYTES, linearizable, linearizable_register
-from capray.checkers.linearizability.wing_gong import Search, search_plainly
-from capray.checkers.linearizability.zones import clusters, verdict_of
+from capray.checkers.linearizability.check import (
+    MEMORY_BYTES,
+    check_linearizable,
+    linearizable_register,
+)
+from capray.checkers.linearizability.wing_gong import Search, search_without_reductions
+from capray.checkers.linearizability.zones import build_value_clusters, check_zones
 from capray.checkers.specs.builtin import MODELS, Call
 from capray.record.record import Operation
 
@@ -189,7 +193,10 @@ def test_the_search_agrees_with_the_definition_on_random_histories(model: str) -
             MODELS[model], seed, most_ops=6 + seed % 4, processes=3 + seed % 3, keys=1 + seed % 2
         )
         truth = "valid" if by_definition(model, ops, START[model]) else "invalid"
-        assert linearizable(ops, MODELS[model], MODELS[model].initial).status == truth, (seed, ops)
+        assert check_linearizable(ops, MODELS[model], MODELS[model].initial).status == truth, (
+            seed,
+            ops,
+        )
         answers[truth] += 1
     assert min(answers.values()) > HISTORIES // 20, "the histories must ask both questions"
 
@@ -198,7 +205,7 @@ def test_the_search_agrees_with_the_definition_on_random_histories(model: str) -
 def test_the_search_says_what_its_plain_twin_says(model: str) -> None:
     for seed in range(HISTORIES):
         ops = random_history(MODELS[model], seed, most_ops=8, pending=seed % 4)
-        found = search_plainly(ops, MODELS[model], MODELS[model].initial)
+        found = search_without_reductions(ops, MODELS[model], MODELS[model].initial)
         assert Search(ops, MODELS[model], MODELS[model].initial).run(10**6) == found, seed
 
 
@@ -211,7 +218,10 @@ def test_many_crashed_operations_are_placed_as_the_definition_allows(model: str)
             MODELS[model], seed, most_ops=11, processes=5, pending=4 + seed % 2, values=2 + seed % 3
         )
         truth = "valid" if by_definition(model, ops, START[model]) else "invalid"
-        assert linearizable(ops, MODELS[model], MODELS[model].initial).status == truth, (seed, ops)
+        assert check_linearizable(ops, MODELS[model], MODELS[model].initial).status == truth, (
+            seed,
+            ops,
+        )
         answers[truth] += 1
     assert min(answers.values()) > HISTORIES // 100
 
@@ -220,7 +230,7 @@ def test_a_given_initial_value_is_where_each_key_begins() -> None:
     for seed in range(HISTORIES // 2):
         ops = random_history(MODELS["cas-register"], seed)
         truth = "valid" if by_definition("cas-register", ops, 1) else "invalid"
-        assert linearizable(ops, MODELS["cas-register"], 1).status == truth, (seed, ops)
+        assert check_linearizable(ops, MODELS["cas-register"], 1).status == truth, (seed, ops)
 
 
 def test_zones_search_and_definition_agree_on_distinct_values() -> None:
@@ -230,11 +240,11 @@ def test_zones_search_and_definition_agree_on_distinct_values() -> None:
         for read_ in [o for o in ops if o.f == "read" and o.type == "ok" and seed % 3]:
             written = [None, *(o.value for o in ops if o.f == "write")]
             read_.result = written[(seed + read_.invoke) % len(written)]
-        found = clusters(ops, None)
+        found = build_value_clusters(ops, None)
         if found is None:
             continue
         truth = "valid" if by_definition("register", ops, None) else "invalid"
-        assert verdict_of(ops, found).status == truth, (seed, ops)
+        assert check_zones(ops, found).status == truth, (seed, ops)
         search = Search([o for o in ops], MODELS["register"], None)
         assert search.run(1 << 30) == truth, (seed, ops)
         tried[truth] += 1
@@ -367,7 +377,7 @@ def _lost_stays_lost(m: Any, call: Call, calls: set[Call], states: list[Any]) ->
     ],
 )
 def test_what_each_object_does(model: str, ops: list[Operation], status: str) -> None:
-    assert linearizable(ops, MODELS[model], MODELS[model].initial).status == status
+    assert check_linearizable(ops, MODELS[model], MODELS[model].initial).status == status
 
 
 def test_one_and_true_and_one_point_zero_are_three_values() -> None:
@@ -388,10 +398,10 @@ def test_one_and_true_and_one_point_zero_are_three_values() -> None:
 
 def both(ops: list[Operation], initial: Any = None) -> str:
     """The verdict of zones and of the search, which must be one."""
-    found = clusters(ops, initial)
+    found = build_value_clusters(ops, initial)
     assert found is not None
     searched = Search(sorted(ops, key=lambda o: o.invoke), MODELS["register"], initial).run(10**6)
-    assert verdict_of(ops, found).status == searched
+    assert check_zones(ops, found).status == searched
     return searched
 
 
@@ -428,12 +438,12 @@ def test_a_write_of_the_value_that_is_there_may_be_needed_later() -> None:
     """Killed: reduction (a) applied to a write that leaves the present state as it is: the pending
     second write of 1 brings 1 back."""
     ops = [write(1, 0, 1), write(1, 2, 20), write(2, 4, 5), read(2, 6, 7), read(1, 8, 9)]
-    assert linearizable(ops, MODELS["register"]).status == "valid"
+    assert check_linearizable(ops, MODELS["register"]).status == "valid"
     for model in ("register", "cas-register"):
         m = MODELS[model]
         assert not any(m.pure(m.prepare(Call("write", v, None, True))) for v in (None, 1))
     assert (
-        linearizable(
+        check_linearizable(
             [write(1, 0, 1), write(1, 2, None), write(2, 4, 5), read(2, 6, 7), read(1, 8, 9)],
             MODELS["register"],
         ).status
@@ -458,7 +468,9 @@ def which_info_was_spent_matters() -> list[Operation]:
 
 def test_the_same_place_and_state_with_another_info_call_spent_is_another_configuration() -> None:
     """Killed: memoising without the `info` calls that were placed."""
-    assert linearizable(which_info_was_spent_matters(), MODELS["cas-register"]).status == "valid"
+    assert (
+        check_linearizable(which_info_was_spent_matters(), MODELS["cas-register"]).status == "valid"
+    )
 
 
 def test_keys_are_apart() -> None:
@@ -499,7 +511,7 @@ def test_mutants_of_the_search_are_caught_by_the_random_histories(
     wrong = 0
     for seed in range(400):
         ops = random_history(m, seed)
-        wrong += (linearizable(ops, m).status == "valid") != by_definition(
+        wrong += (check_linearizable(ops, m).status == "valid") != by_definition(
             "cas-register", ops, None
         )
     assert wrong > 0
@@ -535,7 +547,7 @@ def hostile(count: int = 500) -> list[Operation]:
 
 def test_a_hostile_history_returns_within_its_budget_and_memory() -> None:
     held = resource.getrusage(resource.RUSAGE_SELF).ru_maxrss
-    verdict = linearizable(hostile(), MODELS["cas-register"], budget=20_000)
+    verdict = check_linearizable(hostile(), MODELS["cas-register"], budget=20_000)
     grown = resource.getrusage(resource.RUSAGE_SELF).ru_maxrss - held
     assert (
         verdict.status == "unknown"
@@ -551,14 +563,16 @@ def test_a_key_that_is_quickly_refuted_ends_the_search_of_all() -> None:
         for o in hostile()
     ]
     ops += [write(1, 0, 1, key="easy"), write(1, 2, 3, key="easy"), read(2, 4, 5, key="easy")]
-    verdict = linearizable(ops, MODELS["cas-register"], budget=100_000)
+    verdict = check_linearizable(ops, MODELS["cas-register"], budget=100_000)
     assert verdict.status == "invalid" and verdict.note == "key easy" and verdict.states < 5_000
 
 
 def test_the_same_budget_gives_the_same_verdict_and_states() -> None:
     answers = {
         (v.status, v.states)
-        for v in (linearizable(hostile(60), MODELS["cas-register"], budget=500) for _ in range(2))
+        for v in (
+            check_linearizable(hostile(60), MODELS["cas-register"], budget=500) for _ in range(2)
+        )
     }
     assert len(answers) == 1
 
@@ -571,7 +585,7 @@ def test_a_search_does_not_recurse_nor_square_with_many_values() -> None:
             o.value //= 2
         elif o.result is not None:
             o.result //= 2
-    assert linearizable(ops, MODELS["register"]).status == "valid"
+    assert check_linearizable(ops, MODELS["register"]).status == "valid"
 
 
 def test_a_hundred_thousand_distinct_operations_take_well_under_a_second() -> None:

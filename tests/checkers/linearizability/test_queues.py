@@ -9,7 +9,7 @@ import pytest
 from support.operations import operation
 
 from capray.benchmarks.history_generators import random_history
-from capray.checkers.linearizability.check import linearizable
+from capray.checkers.linearizability.check import check_linearizable
 from capray.checkers.linearizability.evidence import explain
 from capray.checkers.linearizability.queues import judge_queue
 from capray.checkers.linearizability.wing_gong import Search
@@ -57,7 +57,7 @@ def test_what_a_queue_must_not_do(rows: list[Any], says: str) -> None:
     status, evidence = judge_queue(ops)
     assert status == ("invalid" if says else "valid")
     assert (evidence is None) is (not says) and says in (evidence.problem if evidence else "")
-    assert linearizable(ops, QUEUE).status == status
+    assert check_linearizable(ops, QUEUE).status == status
 
 
 @pytest.mark.parametrize("pending", [0, 1, 2])
@@ -77,7 +77,7 @@ def test_evidence_stands_where_it_does_in_the_whole_history() -> None:
     other = queue(("+z", 0, 1))
     other[0].key = "p"
     ops = [*other, *queue(("+a", 0, 5), ("", 6, 9))]
-    verdict = linearizable(ops, QUEUE)
+    verdict = check_linearizable(ops, QUEUE)
     assert verdict.evidence is not None and verdict.evidence.operations == [1, 2]
     assert explain(ops, QUEUE, None, verdict) is verdict.evidence
     assert verdict.evidence.key == "q"
@@ -89,5 +89,5 @@ def test_a_hundred_thousand_operations_take_no_search() -> None:
         for i in range(0, 500_000, 10)
         for row in ((f"+{i}", i, i + 12), (str(i), i + 9, i + 19))
     ]
-    verdict = linearizable(queue(*rows), QUEUE)
+    verdict = check_linearizable(queue(*rows), QUEUE)
     assert (verdict.status, verdict.states) == ("valid", 0)

@@ -19,7 +19,7 @@ from support.transaction_histories import KINDS, MODES, history, holds, riddle
 import capray
 from capray.checkers.transactions import LEVELS, isolation
 from capray.checkers.transactions.cycles import components
-from capray.checkers.transactions.version_orders import Search
+from capray.checkers.transactions.version_orders import VersionOrderSearch
 from capray.commands.check import check
 from capray.record.history import read_history, write_history
 from capray.record.record import Operation
@@ -122,8 +122,10 @@ def test_every_order_tried_says_the_same(kind: str) -> None:
 
 
 def test_guesses_of_an_order_are_taken_back(monkeypatch: pytest.MonkeyPatch) -> None:
-    taken, take_back = [], Search._take_back
-    monkeypatch.setattr(Search, "_take_back", lambda *given: taken.append(take_back(*given)))
+    taken, take_back = [], VersionOrderSearch._take_back
+    monkeypatch.setattr(
+        VersionOrderSearch, "_take_back", lambda *given: taken.append(take_back(*given))
+    )
     checked = 0
     for seed in range(20_000 if FULL else 150):
         taken.clear()
@@ -208,7 +210,7 @@ def test_single_reads_and_writes_are_transactions_of_one_step() -> None:
         + 'bob,2,5,"[[""r"",2,[]],[""append"",1,1]]"\n',
     ],
 )
-@pytest.mark.filterwarnings("ignore::capray.errors.Note")
+@pytest.mark.filterwarnings("ignore::capray.errors.InputWarning")
 def test_files_may_leave_out_much(tmp_path: Path, text: str) -> None:
     (tmp_path / "h").write_text(text)
     assert isolation(read_history(tmp_path / "h")).anomalies == {"write skew": 1}

@@ -14,8 +14,8 @@ from capray.checkers.weak.commuting import (
     CAUSAL_LEVELS,
     MERGED_LEVELS,
     SESSION_LEVELS,
-    merged_levels,
-    merged_linearizable,
+    check_commuting_levels,
+    check_commuting_linearizable,
 )
 from capray.record.record import Operation
 from capray.replica.random_streams import Stream
@@ -30,7 +30,9 @@ def read(process: int, result: Any, invoke: int, complete: int, key: str = "x") 
 
 
 def statuses(ops: list[Operation], kind: str = "set", witness: Any = None) -> dict[str, str]:
-    return {name: verdict.status for name, verdict in merged_levels(ops, kind, witness).items()}
+    return {
+        name: verdict.status for name, verdict in check_commuting_levels(ops, kind, witness).items()
+    }
 
 
 def holds(ops: list[Operation]) -> set[str]:
@@ -119,7 +121,7 @@ def test_a_story_reaches_these_levels(story: str, ops: list[Operation], expected
 
 
 def test_evidence_says_which_update_is_missing_and_where() -> None:
-    found = merged_levels([add(0, 1, 0, 1), read(1, [], 2, 3)], "set")["regular"].evidence
+    found = check_commuting_levels([add(0, 1, 0, 1), read(1, [], 2, 3)], "set")["regular"].evidence
     assert found is not None
     assert (
         found.problem
@@ -356,7 +358,7 @@ def test_a_counter_is_refuted_only_where_no_reading_of_its_totals_is_possible() 
             possible |= holds(sets)
             witnessed = statuses(ops, "counter", dict(zip(reads, way)))
             assert all(witnessed[name] == "valid" for name in holds(sets)), ops
-            alone = merged_linearizable(ops, "counter", dict(zip(reads, way)))
+            alone = check_commuting_linearizable(ops, "counter", dict(zip(reads, way)))
             assert alone.status == witnessed["linearizable"], ops
         for name, status in statuses(ops, "counter").items():
             assert status != "invalid" or name not in possible, (name, ops)

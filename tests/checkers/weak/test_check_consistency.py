@@ -16,10 +16,10 @@ from test_check_linearizable import START, outcomes
 
 from capray.benchmarks.history_generators import KINDS, random_history
 from capray.checkers.check import check
-from capray.checkers.consistency_levels import ladder
+from capray.checkers.consistency_levels import check_all_levels
 from capray.checkers.specs.builtin import MODELS
-from capray.checkers.weak.causal import causal_all
-from capray.checkers.weak.sequential import sequential, verify_order, version_order
+from capray.checkers.weak.causal import check_causal_levels
+from capray.checkers.weak.sequential import check_sequential, verify_order, version_order
 from capray.checkers.weak.sessions import session_offences, session_violations
 from capray.record.record import Operation
 
@@ -86,7 +86,10 @@ def test_sequential_agrees_with_the_definition(model: str) -> None:
     for seed in range(HISTORIES):
         ops = random_history(MODELS[model], seed, most_ops=7, processes=3, keys=1 + seed % 2)
         truth = "valid" if sequential_by_definition(model, ops, START[model]) else "invalid"
-        assert sequential(ops, MODELS[model], MODELS[model].initial).status == truth, (seed, ops)
+        assert check_sequential(ops, MODELS[model], MODELS[model].initial).status == truth, (
+            seed,
+            ops,
+        )
         answers[truth] += 1
     assert answers["invalid"] > HISTORIES // 50
 
@@ -116,7 +119,7 @@ def test_the_forced_order_and_the_guessed_one_agree_with_the_definition() -> Non
         if ops is None:
             continue
         truth = "valid" if sequential_by_definition("register", ops, None) else "invalid"
-        verdict = sequential(ops, REGISTER, None)
+        verdict = check_sequential(ops, REGISTER, None)
         assert verdict.status == truth, (seed, ops)
         seen[truth, verdict.algorithm] = seen.get((truth, verdict.algorithm), 0) + 1
     assert (
@@ -132,13 +135,13 @@ def test_the_forced_order_and_the_guessed_one_agree_with_the_definition() -> Non
 def test_two_queues_each_sequential_are_not_sequential_together() -> None:
     """Sequential consistency does not compose (Herlihy and Wing 1990, figure 9, with registers)."""
     ops = story("w x 1, r y -", "w y 2, r x -")
-    assert sequential(ops, REGISTER).status == "invalid"
+    assert check_sequential(ops, REGISTER).status == "invalid"
     for key in ("x", "y"):
-        assert sequential([o for o in ops if o.key == key], REGISTER).status == "valid"
+        assert check_sequential([o for o in ops if o.key == key], REGISTER).status == "valid"
 
 
 def test_a_stale_read_is_sequential_and_not_linearizable() -> None:
-    grades = ladder(story("w x 1, w x 2, ., .", "., ., r x 1, r x 2"), REGISTER)
+    grades = check_all_levels(story("w x 1, w x 2, ., .", "., ., r x 1, r x 2"), REGISTER)
     assert grades.strongest == "sequential" and grades.status_of("linearizable") == "invalid"
 
 
@@ -147,7 +150,7 @@ def test_a_budget_that_is_spent_says_so() -> None:
         operation(p, "write", v, v + 1, key=None, value=v % 2) for p in range(6) for v in range(8)
     ]
     ops += [operation(p, "read", 20, 21, key=None, result=p % 2 or 7) for p in range(6)]
-    verdict = sequential(ops, REGISTER, None, budget=60)
+    verdict = check_sequential(ops, REGISTER, None, budget=60)
     assert verdict.status == "unknown" and "states" in verdict.note
 
 
@@ -155,11 +158,11 @@ def test_a_store_s_order_is_verified_and_not_believed() -> None:
     ops = story("w x 1, ., r x 2", "w x 2, ., r x 2", "., ., r x 1")
     good, bad = {("x", 1): (0, 1), ("x", 2): (0, 2)}, {("x", 1): (0, 2), ("x", 2): (0, 1)}
     assert (
-        sequential(ops, REGISTER, None, order=version_order(ops, good)).algorithm
+        check_sequential(ops, REGISTER, None, order=version_order(ops, good)).algorithm
         == "witness verified"
     )
     assert verify_order(ops, REGISTER, None, version_order(ops, bad)) is not None
-    refused = sequential(ops, REGISTER, None, order=version_order(ops, bad))
+    refused = check_sequential(ops, REGISTER, None, order=version_order(ops, bad))
     assert (
         refused.status == "valid"
         and refused.algorithm != "witness verified"
@@ -295,7 +298,7 @@ def test_bad_patterns_agree_with_the_definitions_of_causal_consistency() -> None
             "causal-convergence": truth.ccv(),
             "causal-consistency": truth.cc(),
         }
-        for name, verdict in causal_all(ops).items():
+        for name, verdict in check_causal_levels(ops).items():
             assert (verdict.status == "valid") == want[name], (seed, name, ops)
             answers[name, verdict.status] = answers.get((name, verdict.status), 0) + 1
     assert min(answers.values()) > HISTORIES // 20 and len(answers) == 6
@@ -339,9 +342,9 @@ def test_the_papers_own_examples(
     lines: tuple[str, ...], cm: str, ccv: str, cc: str, sc: str
 ) -> None:
     ops = story(*lines)
-    got = {name: verdict.status for name, verdict in causal_all(ops).items()}
+    got = {name: verdict.status for name, verdict in check_causal_levels(ops).items()}
     assert got == {"causal": cm, "causal-convergence": ccv, "causal-consistency": cc}
-    assert sequential(ops, REGISTER).status == sc
+    assert check_sequential(ops, REGISTER).status == sc
 
 
 @pytest.mark.parametrize(
@@ -356,17 +359,17 @@ def test_the_papers_own_examples(
 def test_each_bad_pattern_is_named_with_its_operations(
     lines: tuple[str, ...], pattern: str
 ) -> None:
-    evidence = causal_all(story(*lines))["causal"].evidence
+    evidence = check_causal_levels(story(*lines))["causal"].evidence
     assert evidence is not None and evidence.problem.startswith(pattern) and evidence.operations
 
 
 def test_values_that_repeat_leave_causality_unknown_and_say_why() -> None:
-    verdict = causal_all(story("w x 1, w x 1"))["causal"]
+    verdict = check_causal_levels(story("w x 1, w x 1"))["causal"]
     assert verdict.status == "unknown" and "written twice" in verdict.note
 
 
 def test_a_crashed_write_that_was_read_happened_and_one_that_was_not_may_not_have() -> None:
-    assert causal_all(story("? x 1, r x -", "., r x 1"))["causal"].status == "valid"
+    assert check_causal_levels(story("? x 1, r x -", "., r x 1"))["causal"].status == "valid"
 
 
 # ---- sessions ------------------------------------------------------------------------------------
@@ -428,20 +431,23 @@ def test_a_causal_history_breaks_no_session_guarantee_of_one_key() -> None:
     """The ladder is a ladder: what is sequential breaks nothing below."""
     for seed in range(HISTORIES):
         ops = distinct_history(seed)
-        if ops is None or sequential(ops, REGISTER).status != "valid":
+        if ops is None or check_sequential(ops, REGISTER).status != "valid":
             continue
-        assert causal_all(ops)["causal"].status == "valid", (seed, ops)
-        assert causal_all(ops)["causal-convergence"].status == "valid", (seed, ops)
+        assert check_causal_levels(ops)["causal"].status == "valid", (seed, ops)
+        assert check_causal_levels(ops)["causal-convergence"].status == "valid", (seed, ops)
 
 
 def test_the_ladder_names_the_strongest_that_holds() -> None:
-    assert ladder(story("w x 1, r x 1"), REGISTER).strongest == "linearizable"
-    assert ladder(story("w x 1, r x 2", "w x 2, r x 1"), REGISTER).strongest == "causal"
-    assert ladder(story("w x 1", "w x 2, r x 1, r x 2"), REGISTER).strongest == "causal-consistency"
-    assert ladder(
+    assert check_all_levels(story("w x 1, r x 1"), REGISTER).strongest == "linearizable"
+    assert check_all_levels(story("w x 1, r x 2", "w x 2, r x 1"), REGISTER).strongest == "causal"
+    assert (
+        check_all_levels(story("w x 1", "w x 2, r x 1, r x 2"), REGISTER).strongest
+        == "causal-consistency"
+    )
+    assert check_all_levels(
         story("w x 1, w y 1", "r y 1, w x 2", "., ., r x 2, r x 1"), REGISTER
     ).strongest.startswith("read-your-writes")
-    assert ladder(story("r x 9"), REGISTER).status_of("causal") == "invalid"
+    assert check_all_levels(story("r x 9"), REGISTER).status_of("causal") == "invalid"
 
 
 def test_operations_may_have_the_names_that_people_give_them() -> None:

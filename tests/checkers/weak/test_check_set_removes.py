@@ -15,9 +15,9 @@ from capray.checkers.weak.commuting import (
     CAUSAL_LEVELS,
     MERGED_LEVELS,
     SESSION_LEVELS,
-    merged_levels,
+    check_commuting_levels,
 )
-from capray.checkers.weak.set_reads import Story
+from capray.checkers.weak.set_reads import CommutingHistory
 from capray.record.record import Operation
 from capray.replica.random_streams import Stream
 
@@ -41,7 +41,7 @@ def read(process: int, result: Any, invoke: int, complete: int, key: str = "x") 
 
 
 def statuses(ops: list[Operation]) -> dict[str, str]:
-    return {name: verdict.status for name, verdict in merged_levels(ops, "set").items()}
+    return {name: verdict.status for name, verdict in check_commuting_levels(ops, "set").items()}
 
 
 ALL = set(MERGED_LEVELS)
@@ -146,7 +146,7 @@ def test_a_story_reaches_these_levels(story: str, ops: list[Operation], expected
 
 
 def test_evidence_names_the_element_and_why_it_must_be_gone() -> None:
-    found = merged_levels(STORIES[5][1], "set")["read-your-writes"].evidence
+    found = check_commuting_levels(STORIES[5][1], "set")["read-your-writes"].evidence
     assert found is not None and found.operations == [2, 3]
     assert (
         found.problem
@@ -288,8 +288,8 @@ def sessions_by_force(ops: list[Operation]) -> dict[str, bool]:
     """Every way for each read to have seen some updates of its key, against each guarantee's words."""
     reads = [i for i, op in enumerate(ops) if op.f == "read"]
     updates = [i for i, op in enumerate(ops) if op.f != "read"]
-    static = Story(ops)
-    surely = {static.updates[m] for m in observed.members(static.observed)}
+    static = CommutingHistory(ops)
+    surely = {static.updates[m] for m in observed.iter_set_bits(static.observed)}
     free = [
         i
         for i in updates

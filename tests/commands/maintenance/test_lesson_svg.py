@@ -9,18 +9,18 @@ from xml.etree import ElementTree
 import msgspec
 import pytest
 
-from capray.commands.maintenance.lesson_svg import CLOSING, draw_lesson, pictures
-from capray.play.films.build_stage import stage_of
+from capray.commands.maintenance.lesson_svg import CLOSING, build_lesson_frames, draw_lesson
+from capray.play.films.build_stage import build_stage_from_file
 
 
 @pytest.fixture(scope="module")
 def shown() -> dict[str, Any]:
-    found: dict[str, Any] = msgspec.to_builtins(stage_of(None, [], [], {}).show())
+    found: dict[str, Any] = msgspec.to_builtins(build_stage_from_file(None, [], [], {}).show())
     return found
 
 
 def test_the_loop_begins_with_what_came_out_and_tells_how(shown: dict[str, Any]) -> None:
-    told = pictures(shown)
+    told = build_lesson_frames(shown)
     assert told[0][2:] == told[-1][2:] and told[0].seconds >= 2
     assert list(dict.fromkeys(one.words for one in told)) == [
         "One seat is left. Two people want it.",

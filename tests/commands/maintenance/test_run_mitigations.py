@@ -8,9 +8,9 @@ from pathlib import Path
 import pytest
 from test_cli import call
 
-from capray.commands.maintenance import run_mitigations as helps
+from capray.commands.maintenance import run_mitigations
 from capray.play.site.incidents import file_of, incidents
-from capray.play.site.mitigations import kept_file, table_of
+from capray.play.site.mitigations import build_mitigation_table, mitigation_results_path
 from capray.scenario.toml_format import read_toml
 
 FULL = bool(os.environ.get("CAPRAY_FULL"))
@@ -20,7 +20,7 @@ Capture = pytest.CaptureFixture[str]
 
 @pytest.mark.parametrize("name", incidents())
 def test_each_has_runs_of_all_that_was_tried_and_what_it_proposes_does_something(name: str) -> None:
-    table = table_of(file_of(name), read_toml(file_of(name)))
+    table = build_mitigation_table(file_of(name), read_toml(file_of(name)))
     assert table is not None, f"{AGAIN} {name}"
     assert len(table.rows) > 1 and sum(one.best for one in table.tried) <= 1
     if table.best is not None and name != "etcd-add-before-remove":  # whose refusal does no harm
@@ -29,7 +29,7 @@ def test_each_has_runs_of_all_that_was_tried_and_what_it_proposes_does_something
 
 @pytest.mark.parametrize("name", incidents() if FULL else ["etcd-added-not-started"])
 def test_the_kept_runs_are_what_runs_give_today(name: str) -> None:
-    assert helps.main([name, "--check"]) == 0, f"{AGAIN} {name}"
+    assert run_mitigations.main([name, "--check"]) == 0, f"{AGAIN} {name}"
 
 
 def test_runs_are_kept_beside_the_file_and_a_change_is_noticed(
@@ -42,11 +42,13 @@ def test_runs_are_kept_beside_the_file_and_a_change_is_noticed(
     file.write_text(
         f'{story}[helps]\nsays = ""\nabout = "it"\nwatch = "12s"\noutages = ["7s"]\n{tried}'
     )
-    monkeypatch.setattr(helps, "file_of", lambda _: file)
-    monkeypatch.setattr(helps, "SEEDS", 1)
-    assert helps.main([name, "--check"]) == 1 and not kept_file(file).exists()
-    assert helps.main([name]) == 0 and helps.main([name, "--check"]) == 0
-    table = table_of(file, read_toml(file))
+    monkeypatch.setattr(run_mitigations, "file_of", lambda _: file)
+    monkeypatch.setattr(run_mitigations, "SEEDS", 1)
+    assert (
+        run_mitigations.main([name, "--check"]) == 1 and not mitigation_results_path(file).exists()
+    )
+    assert run_mitigations.main([name]) == 0 and run_mitigations.main([name, "--check"]) == 0
+    table = build_mitigation_table(file, read_toml(file))
     assert table is not None
     was, patient = ([cell.said for cell in row] for row in table.rows)
     assert was[0] == "ok, and lost" and was[1].endswith("writes lost")

@@ -15,7 +15,7 @@ import pytest
 from capray.commands.compare import compare_directories
 from capray.commands.report import draw
 from capray.commands.support.live_page import LivePage
-from capray.commands.support.live_page_process import Drawer, status_words
+from capray.commands.support.live_page_process import LivePageRenderer, status_words
 from capray.sweep.grid import Grid, Sweep, Variant
 from capray.sweep.run import run_sweep
 
@@ -63,7 +63,7 @@ def test_of_many_variants_the_page_runs_no_trial_itself(
     half: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("capray.commands.support.live_page_process.MOST_AHEAD", 1)
-    drawer = Drawer(half)
+    drawer = LivePageRenderer(half)
     drawer.run_ahead()
     assert not drawer.rows
     monkeypatch.setattr("capray.commands.support.live_page_process.MOST_AHEAD", 2)
@@ -72,7 +72,7 @@ def test_of_many_variants_the_page_runs_no_trial_itself(
 
 
 def test_the_early_page_answers_for_every_policy_and_says_how_much_it_shows(half: Path) -> None:
-    drawer = Drawer(half)
+    drawer = LivePageRenderer(half)
     drawer.look()
     drawer.draw({"done": 4, "total": 8, "failed": 0}, running=True)
     text = drawer.page.read_text()
@@ -89,7 +89,7 @@ def test_the_first_page_runs_a_trial_of_each_policy_and_has_the_rows_that_the_sw
     half: Path, tmp_path: Path
 ) -> None:
     (tmp_path / "manifest.json").write_text((half / "manifest.json").read_text())
-    drawer = Drawer(tmp_path)
+    drawer = LivePageRenderer(tmp_path)
     drawer.run_ahead()
     ahead = dict(drawer.rows)
     assert sorted(row["label"] for row in ahead.values()) == ["one", "two"]
@@ -97,7 +97,7 @@ def test_the_first_page_runs_a_trial_of_each_policy_and_has_the_rows_that_the_sw
     drawer.draw({"done": 0, "total": 8, "failed": 0}, running=True)
     assert status_of(drawer.page).startswith("2 of 8 trials")
     assert "as points come in" in status_of(drawer.page) and len(drawer.missing) == 2
-    there = Drawer(half)
+    there = LivePageRenderer(half)
     there.look()
     assert {key: there.rows[key] for key in ahead} == ahead
 
@@ -105,7 +105,7 @@ def test_the_first_page_runs_a_trial_of_each_policy_and_has_the_rows_that_the_sw
 def test_the_whole_page_is_the_one_that_report_writes_and_no_longer_renews_itself(
     whole: Path, tmp_path: Path
 ) -> None:
-    drawer = Drawer(Path(shutil.copytree(whole, tmp_path / "again")))
+    drawer = LivePageRenderer(Path(shutil.copytree(whole, tmp_path / "again")))
     drawer.look()
     drawer.draw({"done": 8, "total": 8, "failed": 0}, running=True)
     last = draw(drawer.page.parent, drawer.records).read_text()
@@ -181,7 +181,7 @@ def test_where_trials_take_long_the_first_are_shown_meanwhile(
     half: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("capray.commands.support.live_page_process.FIRST_S", 0.0)
-    drawer, there = Drawer(half), []
+    drawer, there = LivePageRenderer(half), []
     drawer.run_ahead(lambda: there.append(len(drawer.rows)))
     assert there == [1] and len(drawer.rows) == 2
 

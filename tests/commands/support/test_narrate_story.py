@@ -11,19 +11,19 @@ import pytest
 from support.doc_pages import blocks
 from test_cli import call
 
-from capray.commands.support.narrate_story import tell
+from capray.commands.support.narrate_story import narrate_story
 from capray.errors import InputError
 from capray.measures.measure import measure
-from capray.measures.story_expectations import Seen, judge
+from capray.measures.story_expectations import MeasuredRecord, judge
 from capray.record.record import Record
-from capray.report.prose.story import show_nodes
-from capray.scenario.stories.steps import FORMS, read_step, read_steps, step_line
+from capray.report.prose.story import format_node_values
+from capray.scenario.stories.steps import FORMS, format_step_line, read_step, read_steps
 from capray.scenario.stories.story import (
     Story,
+    apply_variant,
     read_story,
     story_from_dict,
     story_toml,
-    varied,
     write_story,
 )
 from capray.simulation.trial import simulate
@@ -52,7 +52,7 @@ expect = ["the write of bicycle at Paris is no answer"]
 
 def story_of(text: str, variant: str = "") -> Story:
     raw = tomllib.loads(text)
-    return story_from_dict(varied(raw, variant) if variant else raw)
+    return story_from_dict(apply_variant(raw, variant) if variant else raw)
 
 
 def run(story: Story) -> Record:
@@ -107,8 +107,8 @@ STEPS = (
 @pytest.mark.parametrize("line", STEPS)
 def test_a_step_is_written_as_it_is_read(line: str) -> None:
     step = read_step(line)
-    assert step_line(step).split() == line.split()
-    assert read_step(step_line(step)) == step
+    assert format_step_line(step).split() == line.split()
+    assert read_step(format_step_line(step)) == step
 
 
 def test_every_form_of_a_step_is_tried_above() -> None:
@@ -233,15 +233,15 @@ def test_a_counter_holds_the_sum_of_what_reached_it() -> None:
         {"policy": "crdt", "settings": {"type": "g-counter"}, "nodes": 3, "steps": steps}
     )
     record = run(story)
-    told = tell(story, record, measure(record))
-    assert show_nodes(told.lines[-1].held) == "5 on A,B,C" and not told.failed()
+    told = narrate_story(story, record, measure(record))
+    assert format_node_values(told.lines[-1].held) == "5 on A,B,C" and not told.failed()
 
 
 def test_a_request_comes_after_all_that_breaks_and_mends_at_its_instant() -> None:
     steps = "1s write x = 1 at A\n2s crash A\n2s read x at A, expect refused\n3s restart A\n3s read x at A, expect 1"
     story = story_from_dict({"policy": "rdbms", "nodes": 1, "steps": steps})
     record = run(story)
-    assert not tell(story, record, measure(record)).failed()
+    assert not narrate_story(story, record, measure(record)).failed()
 
 
 def test_a_story_comes_back_from_its_file(tmp_path: Path, bicycle: tuple[Story, Record]) -> None:
@@ -257,7 +257,7 @@ def test_a_variant_changes_fields_and_all_that_is_expected() -> None:
     assert story.setup["settings"] == {"read_consistency": "QUORUM", "write_consistency": "QUORUM"}
     assert not any(step.expect for step in story.steps)
     record = run(story)
-    assert not tell(story, record, measure(record)).failed()
+    assert not narrate_story(story, record, measure(record)).failed()
     with pytest.raises(InputError, match="'all' is not accepted; it takes quorum"):
         story_of(BICYCLE, "all")
 
@@ -287,8 +287,8 @@ def test_a_wrong_story_is_refused_in_one_line(given: dict[str, Any], said: str) 
 # ---- the story told ------------------------------------------------------------------------------
 def test_a_story_is_told_with_what_each_node_holds(bicycle: tuple[Story, Record]) -> None:
     story, record = bicycle
-    told = tell(story, record, measure(record))
-    assert [(line.said, line.answer, show_nodes(line.held)) for line in told.lines] == [
+    told = narrate_story(story, record, measure(record))
+    assert [(line.said, line.answer, format_node_values(line.held)) for line in told.lines] == [
         ("write bicycle = free at London", "ok", "free on London,Paris"),
         ("cut London | Paris", "", ""),
         ("write bicycle = ann at London", "ok", "ann on London; free on Paris"),
@@ -327,7 +327,7 @@ def test_sentences_about_a_record(
     bicycle: tuple[Story, Record], sentence: str, holds: bool
 ) -> None:
     story, record = bicycle
-    seen = Seen(record, measure(record), story.node_names())
+    seen = MeasuredRecord(record, measure(record), story.node_names())
     assert judge(sentence, seen).holds is holds
 
 
@@ -341,11 +341,11 @@ ELECTIONS = """
 
 
 @pytest.fixture(scope="module")
-def elections() -> tuple[Story, Seen]:
+def elections() -> tuple[Story, MeasuredRecord]:
     given = {"policy": "etcd", "settings": {"pre_vote": True}, "nodes": 3, "seed": 1}
     story = story_from_dict({**given, "steps": ELECTIONS})
     record = run(story)
-    return story, Seen(record, measure(record), story.node_names())
+    return story, MeasuredRecord(record, measure(record), story.node_names())
 
 
 @pytest.mark.parametrize(
@@ -361,17 +361,19 @@ def elections() -> tuple[Story, Seen]:
     ],
 )
 def test_sentences_about_who_leads(
-    elections: tuple[Story, Seen], sentence: str, at_us: int | None, holds: bool
+    elections: tuple[Story, MeasuredRecord], sentence: str, at_us: int | None, holds: bool
 ) -> None:
     story, seen = elections
-    told = tell(story, seen.record, seen.measurement)
+    told = narrate_story(story, seen.record, seen.measurement)
     assert not told.failed() and "C leads" in [line.said for line in told.lines]
     assert judge(sentence, seen, at_us).holds is holds
 
 
 def test_a_store_without_a_leader_has_none_within_any_time(bicycle: tuple[Story, Record]) -> None:
     story, record = bicycle
-    judged = judge("a leader within 1h", Seen(record, measure(record), story.node_names()))
+    judged = judge(
+        "a leader within 1h", MeasuredRecord(record, measure(record), story.node_names())
+    )
     assert (judged.holds, judged.found) == (False, "this policy has no leaders")
 
 
@@ -389,13 +391,13 @@ def test_a_cut_is_told_by_its_sides_or_its_links(cut: str, words: str) -> None:
     steps = f"1s cut {cut} for 2s\n2s read x at A"
     story = story_from_dict({"policy": "abd", "nodes": 3, "link": "wan-3dc", "steps": steps})
     record = run(story)
-    told = tell(story, record, measure(record))
+    told = narrate_story(story, record, measure(record))
     assert f"cut {words}" in [line.said for line in told.lines]
 
 
 def test_a_sentence_about_an_instant_is_of_that_instant(bicycle: tuple[Story, Record]) -> None:
     story, record = bicycle
-    seen = Seen(record, measure(record), story.node_names())
+    seen = MeasuredRecord(record, measure(record), story.node_names())
     held = [
         judge("Paris holds bicycle = free", seen, at_us).holds
         for at_us in (500_000, 3_500_000, 4_500_000)
@@ -409,7 +411,7 @@ def test_a_sentence_about_an_instant_is_of_that_instant(bicycle: tuple[Story, Re
 def test_what_is_no_sentence_is_refused(bicycle: tuple[Story, Record], sentence: str) -> None:
     story, record = bicycle
     with pytest.raises(InputError, match="is not accepted; it takes"):
-        judge(sentence, Seen(record, measure(record), story.node_names()))
+        judge(sentence, MeasuredRecord(record, measure(record), story.node_names()))
 
 
 def test_a_duration_that_had_not_ended_is_longer_than_any() -> None:
@@ -423,7 +425,7 @@ def test_a_duration_that_had_not_ended_is_longer_than_any() -> None:
         }
     )
     record = run(story)
-    seen = Seen(record, measure(record), story.node_names())
+    seen = MeasuredRecord(record, measure(record), story.node_names())
     assert judge("failover_write > 1h", seen).holds and not judge("failover_write < 1h", seen).holds
 
 
@@ -530,7 +532,7 @@ def test_a_story_leaves_the_same_bytes_on_actors(one_ray: None) -> None:
 def test_a_complaint_says_once_what_was_expected(steps: str, expect: list[str], said: str) -> None:
     story = story_from_dict({"policy": "rdbms", "nodes": 1, "steps": steps, "expect": expect})
     record = run(story)
-    assert tell(story, record, measure(record)).complaint() == f"not as expected: {said}"
+    assert narrate_story(story, record, measure(record)).complaint() == f"not as expected: {said}"
 
 
 def test_the_page_of_an_incident_tells_its_steps(monkeypatch, capsys, tmp_path):

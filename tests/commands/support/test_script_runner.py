@@ -3,8 +3,12 @@
 import pytest
 from support.doc_pages import PAGES, blocks
 
-from capray.commands.support.script_runner import parser, where, with_directory
-from capray.engines.engine import Where
+from capray.commands.support.script_runner import (
+    apply_script_options,
+    engine_config_from_args,
+    parser,
+)
+from capray.engines.engine import EngineConfig
 from capray.errors import InputError
 from capray.sweep.grid import Grid, Sweep, Variant
 
@@ -16,7 +20,7 @@ def place(*words: str, seeds: int = 3) -> tuple[str, str]:
     given = options.parse_args(list(words))
     variants = tuple(Variant(label=name, policy="abd") for name in given.range)
     sweep = Sweep(name="mine", variants=variants, grids=(Grid(nodes=(3,), durations=("0s",)),))
-    sweep, directory = with_directory(sweep, given)
+    sweep, directory = apply_script_options(sweep, given)
     return sweep.name, str(directory)
 
 
@@ -42,7 +46,9 @@ def test_a_directory_that_is_named_is_taken(words):
 def test_a_script_takes_the_options_of_a_sweep_as_they_are_declared_there():
     given = parser("What?", engine="local").parse_args(["--json", "--max-seeds", "7"])
     assert (given.engine, given.json, given.max_seeds, given.fresh) == ("local", True, 7, False)
-    assert where(given) == Where(engine="local") and not hasattr(given, "grid")
+    assert engine_config_from_args(given) == EngineConfig(engine="local") and not hasattr(
+        given, "grid"
+    )
     with pytest.raises(InputError, match="--scale: invalid choice"):
         parser("What?").parse_args(["--scale", "huge"])
 

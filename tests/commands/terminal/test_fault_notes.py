@@ -5,7 +5,7 @@ from typing import Any
 import pytest
 
 from capray.commands.terminal.fault_notes import fault_notes
-from capray.commands.terminal.trial_summary import describe
+from capray.commands.terminal.trial_summary import print_trial_summary
 from capray.measures.measure import measure
 from capray.scenario.faults import placed_by_leader
 from capray.scenario.scenario import Scenario, from_dict
@@ -53,7 +53,7 @@ def test_a_fault_whose_role_nobody_takes_is_said_to_have_never_begun(
     said = f"crash-host leader for 1s: never began; no node took the role '{role}' after 1s"
     assert fault_notes(asked, record) == [said]
     answer = {"policy": policy, "nodes": 3, "seed": 0, "engine": "local", "digest": ""}
-    describe({**answer, "measurement": measure(record)}, record, scenario=asked)
+    print_trial_summary({**answer, "measurement": measure(record)}, record, scenario=asked)
     assert said in " ".join(capsys.readouterr().out.split())
 
 

@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from capray.commands.terminal.trial_summary import describe
+from capray.commands.terminal.trial_summary import print_trial_summary
 from capray.commands.terminal.trial_table import LINES, WIDTH
 from capray.measures.measure import measure
 from capray.scenario.scenario import from_dict
@@ -29,7 +29,7 @@ def printed(
     out = io.TextIOWrapper(io.BytesIO(), encoding=encoding)
     monkeypatch.setattr("sys.stdout", out)
     monkeypatch.setenv("COLUMNS", str(width))
-    describe(answer, record, scenario=scenario)
+    print_trial_summary(answer, record, scenario=scenario)
     out.seek(0)
     return out.read()
 

@@ -14,7 +14,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from capray.commands.terminal.exit_status import run_to_end
-from capray.commands.terminal.wrap_and_progress import WIPE, show_line, wrapped
+from capray.commands.terminal.wrap_and_progress import WIPE, show_progress_line, wrap_line
 from capray.errors import InputError
 
 
@@ -35,20 +35,20 @@ from capray.errors import InputError
     ],
 )
 def test_where_a_line_is_broken(line: str, lines: list[str]) -> None:
-    assert wrapped(line, 32) == lines
+    assert wrap_line(line, 32) == lines
 
 
 @settings(max_examples=60, derandomize=True, deadline=None)
 @given(st.lists(st.sampled_from(["a", "20", "s", "--for", "`x", "y`", "zookeeper", " ", "capray"])))
 def test_every_word_stays_whole_and_every_line_fits(words: list[str]) -> None:
     line = " ".join(["So", *words])
-    lines = wrapped(line, 30)
+    lines = wrap_line(line, 30)
     assert " ".join(lines).split() == line.split() and max(map(len, lines)) <= 30
 
 
 def test_a_long_command_can_be_pasted_into_a_shell() -> None:
     command = "  capray run --policy postgres --set 'names=ANY 1 (a, b, c)' --for 60s --all"
-    lines = wrapped(command, 40)
+    lines = wrap_line(command, 40)
     assert len(lines) == 3 and max(map(len, lines)) <= 40
     assert shlex.split("\n".join(lines).replace("\\\n", "")) == shlex.split(command)
 
@@ -79,9 +79,9 @@ def test_progress_is_wiped_and_all_is_broken_at_words(
     answer, complaint = "everybody got an answer " * 5, "it takes one of " + "zookeeper, " * 9
 
     def work() -> None:
-        show_line("55 of 56 s simulated, " * 9)
+        show_progress_line("55 of 56 s simulated, " * 9)
         print(answer)
-        show_line("and on")
+        show_progress_line("and on")
         raise InputError(complaint)
 
     lines = screen(monkeypatch, width, work)
@@ -93,6 +93,6 @@ def test_json_stays_one_line_and_the_last_progress_goes(monkeypatch: pytest.Monk
 
     def work() -> None:
         print(said)
-        show_line("49 of 49 incidents")
+        show_progress_line("49 of 49 incidents")
 
     assert screen(monkeypatch, 60, work) == [said, "$"]

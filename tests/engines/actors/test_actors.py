@@ -23,7 +23,7 @@ from capray.errors import InputError
 from capray.policies import POLICIES, load
 from capray.record.record import Record
 from capray.scenario.faults import Fault
-from capray.scenario.remote_clients import Clients
+from capray.scenario.remote_clients import ClientGroup
 from capray.scenario.scenario import Scenario
 from capray.scenario.workload import Workload
 from capray.simulation.trial import simulate
@@ -128,7 +128,7 @@ def test_nodes_may_share_an_actor_and_trials_tell_their_rounds() -> None:
         runs = list(fleet.run(jobs))
         assert digests(runs) == expected(jobs) and all(rounds > 100 for _, _, rounds in runs)
         assert ray.get(fleet.network.state.remote())["hosts"] == 1
-        visitors = (Clients(count=2), Clients(beside=0))  # on machines of their own
+        visitors = (ClientGroup(count=2), ClientGroup(beside=0))  # on machines of their own
         visited = msgspec.structs.replace(short("etcd"), clients=visitors).resolved()
         assert digests(fleet.run([(9, visited, 1)])) == expected([(9, visited, 1)])
         assert ray.get(fleet.network.state.remote())["hosts"] == 2

@@ -14,7 +14,7 @@ fleet = pytest.importorskip("capray.engines.actors.fleets")
 
 from capray.engines import engine, mixed
 from capray.engines import ray_cluster as raycluster
-from capray.errors import Failure
+from capray.errors import TrialFailure
 from capray.scenario.scenario import Scenario
 from capray.scenario.workload import Workload
 
@@ -73,7 +73,9 @@ def test_node_actors_stand_with_their_network_actor_or_on_all_machines_in_turn_t
         raycluster.ray, "get_runtime_context", lambda: SimpleNamespace(get_node_id=lambda: "b" * 56)
     )
     assert (
-        "".join(raycluster.machine_for(placement, number).node_id[0] for number in range(5))
+        "".join(
+            raycluster.node_actor_scheduling(placement, number).node_id[0] for number in range(5)
+        )
         == stand
     )
 
@@ -127,19 +129,19 @@ def test_one_trial_of_each_policy_is_compared_under_the_last_seed_and_over_the_r
         for seconds in (20, 10)
     ]
     jobs.append((12, msgspec.structs.replace(jobs[0][1], settings={"durable": False}), 2))
-    runs = [mixed.compared(jobs) for _ in range(60)]
+    runs = [mixed.pick_cross_checked_jobs(jobs) for _ in range(60)]
     # the cheapest of each
     assert {tuple(key for key, _, _ in run) for run in runs} == {(9,), (12,)}
     large = [(13, job(0, 25, 10)[1], 2), (14, job(0, 60, 90)[1], 2)]
-    assert {job[1].nodes for job in mixed.compared([*jobs, *large])} == {3}
-    assert mixed.compared(jobs, {jobs[0][1].policy}) == []
-    assert mixed.compared(large) == large[:1]  # there is nothing smaller
+    assert {job[1].nodes for job in mixed.pick_cross_checked_jobs([*jobs, *large])} == {3}
+    assert mixed.pick_cross_checked_jobs(jobs, {jobs[0][1].policy}) == []
+    assert mixed.pick_cross_checked_jobs(large) == large[:1]  # there is nothing smaller
 
 
 def test_in_a_large_run_trials_ride_along_that_need_no_more_actors_or_turns() -> None:
     points = [job(0, 3, 10), job(0, 3, 40), job(0, 5, 10)]
     jobs = [(3 * seed + at, one[1], seed) for seed in range(21) for at, one in enumerate(points)]
-    runs = [mixed.compared(jobs) for _ in range(60)]
+    runs = [mixed.pick_cross_checked_jobs(jobs) for _ in range(60)]
     # all cost 21 x (30 + 120 + 50); 6 % of that are eight of 30
     assert {len({key for key, _, _ in run}) for run in runs} == {8}
     assert {key for run in runs for key, _, _ in run} == set(range(3, 63, 3))
@@ -180,16 +182,16 @@ def test_the_actors_start_once_every_trial_has_its_first_answer(
     assert len(started) == 1, "of a policy that was compared before, nothing is"
 
 
-THERE = Failure("Error: there")
+THERE = TrialFailure("Error: there")
 
 
 @pytest.mark.parametrize(
     ("on_actors", "in_task", "told"),
     [
         ({"record": "aa", "x": 1}, {"record": "aa", "x": 1}, {"record": "aa", "x": 1}),
-        ({"record": "aa"}, {"record": "bb"}, Failure(mixed.DIFFER.format("aa", "bb"))),
-        (THERE, {"record": "bb"}, Failure(mixed.DIFFER.format("'Error: there'", "bb"))),
-        (THERE, Failure("Error: here"), Failure("Error: here")),
+        ({"record": "aa"}, {"record": "bb"}, TrialFailure(mixed.DIFFER.format("aa", "bb"))),
+        (THERE, {"record": "bb"}, TrialFailure(mixed.DIFFER.format("'Error: there'", "bb"))),
+        (THERE, TrialFailure("Error: here"), TrialFailure("Error: here")),
     ],
 )
 def test_a_trial_that_has_two_results_has_failed(
@@ -197,7 +199,7 @@ def test_a_trial_that_has_two_results_has_failed(
 ) -> None:
     jobs = [job(0), job(1, 5)]
     ended = [(-1, on_actors, 7), (0, in_task, 0), (1, "b", 0)]
-    monkeypatch.setattr(mixed, "endings", lambda *_: iter(ended))
+    monkeypatch.setattr(mixed, "iter_finished_jobs", lambda *_: iter(ended))
     monkeypatch.setattr(mixed, "FleetRun", lambda *_: None)
     monkeypatch.setattr(mixed, "TaskRun", lambda *_: None)
     fleets = SimpleNamespace(fleets=[])
@@ -213,7 +215,7 @@ def test_a_dead_machine_is_told_once(
     monkeypatch.setattr(raycluster, "_is_in", lambda _: True)
     monkeypatch.setattr(raycluster, "LOOK_EVERY_S", 0)
     monkeypatch.setattr(raycluster, "_joined", "a head")
-    roll = raycluster.Roll()
+    roll = raycluster.MachineMonitor()
     roll.call()
     alive.pop()
     roll.call()
@@ -236,8 +238,8 @@ def test_what_is_kept_for_the_actors_before_ray_is_up_is_drawn_anew(
         kept.update(key for key, *_ in jobs if jobs[key] not in given)
         return [(key, "done", 0) for key, *_ in jobs]
 
-    monkeypatch.setattr("capray.engines.early_trials.run_ahead", ahead)
+    monkeypatch.setattr("capray.engines.early_trials.run_while_ray_starts", ahead)
     monkeypatch.setattr(engine, "_ray_is_up", lambda: False)
     for _ in range(60):
-        list(engine.Engine(engine.Where()).run(jobs))
+        list(engine.Engine(engine.EngineConfig()).run(jobs))
     assert kept == {0, 1, 2}

@@ -14,9 +14,7 @@ import pytest
 
 exceptions = pytest.importorskip("ray.exceptions")
 
-from capray.engines.actors import channels as carriers
-from capray.engines.actors import network_actor
-from capray.engines.actors import node_actor as node_actors
+from capray.engines.actors import channels, network_actor, node_actor
 from capray.record.record import Record
 from capray.scenario.faults import Fault
 from capray.scenario.scenario import Scenario
@@ -73,9 +71,9 @@ class Threads:
 @pytest.fixture(autouse=True)
 def threads(monkeypatch: pytest.MonkeyPatch) -> Iterator[Threads]:
     threads = Threads()
-    for module in (carriers, network_actor, node_actors):
+    for module in (channels, network_actor, node_actor):
         monkeypatch.setattr(module, "ray", threads)
-    monkeypatch.setattr(network_actor, "machine_for", lambda *_: None)
+    monkeypatch.setattr(network_actor, "node_actor_scheduling", lambda *_: None)
     yield threads
 
 
@@ -99,31 +97,31 @@ def run(network: Any, some: list[Any]) -> None:
     assert found == {key: simulate(scenario, seed).digest() for key, scenario, seed in some}
 
 
-@pytest.mark.parametrize("carrier", [carriers.UnixSockets, carriers.Calls])
+@pytest.mark.parametrize("carrier", [channels.UnixSockets, channels.RayCallChannel])
 @pytest.mark.parametrize("nodes_per_actor", [1, 2])
 def test_trials_ride_together_and_larger_clusters_get_more_actors(
     carrier: Any, nodes_per_actor: int, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(network_actor, "carrier_over", carrier)
+    monkeypatch.setattr(network_actor, "open_channel", carrier)
     network = network_actor.NetworkActor(nodes_per_actor)
     run(network, jobs(6))
     run(network, jobs(2, largest=5))
     assert network.state() == {"hosts": -(-5 // nodes_per_actor), "replaced": 0}
 
 
-@pytest.mark.parametrize("carrier", [carriers.UnixSockets, carriers.Calls])
+@pytest.mark.parametrize("carrier", [channels.UnixSockets, channels.RayCallChannel])
 def test_a_node_actor_that_dies_is_replaced_and_its_trials_begin_again(
     carrier: Any, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(network_actor, "carrier_over", carrier)
-    rounds, served = iter(range(1_000_000)), node_actors.served
+    monkeypatch.setattr(network_actor, "open_channel", carrier)
+    rounds, served = iter(range(1_000_000)), node_actor.serve_turn
 
     def dies_once(actor: Any, order: bytes) -> bytes:
         if next(rounds) == 200:
             raise SystemExit
         return served(actor, order)
 
-    monkeypatch.setattr(node_actors, "served", dies_once)
+    monkeypatch.setattr(node_actor, "serve_turn", dies_once)
     network = network_actor.NetworkActor()
     run(network, jobs(6))
     assert network.state() == {"hosts": 3, "replaced": 1}
@@ -133,8 +131,8 @@ def test_large_orders_and_reports_pass_each_other(
     threads: Threads, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """More than a socket holds is under way with each actor, and nobody waits for ever."""
-    monkeypatch.setattr(node_actors, "served", lambda _, order: order)
-    lines = carriers.UnixSockets([threads.remote(node_actors.NodeActor).remote() for _ in range(2)])
+    monkeypatch.setattr(node_actor, "serve_turn", lambda _, order: order)
+    lines = channels.UnixSockets([threads.remote(node_actor.NodeActor).remote() for _ in range(2)])
     orders = [b"a" * 4_000_000, b"b" * 4_000_000]
     for host, order in enumerate(orders):
         lines.ask(host, order)
@@ -149,8 +147,8 @@ def test_an_actor_that_is_woken_lets_its_sender_go_on(
     if os.sched_getscheduler(0) not in (os.SCHED_OTHER, os.SCHED_BATCH):
         pytest.skip("somebody has chosen how this process is scheduled")
     os.sched_setscheduler(0, os.SCHED_OTHER, os.sched_param(0))
-    monkeypatch.setattr(node_actors, "served", lambda *_: bytes([os.sched_getscheduler(0)]))
-    lines = carriers.UnixSockets([threads.remote(node_actors.NodeActor).remote()])
+    monkeypatch.setattr(node_actor, "serve_turn", lambda *_: bytes([os.sched_getscheduler(0)]))
+    lines = channels.UnixSockets([threads.remote(node_actor.NodeActor).remote()])
     lines.ask(0, b"?")
     theirs = lines.answer(0)[0]
     lines.close()

@@ -3,7 +3,7 @@
 import pytest
 from support.operations import operation
 
-from capray.measures.applications.locks import at_once, holds
+from capray.measures.applications.locks import find_lock_holds, overlapping_holds
 from capray.measures.measure import measure
 from capray.scenario.stories.story import story_from_dict
 from capray.simulation.trial import simulate
@@ -27,8 +27,8 @@ def op(at, f, who, token=None, took=0):
 )
 def test_two_hold_a_lock_until_the_first_lets_go_or_is_told(ends, together):
     history = [op(1, "acquire", 0, 7), *ends, op(2, "acquire", 1, 9, took=4)]
-    held = holds(history, 10 * S)["seat"]
-    assert sum(us for _, _, us in at_once(held)) == together * S
+    held = find_lock_holds(history, 10 * S)["seat"]
+    assert sum(us for _, _, us in overlapping_holds(held)) == together * S
 
 
 def trial(policy, **settings):

@@ -12,7 +12,7 @@ from capray.measures.inputs.register_view import as_registers
 from capray.measures.measure import measure, measure_history
 from capray.record.history import read_history
 from capray.record.record import FaultWindow, Operation, Record
-from capray.report.prose.trial import in_words, trial_of
+from capray.report.prose.trial import describe_trial, summarize_trial
 
 MEASURED = Path(__file__).parents[4] / "shared" / "reference" / "kafka"
 S = 1_000_000
@@ -75,12 +75,12 @@ def recorded(ops: list[Operation]) -> Record:
 
 def test_a_trial_is_told_in_the_voice_of_all_others() -> None:
     lost = recorded(history())
-    assert in_words(trial_of(lost)).endswith(
+    assert describe_trial(summarize_trial(lost)).endswith(
         "2 writes were lost, 100% of the 2 that it confirmed; everybody got an answer."
     )
     assert measure(lost)["divergence_final"] is None
     kept = recorded([appended(0, 3, 0), polled(0, 4, 0), polled(1, 20, 0, final=True)])
-    assert in_words(trial_of(kept)).endswith(
+    assert describe_trial(summarize_trial(kept)).endswith(
         "everybody got an answer, and nothing was out of date."
     )
 

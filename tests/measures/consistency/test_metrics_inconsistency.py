@@ -10,8 +10,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 from support.operations import operation
 
-from capray.measures.consistency.inconsistency import staleness
-from capray.measures.inputs.phases import Calendar
+from capray.measures.consistency.inconsistency import measure_staleness
+from capray.measures.inputs.phases import FaultTimeline
 from capray.measures.measure import measure_history
 from capray.record.record import FaultWindow, Operation
 
@@ -226,7 +226,7 @@ def test_stale_columns_agree_with_their_definition_word_for_word(ops: list[Opera
             ]
             if newer:
                 found.append((r.invoke - min(w.complete or 0 for w in newer), len(newer)))
-    row = staleness(ops, Calendar((), 3))
+    row = measure_staleness(ops, FaultTimeline((), 3))
     assert row["stale_reads"] == (len(found) if any(op.f == "read" for op in ops) else None)
     assert row["staleness_max_us"] == max((age for age, _ in found), default=None)
     assert row["versions_behind_max"] == max((behind for _, behind in found), default=None)

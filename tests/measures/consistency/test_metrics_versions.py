@@ -10,8 +10,8 @@ from support.operations import operation
 
 from capray.measures.consistency import divergence as divergence_module
 from capray.measures.consistency import lost_writes as acknowledged_module
-from capray.measures.consistency.divergence import GRACE_US, SAMPLE_US, sampling
-from capray.measures.inputs.version_intervals import holdings
+from capray.measures.consistency.divergence import GRACE_US, SAMPLE_US, sampling_times
+from capray.measures.inputs.version_intervals import build_key_versions
 from capray.measures.measure import divergence_curve, measure
 from capray.record.record import FaultWindow, Operation, Record, Version
 
@@ -132,7 +132,7 @@ def test_what_a_discarded_branch_had_replaced_is_newest_again(dropped: tuple[int
     story = [write(value, 0, value * S, value * S + 10) for value in (1, 2, 3)]
     versions = [applied(S, 0, 1, 1), applied(2 * S, 0, 2, 2, 1), applied(3 * S, 0, 3, 3, 2)]
     versions += [applied(9 * S, 0, value, value, kind="discard") for value in dropped]
-    assert (holdings(record(story, versions)) or {})["x"].newest(0) == [1]
+    assert (build_key_versions(record(story, versions)) or {})["x"].newest(0) == [1]
 
 
 def test_a_replaced_write_is_kept_by_what_replaced_it_even_if_its_replica_is_gone() -> None:
@@ -610,9 +610,9 @@ def test_two_replicas_with_both_siblings_agree_though_one_with_fewer_does_not() 
 def test_a_long_trial_is_sampled_more_coarsely_and_always_to_its_end(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    assert sampling(250 * MS) == (SAMPLE_US, [0, 100 * MS, 200 * MS, 250 * MS])
+    assert sampling_times(250 * MS) == (SAMPLE_US, [0, 100 * MS, 200 * MS, 250 * MS])
     monkeypatch.setattr(divergence_module, "MOST_SAMPLES", 2)
-    assert sampling(500 * MS) == (300 * MS, [0, 300 * MS, 500 * MS])
+    assert sampling_times(500 * MS) == (300 * MS, [0, 300 * MS, 500 * MS])
 
 
 def test_two_replicas_agree_from_the_instant_at_which_a_branch_is_discarded() -> None:

@@ -9,8 +9,8 @@ import pytest
 from test_metrics_versions import S, applied, everywhere, read, record, write
 
 from capray.measures.measure import measure
-from capray.measures.story_expectations import Seen, judge
-from capray.play.films.anomalies import judge as judge_trial
+from capray.measures.story_expectations import MeasuredRecord, judge
+from capray.play.films.anomalies import find_trial_anomalies
 from capray.record.record import Operation, Version
 from capray.scenario.scenario import from_dict
 from capray.simulation.trial import simulate
@@ -162,9 +162,12 @@ def test_a_side_that_writes_in_vain_shows_an_old_value_and_does_not_look_fresh()
     assert (row["stale_reads"], row["stale_reads_ordered"]) == (0, 2)
     assert row["stale_share_ordered_during_minority"] == 1
     # `capray play` marks the same two answers
-    assert [found.history[i].invoke for i in sorted(judge_trial(found).stale)] == [30 * S, 36 * S]
+    assert [found.history[i].invoke for i in sorted(find_trial_anomalies(found).stale)] == [
+        30 * S,
+        36 * S,
+    ]
     # a story's sentence means what is so
-    seen = Seen(found, row, ("a", "b", "c"))
+    seen = MeasuredRecord(found, row, ("a", "b", "c"))
     assert judge("stale_reads = 2", seen).holds and judge("stale_share > 0.6", seen).holds
     assert not judge("stale_reads = 0", seen).holds
 

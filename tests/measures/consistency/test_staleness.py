@@ -11,7 +11,7 @@ import pytest
 from test_check_consistency import HISTORIES, distinct_history
 from test_check_linearizable import by_definition, read, write
 
-from capray.checkers.linearizability.zones import clusters, verdict_of
+from capray.checkers.linearizability.zones import build_value_clusters, check_zones
 from capray.measures.consistency.staleness import (
     delta_us,
     gamma_us,
@@ -168,7 +168,7 @@ def test_recorded_real_servers_are_as_stale_as_their_index_says() -> None:
             abs(max((s.age_us for s in stale), default=0) / 1e6 - entry["measured"]["stale_max_s"])
             < 0.001
         ), name
-        found = clusters(ops)
+        found = build_value_clusters(ops)
         assert found is not None
         gamma = gamma_us(ops)
-        assert (verdict_of(ops, found).status == "valid") == (gamma == 0), name
+        assert (check_zones(ops, found).status == "valid") == (gamma == 0), name

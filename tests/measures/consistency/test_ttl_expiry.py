@@ -27,10 +27,10 @@ def op(at, f, value=None, result=None):
 )
 def test_an_answer_is_wrong_by_as_much_as_its_bounds_leave_no_doubt(read, early, late):
     from capray.measures.consistency.ttl_expiry import measure as ended
-    from capray.measures.inputs.phases import Calendar
-    from capray.measures.inputs.trial_data import Observed
+    from capray.measures.inputs.phases import FaultTimeline
+    from capray.measures.inputs.trial_data import TrialData
 
-    seen = Observed([op(0, "write-for", [7, 10 * S]), read], Calendar([], 1))
+    seen = TrialData([op(0, "write-for", [7, 10 * S]), read], FaultTimeline([], 1))
     found = ended(seen)
     assert found["gone_early_us"] == (None if early is None else early * S)
     assert found["there_late_us"] == (None if late is None else late * S)

@@ -10,10 +10,10 @@ import pytest
 from test_metrics_versions import record, write
 
 from capray.measures.inputs.history_columns import with_columns
-from capray.measures.inputs.leadership_spans import reigns_of
-from capray.measures.inputs.phases import Calendar
-from capray.measures.service.availability import _failed, tallies
-from capray.measures.service.leaders import leaderless, measure_leaders
+from capray.measures.inputs.leadership_spans import leadership_spans
+from capray.measures.inputs.phases import FaultTimeline
+from capray.measures.service.availability import _failed, tally_operations
+from capray.measures.service.leaders import leaderless_spans, measure_leaders
 from capray.record.record import FaultWindow, Record
 from capray.replica.random_streams import Stream
 
@@ -53,7 +53,7 @@ def lasts(fault: FaultWindow, at: int) -> bool:
 @pytest.mark.parametrize("seed", range(40))
 def test_phases_and_leaders_are_those_of_each_instant(seed: int) -> None:
     one = trial(seed)
-    faults, calendar = one.faults, Calendar(one.faults, one.nodes)
+    faults, calendar = one.faults, FaultTimeline(one.faults, one.nodes)
     phase_at = {}
     for cell, (since, until) in zip(
         calendar.cells, pairwise([0, *calendar.edges, 99]), strict=True
@@ -66,12 +66,12 @@ def test_phases_and_leaders_are_those_of_each_instant(seed: int) -> None:
         assert phase_at[at] == {phase} | (inside if len(faults) > 1 else set()), at
         crashes = [fault for fault in faults if fault.kind == "crash-process" and lasts(fault, at)]
         assert calendar.up_at(at) == {0, 1, 2} - {node for one in crashes for node in one.nodes}
-    alone = [at for since, until in leaderless(one) for at in range(since, until)]
+    alone = [at for since, until in leaderless_spans(one) for at in range(since, until)]
     row = measure_leaders(one, calendar)
     assert row["no_leader_us"] == len(alone)
     for phase in ("before", "during", "after"):
         assert row[f"no_leader_{phase}_us"] == sum(phase in phase_at[at] for at in alone)
-    reigns = [reign for node in range(3) for reign in reigns_of(one, node)]
+    reigns = [reign for node in range(3) for reign in leadership_spans(one, node)]
     first = min((since for since, _, _ in reigns), default=0)
     for at in range(first, END):
         in_force = [f for i, f in enumerate(faults) if lasts(f, at) and (i, at) not in passes(one)]
@@ -93,7 +93,7 @@ def reaches_most(faults: list[FaultWindow], node: int) -> bool:
 @pytest.mark.parametrize("seed", range(20))
 def test_a_request_counts_as_failed_where_its_node_was_down_meanwhile(seed: int) -> None:
     faults, hat = trial(seed).faults, Stream(seed, "requests")
-    calendar = Calendar(faults, 3)
+    calendar = FaultTimeline(faults, 3)
     for _ in range(30):
         asked, node = hat.below(END), hat.below(3)
         answered = asked + hat.below(5)
@@ -102,7 +102,7 @@ def test_a_request_counts_as_failed_where_its_node_was_down_meanwhile(seed: int)
             one.nodes == (node,) and one.at <= answered and (one.until is None or asked < one.until)
             for one in crashes
         )
-        ((_, _, _, failed),) = tallies([write(1, node, asked, answered)], calendar)
+        ((_, _, _, failed),) = tally_operations([write(1, node, asked, answered)], calendar)
         assert failed == down == calendar.failed(node, asked, answered)
 
 
@@ -114,7 +114,7 @@ def test_ten_times_the_faults_do_not_make_each_question_longer() -> None:
         faults = [
             FaultWindow(kind="pause", at=5 * i, until=5 * i + 2, nodes=(0,)) for i in range(pauses)
         ]
-        calendar, lines = Calendar(faults, 3), 0
+        calendar, lines = FaultTimeline(faults, 3), 0
 
         def count(_: Any, event: str, __: Any) -> Any:
             nonlocal lines

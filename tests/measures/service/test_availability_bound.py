@@ -15,11 +15,11 @@ from support.operations import operation
 from capray.errors import InputError
 from capray.measures.measure import measure
 from capray.measures.service.availability_bound import (
-    allowed_columns,
-    blocked_by,
-    enough,
+    availability_bound_columns,
+    blocked_links,
+    has_enough_replicas,
     needed_replicas,
-    reached,
+    reachable_nodes,
 )
 from capray.record.record import FaultWindow, Operation
 from capray.scenario.scenario import from_dict
@@ -28,7 +28,7 @@ from capray.simulation.trial import simulate
 RING = {f"k{i}": (i, (i + 1) % 5, (i + 2) % 5) for i in range(5)}
 CUT = ((0, 1), (2, 3, 4))
 S = 1_000_000
-SPLIT = FaultWindow(kind="partition", at=S, until=9 * S, groups=CUT, blocked=blocked_by(CUT))
+SPLIT = FaultWindow(kind="partition", at=S, until=9 * S, groups=CUT, blocked=blocked_links(CUT))
 
 
 def with_columns(node: int, key: str, f: str = "read", at: int = 2 * S, **more: Any) -> Operation:
@@ -44,10 +44,11 @@ def share(
     nodes: int, placement: dict[str, tuple[int, ...]], blocked: Any, needed: int | str
 ) -> dict[int, Fraction]:
     """The keys that each node can answer for."""
-    sides = {node: reached(node, nodes, set(blocked)) for node in range(nodes)}
+    sides = {node: reachable_nodes(node, nodes, set(blocked)) for node in range(nodes)}
     return {
         node: Fraction(
-            sum(enough(held, sides[node], needed) for held in placement.values()), len(placement)
+            sum(has_enough_replicas(held, sides[node], needed) for held in placement.values()),
+            len(placement),
         )
         for node in sides
     }
@@ -69,12 +70,12 @@ def share(
 def test_a_clean_cut_by_consistency_level(
     level: int | str, minority: Fraction, majority: Fraction
 ) -> None:
-    found = share(5, RING, blocked_by(CUT), level)
+    found = share(5, RING, blocked_links(CUT), level)
     assert found == {0: minority, 1: minority, 2: majority, 3: majority, 4: majority}
 
 
 def test_columns_are_means_over_requests_and_minima_over_nodes() -> None:
-    row = allowed_columns(EACH, RING, 5, [SPLIT], "ONE", "QUORUM")
+    row = availability_bound_columns(EACH, RING, 5, [SPLIT], "ONE", "QUORUM")
     assert row == {
         "allowed_availability_read": 0.92,
         "allowed_worst_node_read": 0.8,
@@ -83,13 +84,23 @@ def test_columns_are_means_over_requests_and_minima_over_nodes() -> None:
     }
     # node 0 cannot reach k2's replicas: asked for more often, it weighs more
     often = [*EACH, *[with_columns(0, "k2")] * 5]
-    assert allowed_columns(often, RING, 5, [SPLIT], "ONE", "ONE")["allowed_worst_node_read"] == 0.4
+    assert (
+        availability_bound_columns(often, RING, 5, [SPLIT], "ONE", "ONE")["allowed_worst_node_read"]
+        == 0.4
+    )
     crash = FaultWindow(kind="crash-host", at=0, until=1, nodes=(0,))
     flapping = FaultWindow(
-        kind="partition", at=S, until=9 * S, shape="flapping", groups=CUT, blocked=blocked_by(CUT)
+        kind="partition",
+        at=S,
+        until=9 * S,
+        shape="flapping",
+        groups=CUT,
+        blocked=blocked_links(CUT),
     )
     for faults in ([], [crash], [flapping]):
-        assert set(allowed_columns(EACH, RING, 5, faults, "ONE", "ONE").values()) == {None}
+        assert set(availability_bound_columns(EACH, RING, 5, faults, "ONE", "ONE").values()) == {
+            None
+        }
 
 
 @pytest.mark.parametrize(
@@ -107,7 +118,9 @@ def test_a_request_that_is_open_when_the_cut_heals_may_be_answered(
     request_: Operation, found: float | None
 ) -> None:
     assert (
-        allowed_columns([request_], RING, 5, [SPLIT], "ONE", "ONE")["allowed_availability_read"]
+        availability_bound_columns([request_], RING, 5, [SPLIT], "ONE", "ONE")[
+            "allowed_availability_read"
+        ]
         == found
     )
 
@@ -119,7 +132,7 @@ def test_a_cut_in_one_direction_is_enough_to_take_an_answer_away() -> None:
 
 
 def test_one_server_serves_its_own_side() -> None:
-    assert share(3, {"x": (0,), "y": (0,)}, blocked_by(((0,), (1, 2))), 1) == {0: 1, 1: 0, 2: 0}
+    assert share(3, {"x": (0,), "y": (0,)}, blocked_links(((0,), (1, 2))), 1) == {0: 1, 1: 0, 2: 0}
 
 
 @pytest.mark.parametrize("level", ["ONE", "QUORUM", "ALL"])
@@ -139,7 +152,9 @@ def test_no_trial_is_more_available_than_that(level: str, shape: str) -> None:
     record = simulate(scenario, 7)
     row, bound = (
         measure(record),
-        allowed_columns(record.history, record.placement, 5, record.faults, level, level),
+        availability_bound_columns(
+            record.history, record.placement, 5, record.faults, level, level
+        ),
     )
     for kind in ("read", "write"):
         most = bound[f"allowed_availability_{kind}"]

@@ -3,7 +3,7 @@
 from support.operations import operation
 
 from capray.measures.measure import measure
-from capray.record.record import FaultWindow, Record, Version, VisitorPlace
+from capray.record.record import ClientPlacement, FaultWindow, Record, Version
 
 S = 1_000_000
 
@@ -36,7 +36,7 @@ def row(*history):
         placement={"x": (0, 1)},
         counters={},
         end=30 * S,
-        visitors=[VisitorPlace("ann", -1), VisitorPlace("bob", 1)],
+        visitors=[ClientPlacement("ann", -1), ClientPlacement("bob", 1)],
     )
     return measure(record)
 

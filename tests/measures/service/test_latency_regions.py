@@ -4,8 +4,8 @@ import pytest
 from support.operations import operation
 
 from capray.commands.terminal.trial_summary import by_region
-from capray.measures.measure import as_known_to, measure
-from capray.record.record import Record, VisitorPlace
+from capray.measures.measure import downgrade_row, measure
+from capray.record.record import ClientPlacement, Record
 from capray.simulation.trial import simulate
 
 REGIONS = ("oslo", "lima")
@@ -45,7 +45,7 @@ def test_nodes_are_dealt_round_to_the_regions():
 
 
 def test_a_client_that_goes_elsewhere_stays_in_its_region():
-    places = [VisitorPlace("a", 1), VisitorPlace("b", -1)]
+    places = [ClientPlacement("a", 1), ClientPlacement("b", -1)]
     history = [read(0, 0, 90, session=0), read(1, 1, 10, session=1)]
     found = row(history, visitors=places, regions=REGIONS)
     assert found["region_latency_p50_lima_read_us"] == 90
@@ -64,4 +64,4 @@ def test_a_trial_has_them_where_its_link_has_regions(link):
     names = [region for region, _ in by_region(found, record.regions)]
     assert names == ([] if link == "lan" else ["virginia", "oregon", "ireland"])
     columns = {name for name in found if name.startswith("region_latency")}
-    assert len(columns) == 4 * len(names) and not columns & as_known_to((), found).keys()
+    assert len(columns) == 4 * len(names) and not columns & downgrade_row((), found).keys()

@@ -8,9 +8,9 @@ import msgspec
 import pytest
 
 from capray.commands.reproduce import row_differences
-from capray.measures.inputs.phases import Calendar
+from capray.measures.inputs.phases import FaultTimeline
 from capray.measures.measure import measure
-from capray.measures.service.leaders import leaderless, measure_leaders
+from capray.measures.service.leaders import leaderless_spans, measure_leaders
 from capray.record.record import FaultWindow, Record
 from capray.scenario.partition_shapes import resolve
 from capray.scenario.scenario import from_dict
@@ -51,7 +51,7 @@ def cut(shape: str, at: int, until: int, leader: int = 0, nodes: int = 5) -> Fau
 
 def measured(record: Record) -> tuple[int, float, int, float]:
     """Changes and seconds without a leader: in the whole trial, and during its faults."""
-    row = measure_leaders(record, Calendar(record.faults, record.nodes))
+    row = measure_leaders(record, FaultTimeline(record.faults, record.nodes))
     return (
         row["leader_changes"],
         row["no_leader_us"] / S,
@@ -96,13 +96,13 @@ def test_a_dead_leader_leads_no_more_and_a_paused_one_does_when_it_goes_on() -> 
 def test_a_flapping_cut_counts_while_it_cuts() -> None:
     whole = [(0, 12 * S, 14 * S), (0, 16 * S, 18 * S)]
     record = trial((1, 0, "leader"), faults=(cut("isolate-leader", 10, 18),), whole=whole)
-    assert list(leaderless(record)) == [(10 * S, 12 * S), (14 * S, 16 * S)]
+    assert list(leaderless_spans(record)) == [(10 * S, 12 * S), (14 * S, 16 * S)]
 
 
 def test_without_any_leader_the_whole_trial_counts_and_without_leaders_nothing() -> None:
     assert measured(trial())[:2] == (0, 100)
     none = msgspec.structs.replace(trial(), roles=None)
-    assert set(measure_leaders(none, Calendar([], 5)).values()) == {None}
+    assert set(measure_leaders(none, FaultTimeline([], 5)).values()) == {None}
 
 
 @pytest.mark.parametrize("policy", ["etcd", "zookeeper", "omnipaxos", "redis", "rdbms"])

@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from capray.measures.measure import measure
-from capray.measures.service.membership import standings_of
+from capray.measures.service.membership import membership_timeline
 from capray.record.record import FaultWindow, MemberEvent, Record
 
 S = 1_000_000
@@ -46,7 +46,8 @@ def test_two_of_four_one_more_and_it_stopped() -> None:
     """One of three is dead, a fourth is added and runs 10 s later."""
     seen = record([crash(2, 6), add(3, 10)], counts(10, 0, 0, 1, 2, 3), counts(20, 3, 0, 1, 2, 3))
     told = [
-        (one.at // S, len(one.running), len(one.voters), one.spare) for one in standings_of(seen)
+        (one.at // S, len(one.running), len(one.voters), one.spare)
+        for one in membership_timeline(seen)
     ]
     assert told == [(0, 3, 3, 1), (6, 2, 3, 0), (10, 2, 4, -1), (20, 3, 4, 0)]
     row = measure(seen)
@@ -56,7 +57,7 @@ def test_two_of_four_one_more_and_it_stopped() -> None:
 def test_removed_first_it_could_always_take_what_it_could_before() -> None:
     steps = [crash(2, 6), FaultWindow(kind="remove", at=9 * S, until=9 * S, nodes=(2,)), add(3, 10)]
     seen = record(steps, counts(9, 0, 0, 1), counts(10, 0, 0, 1, 3), counts(11, 3, 0, 1, 3))
-    assert [one.spare for one in standings_of(seen)] == [1, 0, 0, 0, 1]
+    assert [one.spare for one in membership_timeline(seen)] == [1, 0, 0, 0, 1]
     assert measure(seen)["no_quorum_us"] == 0
 
 
@@ -64,7 +65,12 @@ def test_a_newcomer_that_reads_old_changes_sets_nobody_back() -> None:
     steps = [FaultWindow(kind="remove", at=9 * S, until=9 * S, nodes=(2,)), add(3, 10)]
     late = [counts(9, 1, 0, 1), counts(11, 3, 0, 1), counts(12, 3, 0, 1, 3)]
     seen = record(steps, counts(9, 0, 0, 1), counts(10, 0, 0, 1, 3), *late)
-    assert [one.voters for one in standings_of(seen)] == [(0, 1, 2), (0, 1), (0, 1, 3), (0, 1, 3)]
+    assert [one.voters for one in membership_timeline(seen)] == [
+        (0, 1, 2),
+        (0, 1),
+        (0, 1, 3),
+        (0, 1, 3),
+    ]
 
 
 def test_a_refused_newcomer_is_waited_for_by_nobody() -> None:

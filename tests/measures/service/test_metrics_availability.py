@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 from support.operations import operation
 
-from capray.measures.inputs.phases import Calendar, column, sides_of
+from capray.measures.inputs.phases import FaultTimeline, metric_column_name, sides_of
 from capray.measures.measure import measure, measure_history
 from capray.measures.service.availability import availability_of_nodes, quantile
 from capray.record.record import FaultWindow, Operation, Record
@@ -215,7 +215,10 @@ def test_sides_without_a_majority_are_named_by_their_members() -> None:
     assert (
         row["availability_during_majority"] is None and row["availability_during_largest"] == 1 / 2
     )
-    assert column("latency_p50_us", "during", "n0n1", "read") == "latency_p50_during_n0n1_read_us"
+    assert (
+        metric_column_name("latency_p50_us", "during", "n0n1", "read")
+        == "latency_p50_during_n0n1_read_us"
+    )
 
 
 # ---- CAP availability ----------------------------------------------------------------------------
@@ -282,7 +285,7 @@ def test_cap_availability_is_about_every_request_at_a_node_that_has_not_failed(
 
 
 def test_each_node_by_itself() -> None:
-    calendar = Calendar(SPLIT, 3)
+    calendar = FaultTimeline(SPLIT, 3)
     assert availability_of_nodes(three_nodes(), calendar, "during") == {0: 0.0, 1: 1.0, 2: 1 / 2}
     assert availability_of_nodes(three_nodes(), calendar, "during", "read") == {
         0: 0.0,

@@ -8,19 +8,19 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from capray.choose.question import Question, settings_of
-from capray.commands.support.narrate_story import tell
+from capray.choose.question import TuningQuestion, enumerate_candidates
+from capray.commands.support.narrate_story import narrate_story
 from capray.measures.measure import measure
-from capray.play.films.build_stage import stage_of_raw
+from capray.play.films.build_stage import build_stage_from_dict
 from capray.play.films.film import Film
 from capray.play.site.incidents import file_of
 from capray.play.site.story_page import story_page
-from capray.play.site.story_presentation import telling_of
-from capray.report.prose.trial import in_words, trial_of
-from capray.scenario.stories.steps import read_step, step_line
+from capray.play.site.story_presentation import load_presentation
+from capray.report.prose.trial import describe_trial, summarize_trial
+from capray.scenario.stories.steps import format_step_line, read_step
 from capray.scenario.stories.story import read_story
 from capray.scenario.toml_format import read_toml
-from capray.scenario.transactions import with_settings
+from capray.scenario.transactions import apply_setting_overrides
 from capray.simulation.trial import simulate
 
 S = 1_000_000
@@ -28,7 +28,7 @@ ROWS = st.lists(st.sampled_from(["a", "to", "shop", "and", "x<y>"]), min_size=2,
 
 
 def film(name: str) -> Film:
-    shown = stage_of_raw(read_toml(file_of(name))).show()
+    shown = build_stage_from_dict(read_toml(file_of(name))).show()
     return shown.stores[0]["film"]  # type: ignore[no-any-return]
 
 
@@ -40,7 +40,7 @@ def test_a_step_is_read_as_it_was_written(rows: list[str], amount: int, place: s
         (f"checks {', '.join(rows[:-1])} and {rows[-1]}", rows),
     ):
         step = read_step(f"1s ann {said}{place}")
-        assert step.key.split(",") == named and read_step(step_line(step)) == step
+        assert step.key.split(",") == named and read_step(format_step_line(step)) == step
 
 
 @pytest.mark.parametrize(
@@ -63,9 +63,11 @@ def test_a_step_is_read_as_it_was_written(rows: list[str], amount: int, place: s
 def test_a_story_says_what_each_was_told(name: str, answers: list[str], verdict: str) -> None:
     story = read_story(file_of(f"money-{name}"))
     record = simulate(story.scenario(), story.seed)
-    told = tell(story, record, measure(record))
+    told = narrate_story(story, record, measure(record))
     assert [line.answer for line in told.lines if line.kind == "request"] == answers
-    assert told.verdict.endswith(f"No: {verdict}") and verdict in in_words(trial_of(record))
+    assert told.verdict.endswith(f"No: {verdict}") and verdict in describe_trial(
+        summarize_trial(record)
+    )
 
 
 def test_the_sum_is_wrong_from_the_second_commit_on() -> None:
@@ -83,13 +85,13 @@ def test_the_padlock_of_who_is_gone_stays() -> None:
 def test_a_rows_name_stays_text(tmp_path: Path) -> None:
     file = tmp_path / "own.toml"
     file.write_text('policy = "rdbms"\nnodes = 1\nsteps = "1s ann pays 1 from <i>a to b"')
-    page = story_page(telling_of(file))
+    page = story_page(load_presentation(file))
     assert "&lt;i&gt;a" in page and "<i>a" not in page
 
 
 def test_choose_moves_the_level_and_how_the_application_is_written() -> None:
-    raw = with_settings({"nodes": 2}, {"transactions.work": "transfers"})
-    tried = settings_of(Question(("rdbms",), raw))
+    raw = apply_setting_overrides({"nodes": 2}, {"transactions.work": "transfers"})
+    tried = enumerate_candidates(TuningQuestion(("rdbms",), raw))
     assert len(tried) == 18 and len(tried[0].scenario.visitors) == 4
     last = tried[-1].scenario
     assert (last.settings["isolation"], last.transactions["style"]) == (
@@ -104,7 +106,9 @@ LOCKED = {"locked": {"transactions": {"style": "for_update"}}}
 
 def test_columns_are_titled_by_what_their_applications_do_otherwise() -> None:
     def titles(**more: object) -> list[str]:
-        return [one.title for one in stage_of_raw({**RENT, "variants": LOCKED | more}).stores]
+        return [
+            one.title for one in build_stage_from_dict({**RENT, "variants": LOCKED | more}).stores
+        ]
 
     styles = ("read_then_write", "for_update")
     assert titles() == [f"A single server with style {style}" for style in styles]
@@ -114,7 +118,7 @@ def test_columns_are_titled_by_what_their_applications_do_otherwise() -> None:
 
 def test_play_sets_what_the_application_does() -> None:
     given = ["transactions.think=2s", "1.transactions.style=in_place"]
-    stores = stage_of_raw({**RENT, "variants": LOCKED}, settings=given).stores
+    stores = build_stage_from_dict({**RENT, "variants": LOCKED}, settings=given).stores
     assert [one.story.scenario().transactions for one in stores] == [
         {"think": "2s", "style": style} for style in ("in_place", "for_update")
     ]

@@ -8,12 +8,12 @@ from typing import Any
 
 import pytest
 
-from capray.commands.support.narrate_story import tell
+from capray.commands.support.narrate_story import narrate_story
 from capray.measures.measure import measure
 from capray.play.films.film import Film
 from capray.play.site.key_moments import films_of, moments_of
-from capray.play.site.story_presentation import telling_of_raw
-from capray.report.prose.story import Told, print_story
+from capray.play.site.story_presentation import presentation_from_dict
+from capray.report.prose.story import NarratedStory, print_story
 from capray.scenario.stories.story import story_from_dict
 from capray.simulation.trial import simulate
 
@@ -77,14 +77,14 @@ ENDS = {
 }
 
 
-def in_terminal(raw: dict[str, Any]) -> Told:
+def in_terminal(raw: dict[str, Any]) -> NarratedStory:
     story = story_from_dict(raw)
     record = simulate(story.scenario(), story.seed)
-    return tell(story, record, measure(record))
+    return narrate_story(story, record, measure(record))
 
 
 def filmed(raw: dict[str, Any]) -> Film:
-    return films_of(telling_of_raw(raw, Path("mine.toml")).sides[0].shown)[0]
+    return films_of(presentation_from_dict(raw, Path("mine.toml")).sides[0].shown)[0]
 
 
 @pytest.mark.parametrize("case", ENDS)
@@ -125,7 +125,7 @@ def test_a_table_that_has_no_room_puts_the_nodes_below(capsys: pytest.CaptureFix
 def test_a_refusal_for_want_of_copies_says_so() -> None:
     settings = {"min_replicas_to_write": 1, "min_replicas_max_lag": "1s"}
     raw = {**REDIS, "settings": settings, "steps": "3s cut A|B,C\n6s write n = 4 at A"}
-    [cell] = moments_of(telling_of_raw(raw, Path("mine.toml")).sides[0].shown)[-1].cells
+    [cell] = moments_of(presentation_from_dict(raw, Path("mine.toml")).sides[0].shown)[-1].cells
     assert cell[:2] == ("refused", "was heard by too few copies")
 
 

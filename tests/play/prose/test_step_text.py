@@ -4,8 +4,8 @@ from pathlib import Path
 
 import pytest
 
-from capray.play.films.build_stage import stage_of, stage_of_raw
-from capray.play.prose.step_text import ASKS, DOES, sentence
+from capray.play.films.build_stage import build_stage_from_dict, build_stage_from_file
+from capray.play.prose.step_text import ASKS, DOES, describe_step
 from capray.scenario.stories.steps import FORMS, read_step
 from capray.scenario.toml_format import read_toml
 
@@ -29,7 +29,7 @@ INCIDENTS = Path(__file__).parents[3] / "experiments" / "incidents"
     ],
 )
 def test_a_step_is_a_sentence(line, said):
-    assert sentence(read_step(line)) == said
+    assert describe_step(read_step(line)) == said
 
 
 def test_every_kind_of_step_has_one():
@@ -38,13 +38,13 @@ def test_every_kind_of_step_has_one():
 
 def test_stores_that_differ_in_one_setting_are_called_by_it():
     raw = read_toml(INCIDENTS / "etcd-stale-read.toml")
-    assert [store.title for store in stage_of_raw(raw).stores] == [
+    assert [store.title for store in build_stage_from_dict(raw).stores] == [
         "etcd with read consistency serializable",
         "etcd with read consistency linearizable",
     ]
-    named = stage_of(INCIDENTS / "etcd-stale-read.toml", [], [], {})
+    named = build_stage_from_file(INCIDENTS / "etcd-stale-read.toml", [], [], {})
     assert [store.title for store in named.stores] == ["Any machine may answer", "Most must agree"]
-    assert [store.title for store in stage_of(None, [], [], {}).stores] == [
+    assert [store.title for store in build_stage_from_file(None, [], [], {}).stores] == [
         "Cassandra, 2 machines must agree",
         "Cassandra, one machine may answer",
     ]

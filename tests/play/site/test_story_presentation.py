@@ -12,25 +12,25 @@ from capray.errors import InputError
 from capray.play.site.incidents import chapters, file_of, incidents, story_file
 from capray.play.site.key_moments import films_of, moments_of
 from capray.play.site.machines_svg import machines_svg
-from capray.play.site.share_card import card, three
+from capray.play.site.share_card import pick_key_moments, render_share_card
 from capray.play.site.story_page import story_page
-from capray.play.site.story_presentation import Telling, telling_of
+from capray.play.site.story_presentation import StoryPresentation, load_presentation
 from capray.report.figures.files import AS_IT_IS, _for_kaleido
 from capray.scenario.toml_format import read_toml
-from capray.theme import Cast
+from capray.theme import ValueColours
 
 
 @pytest.fixture(scope="module")
-def lost() -> Telling:
-    return telling_of(file_of("postgres-failover-in-43s"))
+def lost() -> StoryPresentation:
+    return load_presentation(file_of("postgres-failover-in-43s"))
 
 
 @pytest.fixture(scope="module")
-def lock() -> Telling:
-    return telling_of(file_of("lock-holder-stands-still"))
+def lock() -> StoryPresentation:
+    return load_presentation(file_of("lock-holder-stands-still"))
 
 
-def told(story: Telling) -> list[tuple[str, ...]]:
+def told(story: StoryPresentation) -> list[tuple[str, ...]]:
     """What happened, and what each database's people were told."""
     return [
         (f"{one.broke} {one.says}".strip(), *(cell.told for cell in one.cells))
@@ -39,7 +39,7 @@ def told(story: Telling) -> list[tuple[str, ...]]:
 
 
 def test_each_step_says_what_people_were_told_and_between_them_who_takes_over(
-    lost: Telling,
+    lost: StoryPresentation,
 ) -> None:
     assert told(lost) == [
         ("Somebody writes x = 1 at East.", "ok", "ok"),
@@ -52,14 +52,14 @@ def test_each_step_says_what_people_were_told_and_between_them_who_takes_over(
     ]
 
 
-def test_a_lock_that_two_have_is_the_moment_that_decides(lock: Telling) -> None:
+def test_a_lock_that_two_have_is_the_moment_that_decides(lock: StoryPresentation) -> None:
     words = {what: cells for what, *cells in told(lock)}
     assert words["Bob gets the lock seat."] == ["ann and bob both have it"] * 2
     assert words["Ann wakes up."] == ["bob has it"] * 2
     assert "One at a time?" in story_page(lock) and "No: two had the lock for 1" in story_page(lock)
 
 
-def test_the_page_ends_with_the_answer_for_each_database(lost: Telling) -> None:
+def test_the_page_ends_with_the_answer_for_each_database(lost: StoryPresentation) -> None:
     page = story_page(lost)
     ends = re.findall(r'class="end \w*" data-name="([^"]+)">([^<]+)', page)
     assert ends == [
@@ -69,21 +69,23 @@ def test_the_page_ends_with_the_answer_for_each_database(lost: Telling) -> None:
     assert "default-src 'none'" in page and "http" not in page.replace("http-equiv", "")
 
 
-def test_the_card_shows_what_went_wrong_what_came_of_it_and_the_end(lost: Telling) -> None:
-    chosen = [one.says for one in three(moments_of(lost.sides[0].shown))]
+def test_the_card_shows_what_went_wrong_what_came_of_it_and_the_end(
+    lost: StoryPresentation,
+) -> None:
+    chosen = [one.says for one in pick_key_moments(moments_of(lost.sides[0].shown))]
     assert chosen[0] == "Somebody writes x = 2 at East." and len(chosen) == 3
-    svg = ElementTree.fromstring(card(lost))
+    svg = ElementTree.fromstring(render_share_card(lost))
     assert svg.attrib["viewBox"] == "0 0 1200 630"
-    assert "A write that was answered ok never came back." in card(lost)
-    options = _for_kaleido(card(lost), Path("card.png"), AS_IT_IS)["opts"]
+    assert "A write that was answered ok never came back." in render_share_card(lost)
+    options = _for_kaleido(render_share_card(lost), Path("card.png"), AS_IT_IS)["opts"]
     assert (options["width"], options["height"], options["scale"]) == (1200, 630, 1.0)
 
 
 def test_a_single_link_is_drawn_as_one_and_the_picture_begins_with_it() -> None:
-    story = telling_of(file_of("etcd-one-link"))
-    first = three(moments_of(story.sides[0].shown))[0]
+    story = load_presentation(file_of("etcd-one-link"))
+    first = pick_key_moments(moments_of(story.sides[0].shown))[0]
     assert first.says == "A and C do not reach each other."
-    drawn = machines_svg(films_of(story.sides[0].shown)[0], "x", first.cells[0].at, Cast())
+    drawn = machines_svg(films_of(story.sides[0].shown)[0], "x", first.cells[0].at, ValueColours())
     assert re.findall(r'<path d="([^"]+)"', drawn) == ["M29 7V1.5H129V7"]  # from A over B to C
 
 
@@ -91,7 +93,7 @@ def test_a_users_text_stays_text(tmp_path: Path) -> None:
     file = tmp_path / "mine.toml"
     text = file_of("etcd-stale-read").read_text(encoding="utf-8")
     file.write_text(re.sub('story = ".*"', 'story = "<b>mine</b> & yours"', text), encoding="utf-8")
-    for drawn in (story_page(telling_of(file)), card(telling_of(file))):
+    for drawn in (story_page(load_presentation(file)), render_share_card(load_presentation(file))):
         assert "&lt;b&gt;mine&lt;/b&gt; &amp; yours" in drawn and "<b>mine" not in drawn
 
 

@@ -156,10 +156,17 @@ def test_repair_within_gc_grace_prevents_that() -> None:
 
 
 def test_on_equal_timestamps_a_tombstone_wins_then_the_larger_value() -> None:
-    from capray.policies.common.lww_cells import order, wins
+    from capray.policies.common.lww_cells import cell_sort_key, wins
 
     live, other, dead = (5, "a", 0), (5, "b", 0), (5, None, 9)
     assert wins(dead, live) and not wins(live, dead)
     assert wins(other, live) and not wins(live, other) and not wins(live, live)
-    assert order(dead) > order(other) > order(live) > order((4, "z", 0))
-    assert order((5, 300, 0)) > order((5, 299, 0)) and wins((5, 300, 0), (5, 299, 0))
+    assert (
+        cell_sort_key(dead)
+        > cell_sort_key(other)
+        > cell_sort_key(live)
+        > cell_sort_key((4, "z", 0))
+    )
+    assert cell_sort_key((5, 300, 0)) > cell_sort_key((5, 299, 0)) and wins(
+        (5, 300, 0), (5, 299, 0)
+    )

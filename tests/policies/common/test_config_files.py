@@ -5,21 +5,21 @@ from __future__ import annotations
 import pytest
 
 from capray.policies import load
-from capray.policies.common.config_files import FILES, configuration
+from capray.policies.common.config_files import FILES, render_config_files
 
 
 def test_each_line_is_in_its_file_and_its_unit():
     settings = {"down_after": "1.5s", "min_replicas_max_lag": "2s", "primary": 1}
-    assert configuration("redis", settings) == {
+    assert render_config_files("redis", settings) == {
         "redis.conf": ["min-replicas-max-lag 2"],
         "sentinel.conf": ["sentinel down-after-milliseconds mymaster 1500"],
     }
-    assert configuration("redis", {"appendonly": "no"}) == {"redis.conf": ["appendonly no"]}
-    assert configuration("own:Store", settings) == {}
+    assert render_config_files("redis", {"appendonly": "no"}) == {"redis.conf": ["appendonly no"]}
+    assert render_config_files("own:Store", settings) == {}
 
 
 def test_lines_of_one_section_share_its_heading():
-    [lines] = configuration(
+    [lines] = render_config_files(
         "patroni", {"use_pg_rewind": True, "ttl_us": 20_000_000, "replication_slots": "false"}
     ).values()
     assert lines == ["ttl: 20", "postgresql:", "  use_pg_rewind: true", "  use_slots: false"]

@@ -7,9 +7,9 @@ from typing import Any
 
 import pytest
 
-from capray.engines.engine import Where, run
+from capray.engines.engine import EngineConfig, run
 from capray.errors import InputError
-from capray.measures.inputs.transaction_ledger import books_of, last_books, tries_in
+from capray.measures.inputs.transaction_ledger import final_ledger, ledger_at, transaction_attempts
 from capray.measures.measure import measure
 from capray.policies.common.transactions import messages as sql
 from capray.policies.common.transactions.locks import Locks
@@ -38,7 +38,7 @@ def told(steps: str, how: dict[str, Any] | None = None, **setup: Any) -> Record:
 
 def came(record: Record) -> list[str]:
     """Of each try its error, or else its outcome."""
-    return [one.error or one.type for one in tries_in(record.history)]
+    return [one.error or one.type for one in transaction_attempts(record.history)]
 
 
 def loaded(seed: int, how: dict[str, Any], **setup: Any) -> Record:
@@ -68,14 +68,14 @@ def test_two_pay_from_one_account(
 ) -> None:
     setup = {"policy": policy, "settings": {"isolation": isolation}, "duration": "7s"}
     record = told(TWO_PAY, {"style": style}, **setup)
-    now = last_books(record).now
+    now = final_ledger(record).now
     assert (came(record), now["joint"], now.get("b")) == (["ok", bob], joint, b)
 
 
 def test_who_cannot_pay_has_thought_as_long_and_held_its_rows() -> None:
     """As the real clients: those that were too poor took 10.8 ms, of which they thought 10."""
     steps = "1s ann pays 500 from joint to a\n2s bob pays 80 from joint to b"
-    _, bob = tries_in(told(steps, {"style": "for_update"}, duration="7s").history)
+    _, bob = transaction_attempts(told(steps, {"style": "for_update"}, duration="7s").history)
     assert bob.value["waited_us"] == pytest.approx(S, rel=0.05)
 
 
@@ -85,7 +85,7 @@ def test_who_has_waited_goes_on_where_the_holder_rolls_back() -> None:
     settings = {"isolation": REPEATABLE, "idle_in_transaction_session_timeout": "5s"}
     ann = [{"name": "ann", "settings": {"pause": "9s"}}]
     record = told(TWO_PAY, {"think": 0}, settings=settings, clients=ann)
-    assert came(record) == [sql.IDLE, "ok"] and last_books(record).now == {"joint": 20, "b": 180}
+    assert came(record) == [sql.IDLE, "ok"] and final_ledger(record).now == {"joint": 20, "b": 180}
 
 
 @pytest.mark.parametrize(("isolation", "payee"), [(COMMITTED, 110), (REPEATABLE, 100)])
@@ -207,7 +207,7 @@ def test_a_commit_without_an_answer_may_be_done(retry: str, tries: list[str], sh
     setup = {"disk": {"shape": "constant", "value": "500ms"}, "workload": {"deadline": "3s"}}
     record = told(steps, how, **setup)
     assert record.history[0].type == "info" and came(record)[1:] == tries
-    assert last_books(record).now["shop"] == shop
+    assert final_ledger(record).now["shop"] == shop
 
 
 def test_without_a_commit_nothing_is_done() -> None:
@@ -227,7 +227,7 @@ def test_a_commit_that_waits_for_no_disk_is_lost_whole() -> None:
     """30.4: "the most recent transactions may be lost if the database should crash"."""
     steps = "1s ann pays 30 from a to b\n1.1s crash-host A for 1s"
     record = told(steps, {"think": 0}, policy="postgres", settings={"synchronous_commit": "off"})
-    assert measure(record)["transfers_lost"] == 1 and not last_books(record).now
+    assert measure(record)["transfers_lost"] == 1 and not final_ledger(record).now
 
 
 # ---- standbys ------------------------------------------------------------------------------------
@@ -253,7 +253,7 @@ def test_a_commit_that_is_cancelled_while_it_waits_for_the_standby_is_done() -> 
     record = told(steps, {"think": 0, "cancel_after": "2s"}, **STANDBY, settings=settings)
     [ann] = record.history
     assert (ann.type, ann.error) == ("ok", sql.NOT_REPLICATED)
-    assert [books_of(record, node, record.end).now for node in (0, 1)] == [{"a": 70, "b": 130}, {}]
+    assert [ledger_at(record, node, record.end).now for node in (0, 1)] == [{"a": 70, "b": 130}, {}]
 
 
 @pytest.mark.parametrize("seed", range(20 if FULL else 1))
@@ -269,7 +269,7 @@ def test_a_failover_loses_whole_transfers_and_the_old_primary_drops_them(
         "faults": [{"shape": "0|1", "at": "1s", "for": "2s"}],
     }
     record = loaded(seed, {"style": "in_place", "patient": False}, duration="9s", **setup)
-    row, books = measure(record), [books_of(record, node, record.end) for node in (0, 1)]
+    row, books = measure(record), [ledger_at(record, node, record.end) for node in (0, 1)]
     assert (row["transfers_lost"] > 0) != synchronous and books[0] == books[1]
     assert row["money_created"] == row["money_lost"] == 0
 
@@ -294,7 +294,7 @@ def test_every_engine_leaves_the_same_bytes() -> None:
     cut = {"shape": "unplug", "nodes": [2], "at": "1s", "for": "1s"}
     how = {"retry": "with_key", "tcp_user_timeout": "100ms"}
     scenario = from_dict({**raw, "clients": [{"count": 3}], "transactions": how, "faults": [cut]})
-    [(_, record, _)] = run([(0, scenario, 1)], Where(engine="actors"))
+    [(_, record, _)] = run([(0, scenario, 1)], EngineConfig(engine="actors"))
     assert isinstance(record, Record) and record.digest() == simulate(scenario, 1).digest()
 
 

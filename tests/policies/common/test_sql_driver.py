@@ -1,7 +1,7 @@
 """One person who asks once, beside an application's pool (PostgreSQL manual 34.1.1.3, 34.1.2)."""
 
 from capray import Cluster
-from capray.measures.story_expectations import answered, judge_answer
+from capray.measures.story_expectations import classify_response, judge_answer
 from capray.policies.common.sql_driver import EXPIRED
 from capray.scenario.stories.story import story_from_dict
 from capray.simulation.trial import simulate
@@ -27,7 +27,7 @@ def test_a_step_that_finds_no_host_was_never_sent_and_leaves_no_connection_to_th
     first, second, read = history(steps)
     assert (first.type, second.type, second.error, read.result) == ("ok", "fail", EXPIRED, 1)
     assert all(judge_answer(word, second).holds for word in ("refused", "no answer", "not ok"))
-    assert not judge_answer("ok", second).holds and answered(second) == "no answer"
+    assert not judge_answer("ok", second).holds and classify_response(second) == "no answer"
 
 
 def test_a_request_by_hand_is_such_a_step():

@@ -9,7 +9,7 @@ import pytest
 from support.policy_rules import always_available
 from test_engines import everything_at_once
 
-from capray.measures.consistency.commuting import seen_by_replicas
+from capray.measures.consistency.commuting import build_visibility_witness
 from capray.measures.measure import measure
 from capray.policies.crdt.replica import LATTICES, Crdt, CrdtSettings
 from capray.replica.testing import FakeLink
@@ -386,7 +386,7 @@ def test_what_the_disk_kept_of_a_counter_is_told_in_the_order_in_which_it_came()
         workload=Workload(rate=60, keys=3),
     )
     record = simulate(one.resolved(), 0)
-    assert len(seen_by_replicas(record)) == sum(
+    assert len(build_visibility_witness(record)) == sum(
         op.f == "read" and op.type == "ok" for op in record.history
     )
 

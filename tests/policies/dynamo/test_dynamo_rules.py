@@ -162,7 +162,7 @@ def test_the_record_is_told_of_a_version_that_comes_late() -> None:
     node.effects.clear()
     node.apply("k0", version("old", (1, 1, 0)))
     assert [effect[1:5] for effect in node.effects] == [
-        ("k0", "old", vector_clock.order(version("old", (1, 1, 0))), "late")
+        ("k0", "old", vector_clock.version_sort_key(version("old", (1, 1, 0))), "late")
     ]
 
 
@@ -229,9 +229,9 @@ def test_the_order_told_to_the_record_agrees_with_descent_whatever_the_stamps() 
     for seed in range(200):
         for a, b in permutations(drawn(seed), 2):
             if vector_clock.descends(a, b) and not vector_clock.descends(b, a):
-                assert vector_clock.order(version("a", *a)) > vector_clock.order(
-                    version("b", *b)
-                ), (a, b)
+                assert vector_clock.version_sort_key(
+                    version("a", *a)
+                ) > vector_clock.version_sort_key(version("b", *b)), (a, b)
                 older += sum(entry[2] for entry in a) < sum(entry[2] for entry in b)
     assert older > 10, "the stamps must be able to mislead"
 

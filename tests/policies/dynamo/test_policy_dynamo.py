@@ -14,9 +14,9 @@ import pytest
 from support.policy_rules import replicas_agree
 from test_engines import everything_at_once
 
-from capray.measures.consistency.divergence import curve, sampling
-from capray.measures.inputs.phases import Calendar
-from capray.measures.inputs.version_intervals import holdings
+from capray.measures.consistency.divergence import sample_divergence, sampling_times
+from capray.measures.inputs.phases import FaultTimeline
+from capray.measures.inputs.version_intervals import build_key_versions
 from capray.measures.measure import measure
 from capray.policies.dynamo.replica import Dynamo
 from capray.policies.dynamo.settings import DynamoSettings
@@ -503,7 +503,7 @@ def test_divergence_is_that_of_what_the_replicas_hold_also_where_clocks_are_trun
         workload=Workload(rate=6, keys=2),
     ).resolved()
     trial, seen, most = Trial(one, 1), {}, 0
-    for at in sampling(one.end_us)[1]:
+    for at in sampling_times(one.end_us)[1]:
         trial.advance(at)
         pairs = 0
         for key, first in (("k0", 0), ("k1", 1)):
@@ -517,7 +517,9 @@ def test_divergence_is_that_of_what_the_replicas_hold_also_where_clocks_are_trun
     record = trial.record()
     assert {
         point.at: point.differing
-        for point in curve(holdings(record) or {}, Calendar((), 5), record.end, 0)
+        for point in sample_divergence(
+            build_key_versions(record) or {}, FaultTimeline((), 5), record.end, 0
+        )
     } == seen
     assert most > 2 and max(seen.values()) > 1, "truncation left siblings, and replicas differed"
 

@@ -11,7 +11,7 @@ import pytest
 from capray import Cluster
 from capray.checkers.linearizability.check import linearizable_register
 from capray.errors import InputError
-from capray.play.films.film import alike_until
+from capray.play.films.film import identical_until_us
 from capray.policies.etcd.members import TIMED_OUT, TOO_FEW_STARTED, UNHEALTHY
 from capray.policies.etcd.replica import Etcd
 from capray.policies.etcd.settings import EtcdSettings
@@ -196,7 +196,7 @@ def test_a_film_begins_anew_where_a_later_step_adds_a_node() -> None:
         story_from_dict({**plain, "steps": ["1s read x at A", *more]})
         for more in ([], ["9s add D"])
     )
-    assert alike_until(one, other) == -1
+    assert identical_until_us(one, other) == -1
 
 
 def test_both_loops_leave_the_same_bytes() -> None:

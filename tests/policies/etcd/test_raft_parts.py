@@ -10,7 +10,7 @@ from hypothesis import strategies as st
 from capray.policies.etcd.raft_log import COMPACTED, Log
 from capray.policies.etcd.raft_messages import NONE, Entry
 from capray.policies.etcd.raft_progress import PROBE, REPLICATE, SNAPSHOT, Progress
-from capray.policies.etcd.raft_quorum import LOST, PENDING, WON, committed, tally
+from capray.policies.etcd.raft_quorum import LOST, PENDING, WON, committed_index, tally
 from capray.replica import majority
 
 LEADER_LOG = (1, 1, 1, 4, 4, 5, 5, 6, 6, 6)
@@ -33,7 +33,7 @@ def terms_of(log: Log) -> tuple[int, ...]:
 
 @given(st.lists(st.integers(0, 9), min_size=1, max_size=9))
 def test_committed_is_the_largest_index_that_a_majority_holds(matches: list[int]) -> None:
-    assert committed(matches) == max(
+    assert committed_index(matches) == max(
         i for i in range(10) if 2 * sum(match >= i for match in matches) > len(matches)
     )
 

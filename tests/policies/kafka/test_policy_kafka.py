@@ -12,7 +12,7 @@ import pytest
 
 from capray.measures.inputs.phases import is_ok
 from capray.policies.kafka.connections import Connections
-from capray.policies.kafka.elections import Rules, change
+from capray.policies.kafka.elections import Rules, build_partition_change
 from capray.policies.kafka.log import FENCED_PRODUCER, OUT_OF_ORDER, Batch, Log
 from capray.policies.kafka.messages import Answer, AskVersions
 from capray.policies.kafka.metadata import NOBODY, Epochs, Partition
@@ -222,7 +222,7 @@ def test_who_is_to_lead(
     old: Partition, isr: Any, rules: Rules, alive: set[int], isr_then: Any, leader: int, elr: Any
 ) -> None:
     """PartitionChangeBuilder.electAnyLeader, canElectLastKnownLeader, maybePopulateTargetElr."""
-    new = change(old, isr, rules, alive.__contains__) or old
+    new = build_partition_change(old, isr, rules, alive.__contains__) or old
     assert (new.isr, new.leader, new.elr) == (isr_then, leader, elr)
     assert new.leader_epoch - old.leader_epoch == (leader != old.leader)
 

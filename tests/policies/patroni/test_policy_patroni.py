@@ -10,7 +10,7 @@ import pytest
 
 from capray import Cluster
 from capray.errors import InputError
-from capray.policies.patroni.client import timeouts
+from capray.policies.patroni.client import calculate_timeouts
 from capray.policies.patroni.replica import Patroni
 from capray.scenario.faults import Fault
 from capray.scenario.scenario import from_dict
@@ -333,7 +333,7 @@ def test_how_the_time_is_shared_out_among_etcds_members(
 ) -> None:
     """etcd.py, _calculate_timeouts: "No retries for clusters with 3 or more nodes", and at least a
     second for each."""
-    assert timeouts(members, int(left_s * S)) == asked
+    assert calculate_timeouts(members, int(left_s * S)) == asked
 
 
 @pytest.mark.parametrize(

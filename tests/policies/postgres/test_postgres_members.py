@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from capray.errors import InputError
-from capray.measures.inputs.replica_values import held_at
+from capray.measures.inputs.replica_values import replica_values_at
 from capray.measures.measure import measure
 from capray.record.record import Record
 from capray.scenario.stories.story import story_from_dict
@@ -33,7 +33,7 @@ def said(record: Record, what: str) -> list[tuple[int, float]]:
 
 def is_up_to_date(record: Record, node: int) -> bool:
     """Whether it has in the end what the primary has."""
-    held = [held_at(record, key, record.end) or {} for key in ("k0", "k1", "k2")]
+    held = [replica_values_at(record, key, record.end) or {} for key in ("k0", "k1", "k2")]
     return all(rows[node] == rows[0] != [] for rows in held)
 
 

@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 
 from capray import Cluster
-from capray.policies.postgres.replay import REPLAY_US, waking_us
+from capray.policies.postgres.replay import REPLAY_US, sample_wakeup_delay_us
 from capray.replica import Stream
 
 S = 1_000_000
@@ -97,5 +97,8 @@ def test_with_hot_standby_feedback_vacuum_leaves_what_the_query_needs() -> None:
 
 def test_no_process_waits_for_a_processor_where_the_machine_is_not_busy() -> None:
     stream = Stream(0, "waking")
-    longest = {busy: max(waking_us(stream, busy) for _ in range(500)) for busy in (False, True)}
+    longest = {
+        busy: max(sample_wakeup_delay_us(stream, busy) for _ in range(500))
+        for busy in (False, True)
+    }
     assert longest[False] < 500 and longest[True] > 3000

@@ -8,7 +8,7 @@ import pytest
 from test_policy_postgres import S, ask, cluster
 
 from capray.policies.postgres.receiver import DIALS, STREAMS
-from capray.replica.tcp import redial_at
+from capray.replica.tcp import connect_retry_at
 from capray.replica.testing import FakeLink
 from capray.scenario.scenario import from_dict
 from capray.simulation.trial import Trial
@@ -75,7 +75,7 @@ def test_a_standby_is_back_at_the_next_syn_after_a_long_cut(length: int) -> None
     trial.advance(heal)
     receiver = trial.nodes[1].replica.server.receiver
     assert receiver.state == DIALS
-    expected = redial_at(receiver.dialled, heal, trial.network.sockets._boot(1))
+    expected = connect_retry_at(receiver.dialled, heal, trial.network.sockets._boot(1))
     trial.advance(expected - 1_000)
     assert receiver.state == DIALS
     trial.advance(expected + 20_000)

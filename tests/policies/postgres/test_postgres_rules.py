@@ -20,7 +20,7 @@ from capray.policies.postgres.wal import (
     StartReplication,
     Status,
     Wal,
-    log_for,
+    wal_connection_name,
 )
 from capray.replica import CLOSE, SEND, SEND_ON, SET_TIMER, VERSION
 from capray.replica.random_streams import Stream
@@ -33,7 +33,7 @@ def server(node: int, **settings: Any) -> Postgres:
     replica = Postgres(node, 2, PostgresSettings(standby=1, **settings), Stream(0, "replica", node))
     replica.on_start()
     if node == 1:
-        replica.on_connected(0, log_for(1))
+        replica.on_connected(0, wal_connection_name(1))
     replica.effects.clear()
     return replica
 
@@ -109,7 +109,7 @@ def test_a_standby_takes_no_log_of_another_branch_whose_timeline_has_the_same_nu
     other: list[Entry] = [*log_of(1), (2, "x", "other"), (2, "x", "more"), (2, "x", "last")]
     before = other[first - 2] if first > 1 else None
     standby.on_message(0, Wal(2, first, other[first - 1 : 3], forks, before))
-    assert (CLOSE, 0, log_for(1)) in standby.effects
+    assert (CLOSE, 0, wal_connection_name(1)) in standby.effects
     standby.on_message(0, Wal(2, 3, other[2:], forks))
     assert standby.server.log.entries == log_of(1, 2)
 

@@ -10,7 +10,7 @@ import pytest
 
 from capray.checkers.linearizability.check import linearizable_register
 from capray.errors import InputError
-from capray.policies.redis.connections import REPLICATION, of
+from capray.policies.redis.connections import REPLICATION, connection_name
 from capray.policies.redis.failover import Failover, voted_leader
 from capray.policies.redis.messages import NOBODY, Entry, Feed
 from capray.policies.redis.replica import Redis
@@ -402,7 +402,7 @@ def test_a_replica_is_selected_by_priority_then_offset_then_run_id(
             if node != ahead:
                 link.cut_one_way(0, node, "drop")
         news = Feed([Entry(1, link.replica(0).server.offset + 1, 0, "x", "a")])
-        link.replica(0).send_named(ahead, of(REPLICATION, ahead), news)
+        link.replica(0).send_named(ahead, connection_name(REPLICATION, ahead), news)
         link.run_for(10_000)
     link.cut([[0]])
     link.run_for(9 * S)

@@ -8,7 +8,7 @@ link from 3.5 on, and anew from 18.6; the subscription from 6.1 on; a Sentinel's
 
 from __future__ import annotations
 
-from capray.policies.redis.connections import MIN_RECONNECT_US, of
+from capray.policies.redis.connections import MIN_RECONNECT_US, connection_name
 from capray.policies.redis.sentinel_instance import Watched
 from capray.policies.redis.settings import RedisSettings
 from capray.replica import CONNECT, Replica
@@ -67,9 +67,9 @@ def test_a_subscription_is_closed_after_six_seconds_of_silence() -> None:
 def test_a_dial_that_gets_through_opens_its_link_alone_and_a_ping_goes_first() -> None:
     node = Node()
     node.run(7)
-    node.watched.connected(of("hellos", 0), node.owner.now)
+    node.watched.connected(connection_name("hellos", 0), node.owner.now)
     assert node.watched.dialling and node.sent() == ["Subscribe"]
-    node.watched.connected(of("commands", 0), node.owner.now)
+    node.watched.connected(connection_name("commands", 0), node.owner.now)
     assert not node.watched.dialling and node.sent() == ["Subscribe", "Ping"]
 
 

@@ -8,7 +8,7 @@ from typing import Any
 
 from test_policy_redis import S, became, cluster, leaders, lines
 
-from capray.measures.inputs.replica_values import held_at
+from capray.measures.inputs.replica_values import replica_values_at
 from capray.policies.common.sql_driver import Result
 from capray.policies.redis.failover import NONE, RECONF, UPDATE_CONFIG, WAIT_PROMOTION
 from capray.policies.redis.messages import (
@@ -273,4 +273,4 @@ def test_what_came_with_a_snapshot_is_told_of_as_dropped_too() -> None:
     ]
     story = story_from_dict({"policy": "redis", "nodes": 2, "quiet": "30s", "steps": steps})
     record = simulate(story.scenario(), 0)
-    assert held_at(record, "x", record.end) == {0: [], 1: []}
+    assert replica_values_at(record, "x", record.end) == {0: [], 1: []}

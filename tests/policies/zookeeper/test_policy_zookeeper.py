@@ -32,8 +32,8 @@ from capray.policies.zookeeper.zab_messages import (
     Proposal,
     Snap,
     Trunc,
+    is_majority_mask,
     make_zxid,
-    quorum,
 )
 from capray.record.record import Record
 from capray.replica import CLOSE, CONNECT, SEND, SEND_ALL, SEND_ON, SET_TIMER
@@ -530,7 +530,7 @@ def test_ensembles_of_other_sizes(nodes: int) -> None:
     link = ensemble(nodes)
     assert link.wait(link.request(0, "write", "x", "a")).outcome == "ok"
     assert link.wait(link.request(0, "read", "x")).result == "a"
-    assert [quorum((1 << voters) - 1, nodes) for voters in range(nodes + 1)] == [
+    assert [is_majority_mask((1 << voters) - 1, nodes) for voters in range(nodes + 1)] == [
         voters > nodes / 2 for voters in range(nodes + 1)
     ]
 

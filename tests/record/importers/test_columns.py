@@ -18,7 +18,7 @@ from hypothesis import strategies as st
 from capray.commands.check import check
 from capray.errors import InputError
 from capray.record.history import read_history
-from capray.record.importers.timestamps import nanoseconds
+from capray.record.importers.timestamps import parse_times_ns
 
 # A bakery: one order is written, then read. `{}` is what was read, or when.
 TABLE = "start,end,client,op,key,value,result\n5,9,ann,write,bun,12,ok\n12,15,bob,read,bun,,{}\n"
@@ -192,13 +192,13 @@ def test_nanoseconds_keep_their_order(tmp_path: Path) -> None:
     ],
 )
 def test_times_have_units(cells: list[Any], name: str, meant: int | None) -> None:
-    assert nanoseconds(cells, name, "us")[0] == meant
+    assert parse_times_ns(cells, name, "us")[0] == meant
 
 
 @given(st.integers(1_300_000_000, 2_400_000_000), st.sampled_from(["s", "ms", "us", "ns"]))
 def test_a_day_of_ours_is_known_in_any_unit(second: int, unit: str) -> None:
     scale = {"s": 1, "ms": 1000, "us": 10**6, "ns": 10**9}[unit]
-    assert nanoseconds([second * scale], "t", "us") == [second * 10**9]
+    assert parse_times_ns([second * scale], "t", "us") == [second * 10**9]
 
 
 @pytest.mark.parametrize(
@@ -321,9 +321,9 @@ def test_logs_of_one_run_are_judged_as_one(tmp_path: Path) -> None:
     assert "1 of bob.csv reads" in out.getvalue()
     files[1].write_text(LOG)
     with pytest.raises(InputError, match="has no times"):
-        from capray.record.history import read_together
+        from capray.record.history import read_merged_history
 
-        read_together(files)
+        read_merged_history(files)
 
 
 def test_json_is_json_on_any_terminal(tmp_path: Path) -> None:

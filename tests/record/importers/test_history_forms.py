@@ -17,7 +17,7 @@ from capray.benchmarks.history_generators import KINDS, random_history
 from capray.checkers.specs.builtin import MODELS
 from capray.commands.check import check_file
 from capray.record.history import write_history
-from capray.record.importers.column_table import Table
+from capray.record.importers.column_table import ColumnTable
 from capray.record.importers.edn import dumps, forms
 from capray.record.importers.edn_fast import read_lines
 from capray.record.record import Operation
@@ -103,4 +103,4 @@ def test_lines_are_read_as_the_whole_reader_reads_them(events: list[tuple[str, A
     assert vector is None or vector.rows() == plain
     vector = read_lines(f"[{text.rstrip()}]\n".replace("\n{", " {"))
     assert vector is None or vector.rows() == [(1, row) for _, row in plain]
-    assert read_lines("") == Table([], {})
+    assert read_lines("") == ColumnTable([], {})

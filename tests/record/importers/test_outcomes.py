@@ -10,7 +10,7 @@ import pytest
 
 from capray.commands.check import check
 from capray.record.history import read_history
-from capray.record.importers.outcome_aliases import outcome, outcome_of_error
+from capray.record.importers.outcome_aliases import outcome_of_error, parse_outcome
 
 # A lamp is lit, then told to go off, then seen on. `{}` is how the second write ended: where that is
 # unknown, or a refusal, the lamp may well be on.
@@ -49,7 +49,11 @@ def test_a_log_says_in_its_own_way_that_a_write_failed(
 def test_what_went_wrong_somehow_may_have_happened() -> None:
     ends = {"timeout": "info", "rejected": "fail", "out of memory": "info", None: "", "<nil>": ""}
     assert {error: outcome_of_error(error) for error in ends} == ends
-    assert [outcome(word) for word in ("Timed out", "FAILED", "queued")] == ["info", "fail", ""]
+    assert [parse_outcome(word) for word in ("Timed out", "FAILED", "queued")] == [
+        "info",
+        "fail",
+        "",
+    ]
 
 
 @pytest.mark.parametrize(

@@ -16,10 +16,10 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from capray.commands.check import check
-from capray.errors import Note
+from capray.errors import InputWarning
 from capray.record.history import read_history
 from capray.record.record import Operation
-from capray.text_files import unframed
+from capray.text_files import strip_table_borders
 
 NAMES = ["who", "start", "end", "op", "key", "value", "result"]
 # A shelf is filled twice, and then read; `{}` is what was found.
@@ -46,7 +46,7 @@ def told(tmp_path: Path, text: str | bytes, name: str = "h.txt", **options: Any)
     (tmp_path / name).write_bytes(text.encode() if isinstance(text, str) else text)
     out = io.StringIO()
     with warnings.catch_warnings(record=True) as notes:
-        warnings.simplefilter("always", Note)
+        warnings.simplefilter("always", InputWarning)
         status = check([tmp_path / name], out=out, err=out, **options)
     return status, "".join(f"note: {one.message}\n" for one in notes) + out.getvalue()
 
@@ -90,7 +90,7 @@ def test_each_form_is_judged_as_it_was_meant(tmp_path: Path, form: str) -> None:
 @given(st.lists(st.lists(st.text("ab1.", max_size=5), min_size=3, max_size=3), max_size=5))
 def test_a_framed_table_keeps_its_cells_and_its_lines(rows: list[list[str]]) -> None:
     lines = ["| " + " | ".join(row) + " |" for row in (["x", "y", "z"], *rows)]
-    found = unframed(framed(lines, "|---|---|---|")).split("\n")
+    found = strip_table_borders(framed(lines, "|---|---|---|")).split("\n")
     assert [[cell.strip() for cell in line.split("\t")] for line in found[2:-1]] == rows
 
 

@@ -13,9 +13,16 @@ import pytest
 
 from capray.commands.report import save_figures
 from capray.errors import InputError
-from capray.report.figures.files import Look, ending, set_in, still, write_figure, write_pictures
-from capray.report.figures.for_print import as_csv, printed_figures
-from capray.report.plot_series import tidy
+from capray.report.figures.files import (
+    PictureFormat,
+    apply_picture_format,
+    resolve_file_format,
+    to_static_dict,
+    write_figure,
+    write_pictures,
+)
+from capray.report.figures.for_print import as_csv, build_print_figures
+from capray.report.plot_series import normalize_rows
 from capray.sweep.results import Results
 
 RESULTS = Path(__file__).parents[3] / "results" / "ci-partition-sweep"
@@ -31,7 +38,7 @@ def figure() -> go.Figure:
 @pytest.mark.parametrize("name", ["x.html", "x.HTM", "x", "/dev/stdout"])
 def test_a_page_needs_nothing(name: str, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setitem(sys.modules, "kaleido", None)
-    assert ending(Path(name)) == "html"
+    assert resolve_file_format(Path(name)) == "html"
 
 
 def test_a_picture_names_the_extra_that_it_needs_and_another_name_what_is_accepted(
@@ -43,7 +50,7 @@ def test_a_picture_names_the_extra_that_it_needs_and_another_name_what_is_accept
     ):
         write_figure(figure, tmp_path / "x.pdf")
     with pytest.raises(InputError, match=r"x\.gif.*\.html, \.png, \.svg, \.pdf"):
-        ending(Path("x.gif"))
+        resolve_file_format(Path("x.gif"))
     said = write_pictures({tmp_path / "a.pdf": figure, tmp_path / "a.png": figure})
     assert said.startswith("a.pdf and 1 more: needs the extra `png`")
     assert list(tmp_path.iterdir()) == []
@@ -61,11 +68,14 @@ def test_a_picture_is_a_still_without_menus_and_fetches_nothing(
 
     monkeypatch.setattr(kaleido, "write_fig_from_object_sync", write)
     figure.update_layout(height=400, margin={"t": 90})
-    assert write_pictures({tmp_path / "a.pdf": figure}, Look(252, "Palatino")) == ""
+    assert write_pictures({tmp_path / "a.pdf": figure}, PictureFormat(252, "Palatino")) == ""
     [[one], options] = asked
     assert options == {"mathjax": False}
     layout = one["fig"]["layout"]
-    assert "updatemenus" not in still(figure)["layout"] and layout["font"]["family"] == "Palatino"
+    assert (
+        "updatemenus" not in to_static_dict(figure)["layout"]
+        and layout["font"]["family"] == "Palatino"
+    )
     assert one["opts"]["width"] == 336 and not layout["title"]  # 252 points
 
 
@@ -87,14 +97,14 @@ def test_each_file_is_what_its_name_says(
 def test_own_svg_is_as_wide_as_a_column_and_in_the_papers_type() -> None:
     from capray.report.figures.static.canvas import FONT
 
-    made = set_in(SVG.format(FONT), Look(186, 'Mine "One"'))
+    made = apply_picture_format(SVG.format(FONT), PictureFormat(186, 'Mine "One"'))
     assert 'width="186pt" height="50pt"' in made and "Mine &quot;One&quot;, system-ui" in made
-    assert set_in(SVG, Look()) == SVG
+    assert apply_picture_format(SVG, PictureFormat()) == SVG
 
 
 def test_each_figure_has_its_numbers_beside_it() -> None:
     results = Results(RESULTS)
-    drawn, numbers = printed_figures(results.rows(), results.manifest())
+    drawn, numbers = build_print_figures(results.rows(), results.manifest())
     assert {"headline", "headline-narrow-dark", "signature", "lengths"} <= set(drawn)
     lines = list(csv.DictReader(numbers["headline"].splitlines()))
     [found] = [
@@ -115,7 +125,7 @@ def test_an_interval_ends_where_its_measure_does() -> None:
         | {"availability_during": share, "conflicts": 100 * share, "beside_own": share}
         for seed, share in enumerate((1.0, 1.0, 0.1))
     ]
-    numbers = as_csv(tidy(rows), ["availability_during", "conflicts", "beside_own"])
+    numbers = as_csv(normalize_rows(rows), ["availability_during", "conflicts", "beside_own"])
     share, count, own = csv.DictReader(numbers.splitlines())
     assert (float(share["low"]), float(share["high"])) == (0, 1)
     assert float(count["low"]) == 0 and float(count["high"]) > 100

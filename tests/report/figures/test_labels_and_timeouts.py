@@ -6,15 +6,18 @@ from typing import Any
 
 import pytest
 
-from capray.report.figures.interactive.cap_plane import NARROW, plane
+from capray.report.figures.interactive.cap_plane import NARROW, build_cap_plane_dict
 from capray.report.figures.interactive.label_placement import (
     Box,
     box_around,
-    groups_of,
-    put,
-    side_by_side,
+    group_overlapping_marks,
+    place_label,
+    spread_marks,
 )
-from capray.report.figures.interactive.outage_vs_timeout import asks_for_times, times_figure
+from capray.report.figures.interactive.outage_vs_timeout import (
+    is_timeout_sweep,
+    plot_outage_vs_timeout,
+)
 
 S = 1_000_000
 
@@ -46,14 +49,14 @@ def row(label: str, seed: int = 0, us: int = 20 * S, **shares: float | None) -> 
 # ---- names beside their points -------------------------------------------------------------------
 def test_marks_that_would_touch_stand_side_by_side_and_names_cover_nothing() -> None:
     places = [(300.0, 200.0), (301.0, 203.0), (300.0, 199.0), (305.0, 100.0), (20.0, 20.0)]
-    groups = groups_of(places, 20)
+    groups = group_overlapping_marks(places, 20)
     assert sorted(groups) == [[0, 1, 2], [3], [4]]
-    stands = {i: at for group in groups for i, at in side_by_side(places, group, 20).items()}
+    stands = {i: at for group in groups for i, at in spread_marks(places, group, 20).items()}
     assert [stands[i][0] for i in (0, 1, 2)] == pytest.approx([280.33, 300.33, 320.33], abs=0.01)
     plot, taken = Box(0, 0, 330, 300), [box_around(*at, 20) for at in stands.values()]
     for group in groups:
         mark = box_around(*stands[group[0]], 20)
-        spot = put(mark, ["a policy's name" for _ in group], plot, taken, [])
+        spot = place_label(mark, ["a policy's name" for _ in group], plot, taken, [])
         assert spot.box.shared(plot) == pytest.approx(spot.box.area)
         assert not any(spot.box.shared(other) for other in taken)
         taken.append(spot.box)
@@ -61,7 +64,7 @@ def test_marks_that_would_touch_stand_side_by_side_and_names_cover_nothing() -> 
 
 def test_the_narrow_plane_has_numbers_alone() -> None:
     rows = [row(name, minority=0.0) for name in ("one", "two")]
-    wide, narrow = plane(rows, S), plane(rows, S, NARROW)
+    wide, narrow = build_cap_plane_dict(rows, S), build_cap_plane_dict(rows, S, NARROW)
     assert wide is not None and narrow is not None
     assert [note["text"] for note in wide["layout"]["annotations"]][1:] == ["1 one<br>2 two"]
     assert len(narrow["layout"]["annotations"]) == 1
@@ -88,7 +91,7 @@ def variant(policy: str = "etcd", shape: str = "majority", **settings: Any) -> d
 def test_a_sweep_over_time_outs_is_known_by_its_variants(
     variants: list[dict[str, Any]], asked: bool
 ) -> None:
-    assert asks_for_times({"spec": {"variants": variants}}) is asked
+    assert is_timeout_sweep({"spec": {"variants": variants}}) is asked
 
 
 def test_times_are_drawn_in_seconds_over_the_longest_cut() -> None:
@@ -98,19 +101,19 @@ def test_times_are_drawn_in_seconds_over_the_longest_cut() -> None:
         for seed in range(2)
         for us in (5 * S, 20 * S)
     ]
-    drawn = times_figure(rows, S)
+    drawn = plot_outage_vs_timeout(rows, S)
     assert drawn is not None
     [writes] = drawn["data"]
     assert writes["name"].startswith("first write") and writes["x"] == [1.0, 4.0]
     assert {one[2] for one in writes["customdata"]} == {"20s"}
-    assert times_figure(rows, 30 * S) is None
+    assert plot_outage_vs_timeout(rows, 30 * S) is None
 
 
 def test_a_single_runs_page_calls_its_store_as_the_terminal_does() -> None:
-    from capray.report.pages.sweep_page import with_names
+    from capray.report.pages.sweep_page import add_display_names
 
     ran = {"policy": "cassandra", "settings": {"read_consistency": "ONE"}}
-    rows = with_names(
+    rows = add_display_names(
         [{"label": "cassandra", "nodes": 5}], {"kind": "run", "spec": {"scenario": ran}}
     )
     assert rows[0]["name"] == "Cassandra, one machine may answer"

@@ -9,7 +9,7 @@ from support.operations import operation
 from capray.errors import InputError
 from capray.record.record import FaultWindow, Operation, Record, TraceEvent
 from capray.report.figures.interactive.spacetime import spacetime
-from capray.report.figures.interactive.timeline import lanes, sides, timeline
+from capray.report.figures.interactive.timeline import lane_order, side_names_by_node, timeline
 from capray.scenario.scenario import from_dict
 from capray.simulation.trial import simulate
 
@@ -96,7 +96,7 @@ def test_the_timeline_has_a_stroke_for_each_operation_in_its_nodes_lane_and_its_
     stale = next(trace for trace in figure.data if "out of date" in trace.name)
     assert stale.x[0] == 1.5 and 0 < stale.y[0] < 1  # node 2 is alone on its side: the first lane
     assert "overwritten 399ms before" in stale.text[0]
-    assert lanes(record) == [2, 0, 1] and sides(record) == {
+    assert lane_order(record) == [2, 0, 1] and side_names_by_node(record) == {
         2: "smaller side",
         0: "larger side",
         1: "larger side",

@@ -10,27 +10,38 @@ from typing import Any
 import pytest
 
 from capray._compat.triangle import Shares, shares
-from capray.report.cap_points import counterexamples, place
+from capray.report.cap_points import counterexamples, estimate_cap_point
 from capray.report.figures.interactive import sweep_figures as plots
-from capray.report.figures.interactive.measure_vs_setting import against_settings
-from capray.report.figures.interactive.style import bars, dodge, looks, show, show_value
-from capray.report.figures.static.by_duration import Line, Place, panel, what_copies_allow
+from capray.report.figures.interactive.measure_vs_setting import plot_measures_vs_settings
+from capray.report.figures.interactive.style import (
+    assign_line_styles,
+    dodge,
+    format_estimate,
+    make_error_bars,
+    show_value,
+)
+from capray.report.figures.static.by_duration import (
+    PanelLine,
+    PanelSubject,
+    draw_bound_panels,
+    draw_panel,
+)
 from capray.report.figures.static.canvas import PAGE
 from capray.report.pages.labels_and_captions import SUMMARY
 from capray.report.plot_series import (
     OF_RESULT,
     Estimate,
-    LogLike,
-    called,
+    SymlogScale,
+    build_series,
     estimate,
-    line,
     main_size,
-    ordered,
-    partitioned,
+    measure_value,
+    names_by_label,
+    normalize_rows,
+    partitioned_rows,
     share_linearizable,
-    thinned,
-    tidy,
-    value,
+    sort_rows,
+    thin_ticks,
 )
 
 S = 1_000_000
@@ -122,12 +133,12 @@ def rows() -> list[dict[str, Any]]:
 
 @pytest.fixture(scope="module")
 def figures(rows: list[dict[str, Any]]) -> dict[str, Any]:
-    return plots.figures(rows)
+    return plots.plot_sweep_figures(rows)
 
 
 # ---- rows -> points ------------------------------------------------------------------------------
 def test_a_point_is_the_mean_over_seeds_with_students_interval(rows: list[dict[str, Any]]) -> None:
-    point = next(p for p in line(rows, "ap", 5) if p.duration == "20s")
+    point = next(p for p in build_series(rows, "ap", 5) if p.duration == "20s")
     # 0.50, 0.52, 0.54, 0.56: mean 0.53, s = 0.02582, t(3) = 3.18245
     found = estimate(point.rows, "stale_share_during")
     assert found is not None and found.trials == 4
@@ -159,8 +170,8 @@ def test_one_trial_has_no_interval_and_what_was_not_measured_no_point() -> None:
     alone = estimate([cp(2, 0)], "availability_during")
     assert alone is not None and (alone.low, alone.high) == (None, None)
     assert estimate([cp(2, 0)], "convergence_us") is None
-    assert show(None) == "not measured"
-    assert show(alone) == "60%"
+    assert format_estimate(None) == "not measured"
+    assert format_estimate(alone) == "60%"
 
 
 @pytest.mark.parametrize(
@@ -184,8 +195,8 @@ def test_without_a_cut_a_narrowed_measure_is_the_one_over_the_whole_trial(
         "availability_worst_node": 0.7,
         "stale_share": None,
     }
-    assert value(healthy, column) == expected
-    assert value({**healthy, "duration_us": 5}, column) is None
+    assert measure_value(healthy, column) == expected
+    assert measure_value({**healthy, "duration_us": 5}, column) is None
 
 
 def test_verdicts_become_a_share_with_wilsons_interval() -> None:
@@ -201,7 +212,7 @@ def test_verdicts_become_a_share_with_wilsons_interval() -> None:
 def test_one_label_under_several_shapes_becomes_several_lines_that_share_the_healthy_trials() -> (
     None
 ):
-    made = tidy(
+    made = normalize_rows(
         [
             row("p", 0, 0),
             {**row("p", 5, 0), "shape": "halves"},
@@ -219,9 +230,9 @@ def test_one_label_under_several_shapes_becomes_several_lines_that_share_the_hea
 def test_the_order_of_the_lines_does_not_depend_on_the_order_in_which_trials_ended(
     rows: list[dict[str, Any]], figures: dict[str, Any]
 ) -> None:
-    assert ordered(rows[::-1], ["cp", "ap"]) == ordered(rows, ["cp", "ap"])
-    assert ordered(rows[::-1], ["cp", "ap"])[0]["label"] == "cp"
-    backwards = plots.figures(rows[::-1])["lengths"]
+    assert sort_rows(rows[::-1], ["cp", "ap"]) == sort_rows(rows, ["cp", "ap"])
+    assert sort_rows(rows[::-1], ["cp", "ap"])[0]["label"] == "cp"
+    backwards = plots.plot_sweep_figures(rows[::-1])["lengths"]
     assert backwards.to_json() == figures["lengths"].to_json()
 
 
@@ -243,16 +254,16 @@ def test_the_size_with_most_durations_opens_and_of_those_the_nearest_to_five() -
 
 # ---- axes ----------------------------------------------------------------------------------------
 def test_the_log_like_axis_shows_zero_and_then_doublings() -> None:
-    scale = LogLike.of_durations([0, 1 * S, 2 * S, 20 * S])
+    scale = SymlogScale.of_durations([0, 1 * S, 2 * S, 20 * S])
     assert [scale(x * S) for x in (0, 1, 2, 4)] == [0, 1, 2, 3]
     assert scale(S / 2) == 0.5  # straight below the unit: continuous, and 0 has a place
-    decades = LogLike.of_values([0, 0.03, 40])
+    decades = SymlogScale.of_values([0, 0.03, 40])
     assert decades.unit == pytest.approx(0.01)
     assert decades.decades(40) == pytest.approx([0, 0.01, 0.1, 1, 10, 100])
 
 
 def test_crowded_ticks_are_thinned_but_the_ends_stay() -> None:
-    assert thinned([(0, "a"), (0.1, "b"), (1, "c"), (1.9, "d"), (2, "e")], 0.5) == [
+    assert thin_ticks([(0, "a"), (0.1, "b"), (1, "c"), (1.9, "d"), (2, "e")], 0.5) == [
         (0, "a"),
         (1, "c"),
         (2, "e"),
@@ -268,8 +279,8 @@ def test_a_name_for_all_sizes_says_no_number_of_one_of_them() -> None:
         )
         return [{"label": one, "name": one.format(size)} for size in nodes for one in names]
 
-    assert next(iter(called(names(5)).values())) == "5 machines must agree"
-    assert list(called(names(5, 9)).values()) == [
+    assert next(iter(names_by_label(names(5)).values())) == "5 machines must agree"
+    assert list(names_by_label(names(5, 9)).values()) == [
         "most machines must agree",
         "writing to all machines",
         "on 3 machines, one may answer",
@@ -277,7 +288,7 @@ def test_a_name_for_all_sizes_says_no_number_of_one_of_them() -> None:
 
 
 def test_twelve_lines_differ_in_colour_marker_or_dash_and_in_more_than_colour() -> None:
-    made = list(looks([str(i) for i in range(12)]).values())
+    made = list(assign_line_styles([str(i) for i in range(12)]).values())
     assert len({look.colour for look in made}) == 12
     assert len({(look.marker, look.dash) for look in made}) == 12
     assert (dodge(0, 3), dodge(2, 3), dodge(0, 1), dodge(0, 17)) == (-0.05, 0.05, 0.0, -0.2)
@@ -346,11 +357,11 @@ def test_a_bar_ends_where_a_share_or_an_axis_ends() -> None:
         Estimate(0.5, None, None, 1),
         None,
     ]
-    drawn = bars(near, None, 1.0)
+    drawn = make_error_bars(near, None, 1.0)
     assert drawn["array"] == [pytest.approx(0.05), pytest.approx(0.12), None, None]
     assert drawn["arrayminus"] == [pytest.approx(0.15), pytest.approx(0.02), None, None]
-    assert bars([Estimate(10.0, -5.0, 100.0, 4)], LogLike(1, 10)) == {
-        **bars([], None),
+    assert make_error_bars([Estimate(10.0, -5.0, 100.0, 4)], SymlogScale(1, 10)) == {
+        **make_error_bars([], None),
         "array": [pytest.approx(1)],
         "arrayminus": [pytest.approx(2)],
     }
@@ -359,11 +370,11 @@ def test_a_bar_ends_where_a_share_or_an_axis_ends() -> None:
 def test_what_ring_and_cut_allow_stands_beside_what_was_measured(
     rows: list[dict[str, Any]],
 ) -> None:
-    own = [r for r in tidy(rows) if r["nodes"] == 5]
-    assert what_copies_allow(own, ["2s", "20s"]) == []
+    own = [r for r in normalize_rows(rows) if r["nodes"] == 5]
+    assert draw_bound_panels(own, ["2s", "20s"]) == []
     allowed = {"allowed_availability_read": 0.8, "availability_during_read": 0.75}
     bounded = [{**r, **allowed} if r["label"] == "ap" and r["duration_us"] else r for r in own]
-    [panel] = what_copies_allow(bounded, ["2s", "20s"])
+    [panel] = draw_bound_panels(bounded, ["2s", "20s"])
     said = re.findall("<title>([^<]+)", panel)
     assert said[1:3] == [f"{n} seconds: 80% of reads could be answered, 4 trials" for n in (2, 20)]
     assert said[3:] == [f"{n} seconds: 75% of reads answered, 4 trials" for n in (2, 20)]
@@ -371,9 +382,9 @@ def test_what_ring_and_cut_allow_stands_beside_what_was_measured(
 
 def test_a_store_that_was_swept_at_one_length_has_a_dash_there() -> None:
     """A line of one point has no length, and would not be seen."""
-    where = Place("PostgreSQL", "postgres", 5, ["2s", "20s"])
-    served = Line("answered", 4, "answered", {"20s": Estimate(0.5, 0.4, 0.6, 3)})
-    drawn = panel(where, [served], PAGE)
+    where = PanelSubject("PostgreSQL", "postgres", 5, ["2s", "20s"])
+    served = PanelLine("answered", 4, "answered", {"20s": Estimate(0.5, 0.4, 0.6, 3)})
+    drawn = draw_panel(where, [served], PAGE)
     assert re.findall(r'd="M[\d.]+ [\d.]+(m-4 0h8)"', drawn) == ["m-4 0h8"]
 
 
@@ -402,8 +413,8 @@ def test_the_signature_joins_healthy_to_partitioned_and_hollows_what_was_not_lin
 
 
 def test_partitioned_means_longer_than_the_deadline(rows: list[dict[str, Any]]) -> None:
-    assert {r["duration"] for r in partitioned(rows, S)} == {"2s", "20s"}
-    assert {r["duration"] for r in partitioned(rows, 5 * S)} == {"20s"}
+    assert {r["duration"] for r in partitioned_rows(rows, S)} == {"2s", "20s"}
+    assert {r["duration"] for r in partitioned_rows(rows, 5 * S)} == {"20s"}
 
 
 def test_points_that_coincide_are_set_apart() -> None:
@@ -415,7 +426,7 @@ def test_points_that_coincide_are_set_apart() -> None:
     ]
     points = [
         trace
-        for trace in plots.figures(twins)["signature"].data
+        for trace in plots.plot_sweep_figures(twins)["signature"].data
         if trace.customdata is not None and trace.customdata[0][2] == "partitioned"
     ]
     xs = sorted(trace.x[0] for trace in points)
@@ -439,7 +450,7 @@ def test_healthy_is_taken_from_before_the_cut_where_every_trial_was_cut() -> Non
     [trial] = [{**cp(20, 0), "stale_share_before": 0.0, "availability_worst_node_before": 0.98}]
     points = {
         trace.customdata[0][2]: trace
-        for trace in plots.figures([trial])["signature"].data
+        for trace in plots.plot_sweep_figures([trial])["signature"].data
         if trace.customdata is not None
     }
     assert points["healthy"].y[0] == 0.98 and points["partitioned"].y[0] == pytest.approx(0)
@@ -471,11 +482,11 @@ def test_the_triangle_takes_the_least_largest_side_over_the_shapes(figures: dict
     assert shares(cut) == Shares(1.0, 0.0, 0.25)
     spots = [trace for trace in figures["triangle"].data if trace.customdata is not None]
     assert {trace.name.split("<")[0] for trace in spots} == {"ap", "cp"}
-    assert place([]) is None
+    assert estimate_cap_point([]) is None
 
 
 def test_names_are_shown_as_text_not_as_markup(rows: list[dict[str, Any]]) -> None:
-    named = plots.figures([{**r, "label": "<b>x</b>"} for r in rows])
+    named = plots.plot_sweep_figures([{**r, "label": "<b>x</b>"} for r in rows])
     assert all(
         "<b>x" not in (trace.name or "") and "<b>x" not in (trace.hovertemplate or "")
         for figure in named.values()
@@ -484,9 +495,9 @@ def test_names_are_shown_as_text_not_as_markup(rows: list[dict[str, Any]]) -> No
 
 
 def test_a_single_trial_and_no_trial_make_what_they_can() -> None:
-    assert plots.figures([]) == {}
-    assert set(plots.figures([cp(20, 0)])) == {"signature"}
-    [(name, figure)] = plots.figures([cp(0, 0)]).items()
+    assert plots.plot_sweep_figures([]) == {}
+    assert set(plots.plot_sweep_figures([cp(20, 0)])) == {"signature"}
+    [(name, figure)] = plots.plot_sweep_figures([cp(0, 0)]).items()
     [healthy] = figure.data
     assert name == "signature"
     assert "[" not in healthy.customdata[0][5]  # one trial has no interval
@@ -494,13 +505,13 @@ def test_a_single_trial_and_no_trial_make_what_they_can() -> None:
 
 def test_variants_whose_names_end_in_brackets_have_a_colour_each() -> None:
     """`Redis [AOF]` and `Redis [RDB]` are two variants of one result, not one of two results."""
-    from capray.report.figures.interactive.measure_vs_axis import Axis, measures_against
-    from capray.report.pages.labels_and_captions import Measured
+    from capray.report.figures.interactive.measure_vs_axis import Axis, plot_measures_vs_axis
+    from capray.report.pages.labels_and_captions import MeasureColumn
 
-    answered = Measured("answered", "availability_during", "share")
+    answered = MeasureColumn("answered", "availability_during", "share")
 
     def colours(*rows: dict[str, Any]) -> list[str]:
-        drawn = measures_against(rows, Axis("cut", ["20s"], lambda row: "20s"), [answered])
+        drawn = plot_measures_vs_axis(rows, Axis("cut", ["20s"], lambda row: "20s"), [answered])
         assert drawn is not None
         return [line["line"]["color"] for line in drawn["data"]]
 
@@ -510,22 +521,25 @@ def test_variants_whose_names_end_in_brackets_have_a_colour_each() -> None:
 
 
 def test_lines_of_two_results_share_their_colour_and_no_two_of_many_lines_look_alike() -> None:
-    from capray.report.figures.interactive.style import hollow, looks
+    from capray.report.figures.interactive.style import assign_line_styles, hollow_marker
 
     lines = {"ap [old]": "old", "ap [new]": "new", "cp [old]": "old", "cp [new]": "new"}
-    found = looks(list(lines), lines)
+    found = assign_line_styles(list(lines), lines)
     old, new, other = found["ap [old]"], found["ap [new]"], found["cp [old]"]
     assert (
         old.colour == new.colour != other.colour
         and old.dash != new.dash
         and old.marker != new.marker == old.marker + "-dot"
     )
-    assert (hollow("circle"), hollow("circle-dot")) == ("circle-open", "circle-open-dot")
+    assert (hollow_marker("circle"), hollow_marker("circle-dot")) == (
+        "circle-open",
+        "circle-open-dot",
+    )
     assert (
         len(
             {
                 (look.colour, look.marker)
-                for look in looks([f"line {i}" for i in range(60)]).values()
+                for look in assign_line_styles([f"line {i}" for i in range(60)]).values()
             }
         )
         == 60
@@ -546,7 +560,7 @@ def test_a_measure_is_drawn_against_each_setting_that_was_swept() -> None:
         for timeout, us in (("10s", 10), ("1s", 1), ("3s", 3))
         for rate in (5, 10)
     ]
-    drawn = against_settings(rows)
+    drawn = plot_measures_vs_settings(rows)
     assert list(drawn) == ["timeout", "rate"]
     by_timeout = drawn["timeout"]
     assert by_timeout["layout"]["xaxis"]["ticktext"] == ["1s", "3s", "10s"]
@@ -555,4 +569,4 @@ def test_a_measure_is_drawn_against_each_setting_that_was_swept() -> None:
     assert list(served) == ["etcd, rate 5", "etcd, rate 10"]
     # a click leads to the trials by the label that the table has
     assert served["etcd, rate 5"]["customdata"][0][0] == "etcd, timeout 1s, rate 5"
-    assert against_settings([cp(20, 0)]) == {}
+    assert plot_measures_vs_settings([cp(20, 0)]) == {}

@@ -16,16 +16,15 @@ from support.chromium import CHROMIUM, Browser, driven
 
 from capray.errors import show_us
 from capray.record.record import Record
-from capray.report.pages import sweep_page as report
-from capray.report.pages import trial_section as single
+from capray.report.pages import sweep_page, trial_section
 from capray.report.pages import trial_table as report_table
 from capray.report.pages.comparison_page import write_comparison
-from capray.report.pages.html import plotly_js, unpacked
+from capray.report.pages.html import extract_embedded_data, plotly_js
 from capray.report.pages.labels_and_captions import CAPTIONS, DEFINITIONS, SUMMARY, definition_of
 from capray.scenario.scenario import from_dict
 from capray.simulation.trial import simulate
 from capray.sweep.grid import Grid, Sweep, Variant, coordinates, points, scenario_of
-from capray.sweep.replay import replay_command, toml
+from capray.sweep.replay import format_toml, replay_command
 from capray.sweep.run import manifest_of
 
 S = 1_000_000
@@ -123,7 +122,7 @@ def page(
     tmp_path_factory: pytest.TempPathFactory,
 ) -> Path:
     path = tmp_path_factory.mktemp("report") / "report.html"
-    report.write_report(rows[::-1], manifest, trials, path)
+    sweep_page.write_report(rows[::-1], manifest, trials, path)
     return path
 
 
@@ -158,7 +157,7 @@ def test_the_page_needs_nothing_from_anywhere(text: str) -> None:
 def test_every_trial_is_in_the_table_once_in_a_fixed_order(
     text: str, rows: list[dict[str, Any]]
 ) -> None:
-    table = unpacked(text)["rows"]
+    table = extract_embedded_data(text)["rows"]
     labels = table["columns"]["label"]
     assert table["count"] == len(rows) == 54
     # as the sweep names them, not as they were finished
@@ -230,7 +229,7 @@ def test_the_theorem_is_held_against_the_rows(
         {**row, "linearizable": "valid", "stale_share_during": 0.0} if row["label"] == "ap" else row
         for row in rows
     ]
-    report.write_report(magic, manifest, [], tmp_path / "magic.html")
+    sweep_page.write_report(magic, manifest, [], tmp_path / "magic.html")
     assert (
         "Answered everybody and told one truth, although cut: ap (3 nodes), ap (5 nodes)"
         in (tmp_path / "magic.html").read_text()
@@ -238,10 +237,13 @@ def test_the_theorem_is_held_against_the_rows(
 
 
 def test_the_deadline_is_the_manifests(manifest: dict[str, Any]) -> None:
-    assert report.deadline_of(manifest) == S
-    assert report.deadline_of({"spec": {"base": {"workload": {"deadline_us": 5 * S}}}}) == 5 * S
-    assert report.deadline_of({"spec": {"scenario": {"workload": {"deadline_us": 2 * S}}}}) == 2 * S
-    assert report.deadline_of({}) == S
+    assert sweep_page.deadline_of(manifest) == S
+    assert sweep_page.deadline_of({"spec": {"base": {"workload": {"deadline_us": 5 * S}}}}) == 5 * S
+    assert (
+        sweep_page.deadline_of({"spec": {"scenario": {"workload": {"deadline_us": 2 * S}}}})
+        == 2 * S
+    )
+    assert sweep_page.deadline_of({}) == S
 
 
 # ---- replay --------------------------------------------------------------------------------------
@@ -257,7 +259,7 @@ def test_the_replay_command_carries_the_very_scenario_of_the_trial(
 
 
 def test_the_table_keeps_one_command_a_point_and_puts_the_seed_in(text: str) -> None:
-    replay = unpacked(text)["rows"]["columns"]["replay"]
+    replay = extract_embedded_data(text)["rows"]["columns"]["replay"]
     assert len(replay["words"]) == 18  # three policies, two sizes, three lengths
     assert all(
         word.startswith("capray run /dev/stdin --seed {seed} <<") for word in replay["words"]
@@ -288,7 +290,7 @@ def test_toml_is_what_tomllib_reads_back() -> None:
         "settings": {"x-y": 1, "z": "ONE"},
         "link": {"latency": {"type": "c"}},
     }
-    assert tomllib.loads(toml({**raw, "nothing": None, "empty": {}})) == raw
+    assert tomllib.loads(format_toml({**raw, "nothing": None, "empty": {}})) == raw
 
 
 # ---- size ----------------------------------------------------------------------------------------
@@ -311,9 +313,9 @@ def wide(
     ]
     path = tmp_path_factory.mktemp("wide") / "wide.html"
     with pytest.MonkeyPatch.context() as patched:
-        patched.setattr(single, "TRIAL_BYTES", 60_000)
+        patched.setattr(trial_section, "TRIAL_BYTES", 60_000)
         patched.setattr(report_table, "TABLE_BYTES", 1_800_000)
-        report.write_report(many, manifest, trials * 3, path)
+        sweep_page.write_report(many, manifest, trials * 3, path)
     return path
 
 
@@ -322,7 +324,7 @@ def test_a_thousand_trials_of_four_hundred_columns_stay_under_ten_megabytes(wide
     # room for what TRIAL_BYTES and TABLE_BYTES really are, were neither packed well
     assert wide.stat().st_size < 10_000_000 - report_table.TABLE_BYTES
     assert re.search(r" \d+ columns that do not fit are in the directory's table.csv", page)
-    data = unpacked(page)
+    data = extract_embedded_data(page)
     assert "Left out for size: " in page and sum(name.startswith("timeline-") for name in data) < 6
     kept = data["rows"]["columns"]
     assert {"label", "seed", "availability_during", "linearizable", "replay", "record"} <= set(kept)
@@ -334,12 +336,13 @@ def test_a_very_large_sweep_is_shown_by_points_and_drawn_from_what_is_kept_of_it
     tmp_path: Path,
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    report.write_report(rows, manifest, [], tmp_path / "whole.html")
-    monkeypatch.setattr(report, "MOST_ROWS", 20)
+    sweep_page.write_report(rows, manifest, [], tmp_path / "whole.html")
+    monkeypatch.setattr(sweep_page, "MOST_ROWS", 20)
     by_key = sorted(rows, key=lambda row: row["key"])
-    report.write_report(by_key, manifest, [], tmp_path / "points.html")
+    sweep_page.write_report(by_key, manifest, [], tmp_path / "points.html")
     whole, page = (
-        unpacked((tmp_path / name).read_text()) for name in ("whole.html", "points.html")
+        extract_embedded_data((tmp_path / name).read_text())
+        for name in ("whole.html", "points.html")
     )
     table = page["rows"]
     assert (
@@ -366,18 +369,20 @@ def test_a_very_large_sweep_is_shown_by_points_and_drawn_from_what_is_kept_of_it
 
 def test_figures_of_real_rows_are_the_same_from_what_is_kept_of_them() -> None:
     from capray.report.figures.interactive import sweep_figures as plots
-    from capray.report.pages.first_screen import answer
-    from capray.report.plot_series import narrow, tidy
+    from capray.report.pages.first_screen import build_sweep_overview
+    from capray.report.plot_series import normalize_rows, project_columns
     from capray.sweep.results import Results
 
     results = Results(Path(__file__).parents[3] / "results" / "ci-partition-sweep")
     whole, there = results.rows(), results.manifest()
-    kept = narrow(whole, report.DRAWN_FROM)
+    kept = project_columns(whole, sweep_page.DRAWN_FROM)
     assert len(json.dumps(kept)) < 0.25 * len(json.dumps(whole))
-    figures, others = plots.figures(whole), plots.figures(kept)
+    figures, others = plots.plot_sweep_figures(whole), plots.plot_sweep_figures(kept)
     assert list(figures) == list(others) and len(figures) == 3
     assert all(figures[name].to_json() == others[name].to_json() for name in figures)
-    assert answer(tidy(whole), there) == answer(tidy(kept), there)
+    assert build_sweep_overview(normalize_rows(whole), there) == build_sweep_overview(
+        normalize_rows(kept), there
+    )
 
 
 def test_the_page_of_one_uncut_trial_says_that_nothing_was_tested(tmp_path: Path) -> None:
@@ -392,7 +397,7 @@ def test_the_page_of_one_uncut_trial_says_that_nothing_was_tested(tmp_path: Path
         "duration_us": 0,
         **measured("abd", 0, 0),
     }
-    report.write_report(
+    sweep_page.write_report(
         [row],
         {"kind": "run", "name": "one", "command": "capray run --policy abd"},
         [],
@@ -410,7 +415,7 @@ def test_the_page_of_one_trial_begins_with_its_sentence_and_its_timeline(
     """What is noted of the faults stands above the timeline."""
     row = next(row for row in rows if row["label"] == "cp" and row["duration_us"])
     page = tmp_path / "report.html"
-    report.write_report([row], manifest, trials[:1], page, notes=["pause leader: never began"])
+    sweep_page.write_report([row], manifest, trials[:1], page, notes=["pause leader: never began"])
     text = page.read_text(encoding="utf-8")
     assert (
         "<h1 id=heading>cp, with 1 of 3 machines cut off for 2 seconds: nothing was out of date"
@@ -438,7 +443,7 @@ def test_two_results_are_overlaid_with_the_table_of_their_differences(
     page = (tmp_path / "both.html").read_text()
     assert "4 are told apart" in page and "<i>" not in page
     assert "<h1 id=heading>4 of " in page
-    assert unpacked(page)["rows"]["columns"]["label"]["words"][:2] == [
+    assert extract_embedded_data(page)["rows"]["columns"]["label"]["words"][:2] == [
         "ap [monday]",
         "ap [tuesday <i>]",
     ]
@@ -540,7 +545,7 @@ def test_a_length_that_a_size_was_not_cut_for_cannot_be_chosen_and_comes_back(
     browser: Browser, rows: list[dict[str, Any]], manifest: dict[str, Any], tmp_path: Path
 ) -> None:
     kept = [row for row in rows if (row["nodes"], row["duration"]) != (3, "20s")]
-    report.write_report(kept, manifest, [], tmp_path / "report.html")
+    sweep_page.write_report(kept, manifest, [], tmp_path / "report.html")
     drawn_in(browser, tmp_path / "report.html")
     choose = "const menu = document.getElementById('size'); menu.value = '{}'; menu.onchange(); "
     state = "const l = document.getElementById('length'); return [l.value, [...l.options].filter(o => o.disabled).map(o => o.value), document.getElementById('instead').textContent]"

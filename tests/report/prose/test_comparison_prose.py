@@ -6,7 +6,12 @@ from typing import Any
 
 import pytest
 
-from capray.report.prose.comparison import TOLD, Versus, names_of, tell
+from capray.report.prose.comparison import (
+    TOLD,
+    NarratedComparison,
+    name_compared_results,
+    narrate_comparison,
+)
 from capray.sweep.compare import compare_rows
 
 WELL = {
@@ -30,9 +35,9 @@ def rows(label: str = "store", duration: str = "9s", **changes: float) -> list[d
     ]
 
 
-def told(first: list[dict[str, Any]], second: list[dict[str, Any]]) -> Versus:
+def told(first: list[dict[str, Any]], second: list[dict[str, Any]]) -> NarratedComparison:
     table = compare_rows(first, second, list(TOLD))
-    return tell((first, second), ({}, {}), ("old", "new"), table)
+    return narrate_comparison((first, second), ({}, {}), ("old", "new"), table)
 
 
 @pytest.mark.parametrize(
@@ -103,11 +108,11 @@ def test_results_are_called_by_the_setting_in_which_they_differ(
     settings: tuple[dict[str, Any], dict[str, Any]], names: tuple[str, str]
 ) -> None:
     one, other = ({"spec": {"variants": [{"settings": some}]}} for some in settings)
-    assert names_of((one, other), ("old", "new")) == names
+    assert name_compared_results((one, other), ("old", "new")) == names
 
 
 def test_two_databases_are_called_by_their_names() -> None:
     runs = [{"spec": {"scenario": {"policy": policy}}} for policy in ("etcd", "zookeeper")]
-    assert names_of((runs[0], runs[1]), ("old", "new")) == ("etcd", "ZooKeeper")
+    assert name_compared_results((runs[0], runs[1]), ("old", "new")) == ("etcd", "ZooKeeper")
     other = [row | {"policy": "zookeeper"} for row in rows(stale_share_ordered_during=0.1)]
     assert told(rows(), other).ran.startswith("5 machines, cut for 9 s")

@@ -7,14 +7,14 @@ from typing import Any
 
 import pytest
 
-from capray.commands.terminal.sweep_table import lines_of
-from capray.report.figures.static.by_duration import by_length
+from capray.commands.terminal.sweep_table import format_sweep_table
+from capray.report.figures.static.by_duration import draw_duration_panels
 from capray.report.figures.static.headline_dots import (
     WIDE,
-    Dots,
-    draw_cut,
+    DotsDrawing,
+    assign_dot_outcomes,
+    draw_headline_dots,
     draw_narrow,
-    outcomes,
 )
 from capray.report.partition_summary import (
     BOTH,
@@ -22,13 +22,13 @@ from capray.report.partition_summary import (
     NONE_DID,
     ONE,
     TWO,
-    Cut,
-    Served,
-    cut_at,
-    every_cut,
+    OutcomeShares,
+    PartitionSummary,
+    durations_by_size,
+    summarize_partition,
 )
-from capray.report.plot_series import opened_at, tidy
-from capray.report.prose.headline import headline, in_words
+from capray.report.plot_series import normalize_rows, pick_size_and_duration
+from capray.report.prose.headline import headline, spell_out_duration
 from capray.report.prose.policy_explanations import LINES
 from capray.theme import LIGHT
 
@@ -75,9 +75,9 @@ def uncut(name: str, served: float, old: float = 0.0) -> dict[str, Any]:
     }
 
 
-def cut_of(*rows: dict[str, Any]) -> Cut:
-    tidied = tidy(rows)
-    return cut_at(tidied, 5, tidied[0]["duration"], S)
+def cut_of(*rows: dict[str, Any]) -> PartitionSummary:
+    tidied = normalize_rows(rows)
+    return summarize_partition(tidied, 5, tidied[0]["duration"], S)
 
 
 EAGER = row("eager", 0.97, 1.0, 0.47)
@@ -194,7 +194,7 @@ def test_a_store_goes_by_its_plain_name_and_an_unknown_verdict_is_not_held_again
     ],
 )
 def test_a_length_is_said_in_words(length: str, words: str) -> None:
-    assert in_words(length) == words
+    assert spell_out_duration(length) == words
 
 
 # ---- where a side's numbers are ------------------------------------------------------------------
@@ -251,16 +251,16 @@ def test_a_page_opens_with_the_size_most_was_measured_of_and_a_minute_or_twenty_
         (3, "0s", 0),
         (3, "20s", 20 * S),
     ]
-    assert opened_at(places) == (5, "30s")
-    assert opened_at([*places, (5, "60s", 60 * S), (5, "90s", 90 * S)]) == (5, "60s")
-    assert opened_at(places[:1]) == (5, "0s")
+    assert pick_size_and_duration(places) == (5, "30s")
+    assert pick_size_and_duration([*places, (5, "60s", 60 * S), (5, "90s", 90 * S)]) == (5, "60s")
+    assert pick_size_and_duration(places[:1]) == (5, "0s")
     rows = [{"nodes": n, "duration": text, "duration_us": us} for n, text, us in places]
-    assert every_cut(rows) == {3: ["20s"], 5: ["10s", "30s"]}
+    assert durations_by_size(rows) == {3: ["20s"], 5: ["10s", "30s"]}
 
 
 # ---- the figure ----------------------------------------------------------------------------------
 def test_stores_stand_below_what_they_gave_up_the_most_out_of_date_first() -> None:
-    svg = draw_cut(cut_of(SLOW, NEITHER, SERVER, EAGER))
+    svg = draw_headline_dots(cut_of(SLOW, NEITHER, SERVER, EAGER))
     places = [svg.index(f">{word}<") for word in (TWO, "eager", "neither", ONE, "server", "slow")]
     assert places == sorted(places)
     assert f"{BOTH}:" in svg and NONE_DID in svg and "cut for 20 seconds" in svg
@@ -268,16 +268,24 @@ def test_stores_stand_below_what_they_gave_up_the_most_out_of_date_first() -> No
 
 def test_the_theorem_is_named_only_where_it_was_put_to_the_test() -> None:
     for rows in ([SLOW], [MAGIC, SLOW], [uncut("a", 1.0), uncut("b", 1.0)]):
-        assert NONE_DID not in draw_cut(cut_of(*rows))
+        assert NONE_DID not in draw_headline_dots(cut_of(*rows))
     short = [{**one, "duration": "1s", "duration_us": S} for one in (EAGER, SLOW)]
-    assert NONE_DID not in draw_cut(cut_of(*short))
-    assert NONE_DID in draw_cut(cut_of(EAGER, SLOW))
+    assert NONE_DID not in draw_headline_dots(cut_of(*short))
+    assert NONE_DID in draw_headline_dots(cut_of(EAGER, SLOW))
 
 
 def test_what_is_out_of_date_at_all_has_a_dot() -> None:
-    assert outcomes(Served(0.5), 4) == ["answered", "answered", "missing", "missing"]
-    assert outcomes(Served(1.0, 0.001), 20).count("stale") == 1
-    assert outcomes(Served(0.9, 0.5), 20) == ["stale"] * 10 + ["answered"] * 8 + ["missing"] * 2
+    assert assign_dot_outcomes(OutcomeShares(0.5), 4) == [
+        "answered",
+        "answered",
+        "missing",
+        "missing",
+    ]
+    assert assign_dot_outcomes(OutcomeShares(1.0, 0.001), 20).count("stale") == 1
+    assert (
+        assign_dot_outcomes(OutcomeShares(0.9, 0.5), 20)
+        == ["stale"] * 10 + ["answered"] * 8 + ["missing"] * 2
+    )
 
 
 @pytest.mark.parametrize("wide", [True, False])
@@ -292,7 +300,9 @@ def test_a_hundred_dots_stay_within_the_figure(shape: str, wide: bool) -> None:
     sides = ("n0n1", "n2n3", "n4") if "|" in shape else ("minority", "majority")
     one = {**bare, **{f"availability_during_{side}": 0.5 for side in sides}, "shape": shape}
     for many in (1, 30):
-        svg = draw_cut(cut_of(*({**one, "label": f"store {i}"} for i in range(many))), wide)
+        svg = draw_headline_dots(
+            cut_of(*({**one, "label": f"store {i}"} for i in range(many))), wide
+        )
         width = float(re.findall(r'viewBox="0 0 (\S+)', svg)[0])
         places = [float(x) for x in re.findall(r"M(\S+) \S+?(?:h0|a)", svg)]
         assert 0 <= min(places) and max(places) < width
@@ -322,7 +332,7 @@ def test_below_a_name_stands_why(policy: str, more: dict[str, Any], says: str) -
         0
     ]
     assert store.why == says
-    assert says in draw_cut(
+    assert says in draw_headline_dots(
         cut_of(row(policy, **{"small": 0.5, "large": 1.0, **more}) | {"policy": policy})
     ).replace("&#x27;", "'")
 
@@ -333,23 +343,23 @@ def test_every_reason_ends_before_the_dots() -> None:
 
 def test_machines_that_are_as_many_have_as_many_dots_in_whole_columns() -> None:
     two = {**SLOW, "nodes": 2, "shape": "halves"}
-    cut = cut_at(tidy([two]), 2, "20s", S)
+    cut = summarize_partition(normalize_rows([two]), 2, "20s", S)
     assert [side.machines for side in cut.stores[0].sides] == [1, 1]
-    assert [block.dots for block in Dots(cut, WIDE, LIGHT).common] == [24, 24]
+    assert [block.dots for block in DotsDrawing(cut, WIDE, LIGHT).common] == [24, 24]
 
 
 def test_a_name_is_drawn_as_it_was_typed() -> None:
-    svg = draw_cut(cut_of({**EAGER, "label": '<b>"mine" & yours'}))
+    svg = draw_headline_dots(cut_of({**EAGER, "label": '<b>"mine" & yours'}))
     assert "&lt;b&gt;&quot;mine&quot; &amp; yours" in svg and "<b>" not in svg
 
 
 def test_lost_writes_are_orange_dots_above_the_reads_and_the_legend_says_so() -> None:
     losing = row("redis", 1.0, 0.4, lost_writes_during=30, operations_during_write=100)
     sides = {"lost_writes_during_minority": 30, "operations_during_minority_write": 40}
-    svg = draw_cut(cut_of({**losing, **sides}))
+    svg = draw_headline_dots(cut_of({**losing, **sides}))
     assert "answered, but out of date or lost" in svg and ">30%<" in svg and ">writes lost<" in svg
-    assert cut_of({**losing, **sides}).stores[0].sides[0].writes == Served(1.0, 0.75)
-    assert "or lost" not in draw_cut(cut_of(EAGER))
+    assert cut_of({**losing, **sides}).stores[0].sides[0].writes == OutcomeShares(1.0, 0.75)
+    assert "or lost" not in draw_headline_dots(cut_of(EAGER))
 
 
 def test_a_telephones_first_screen_has_both_kinds_and_the_answer() -> None:
@@ -382,17 +392,17 @@ def test_the_loss_comes_first_as_a_share_of_what_was_confirmed() -> None:
 def test_an_unknown_verdict_is_the_same_in_sentence_and_figure() -> None:
     cut = cut_of(MAGIC | {"linearizable": "unknown"}, SLOW)
     assert headline(cut)[0].endswith("told one truth, as far as was seen.")
-    assert cut.stores[-1].group == BOTH and NONE_DID not in draw_cut(cut)
+    assert cut.stores[-1].group == BOTH and NONE_DID not in draw_headline_dots(cut)
 
 
 @pytest.mark.parametrize("width", [80, 60])
 def test_a_terminal_has_the_rows_and_headings_of_the_figure(width: int) -> None:
     long = SLOW | {"name": "A database whose name leaves no room for numbers"}
     cut = cut_of(SERVER, long, LOG, EAGER, LOSER)
-    lines = [line.plain for line in lines_of(cut, (), width, " |")]
+    lines = [line.plain for line in format_sweep_table(cut, (), width, " |")]
     assert max(map(len, lines)) <= width and " ".join(lines).startswith(headline(cut)[0])
     words = [LOST, "loser", TWO, "eager", "log", ONE, "server", "A database whose", BOTH]
-    for text in ("\n".join(lines), draw_cut(cut, titled=False)):
+    for text in ("\n".join(lines), draw_headline_dots(cut, titled=False)):
         places = [text.index(word) for word in words]
         assert places == sorted(places)
     (loser,) = [line for line in lines if "loser" in line]
@@ -401,7 +411,9 @@ def test_a_terminal_has_the_rows_and_headings_of_the_figure(width: int) -> None:
 
 
 def test_a_panel_has_the_loss_and_says_where_there_is_one_length_only() -> None:
-    short = tidy([SLOW | {"duration": "2s", "duration_us": 2 * S}])
-    loser, slow = by_length([cut_at(short, 5, "2s", S), cut_of(LOSER, SLOW)])
+    short = normalize_rows([SLOW | {"duration": "2s", "duration_us": 2 * S}])
+    loser, slow = draw_duration_panels(
+        [summarize_partition(short, 5, "2s", S), cut_of(LOSER, SLOW)]
+    )
     assert "only measured at 20 seconds" in loser and "25% of confirmed writes lost" in loser
     assert "only measured" not in slow and "lost" not in slow

@@ -8,9 +8,9 @@ from typing import Any
 import pytest
 
 from capray.commands.sweep import sweep_and_report
-from capray.engines.engine import Where
-from capray.report.prose.sweep_faults import own_faults
-from capray.sweep.grid import Sweep, as_plain, sweep_from_dict
+from capray.engines.engine import EngineConfig
+from capray.report.prose.sweep_faults import describe_sweep_faults
+from capray.sweep.grid import Sweep, sweep_from_dict, sweep_to_dict
 
 WHEN = {"at": "1s", "for": "2s"}
 POWER = {"kind": "crash-host", "nodes": [0, 1], **WHEN}
@@ -46,20 +46,20 @@ def sweep(faults: list[dict[str, Any]], length: str = "0s", **more: Any) -> Swee
     ],
 )
 def test_what_was_asked_is_put_in_words(faults: list[dict[str, Any]], said: str | None) -> None:
-    manifest = {"kind": "sweep", "spec": as_plain(sweep(faults))}
-    assert own_faults(manifest).get(("register", 5, "0s")) == said
+    manifest = {"kind": "sweep", "spec": sweep_to_dict(sweep(faults))}
+    assert describe_sweep_faults(manifest).get(("register", 5, "0s")) == said
 
 
 def test_a_recorded_run_is_told_the_same_way() -> None:
     crash = {"kind": "crash-process", "at": 0, "until": 4_000_000, "nodes": [1]}
     runs = [{"label": "real", "nodes": 3, "duration": "0s", "faults": [crash]}]
-    said = own_faults({"kind": "recorded", "spec": {"runs": runs}})
+    said = describe_sweep_faults({"kind": "recorded", "spec": {"runs": runs}})
     assert said == {("real", 3, "0s"): "1 of 3 machines crashed for 4 s"}
 
 
 def told(asked: Sweep, folder: Path, capsys: pytest.CaptureFixture[str]) -> tuple[str, str]:
     """What the terminal and the page say."""
-    sweep_and_report(asked, folder, Where(engine="local"), False, "")
+    sweep_and_report(asked, folder, EngineConfig(engine="local"), False, "")
     return " ".join(capsys.readouterr().out.split()), (folder / "report.html").read_text()
 
 

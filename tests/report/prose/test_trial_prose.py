@@ -10,15 +10,15 @@ from typing import Any
 import pytest
 from support.operations import operation
 
-from capray.commands.support.narrate_story import tell
+from capray.commands.support.narrate_story import narrate_story
 from capray.measures.measure import measure
 from capray.record.record import FaultWindow, Record
 from capray.report.figures.static.request_strips import draw_trial
-from capray.report.pages.trial_section import variety
+from capray.report.pages.trial_section import outcome_entropy
 from capray.report.prose.story import print_story
-from capray.report.prose.trial import in_words, phases_of, trial_of
+from capray.report.prose.trial import describe_trial, find_outcome_phases, summarize_trial
 from capray.report.prose.trial_faults import WORDS
-from capray.report.request_tallies import Request
+from capray.report.request_tallies import RequestOutcome
 from capray.scenario.fault_kinds import KINDS
 from capray.scenario.scenario import from_dict
 from capray.scenario.stories.story import story_from_dict
@@ -120,13 +120,13 @@ def down(kind: str, *nodes: int, until: int = 25) -> FaultWindow:
 def test_a_trial_says_what_broke_and_what_people_met(
     faults: list[FaultWindow], served: dict[str, tuple[int, int]], said: str
 ) -> None:
-    assert in_words(trial_of(record(faults, **served))) == said
+    assert describe_trial(summarize_trial(record(faults, **served))) == said
 
 
 def test_every_kind_of_fault_has_its_words_and_one_of_ones_own_its_name() -> None:
     assert set(WORDS) == set(KINDS)
     mine = down("storms:Storm", 0, until=9)
-    said = in_words(trial_of(record([mine], read=ALL, write=ALL)))
+    said = describe_trial(summarize_trial(record([mine], read=ALL, write=ALL)))
     assert said.startswith("Storm struck 1 of 5 machines for 4 s: ")
 
 
@@ -146,8 +146,8 @@ def of_policy(policy: str, **settings: Any) -> Record:
 
 def test_writes_that_were_answered_and_lost_are_counted_and_orange() -> None:
     """The old primary of Redis goes on until the cut has healed, and then forgets all of it."""
-    trial = trial_of(of_policy("redis"))
-    said, svg = in_words(trial), draw_trial(trial, "a store")
+    trial = summarize_trial(of_policy("redis"))
+    said, svg = describe_trial(trial), draw_trial(trial, "a store")
     assert said.startswith("2 of 5 machines, the leader among them, were cut off for 40 s: ")
     assert f"{trial.rows.main.lost} writes were lost" in said and "ok, but lost" in svg
 
@@ -158,7 +158,7 @@ def test_every_fault_is_shown_and_said_above_the_requests() -> None:
         {"kind": "pause", "nodes": [0], "at": "6s", "for": "4s"},
     ]
     raw = {"policy": "etcd", "nodes": 3, "duration": "12s", "faults": faults}
-    svg = draw_trial(trial_of(simulate(from_dict(raw), 1)), "etcd")
+    svg = draw_trial(summarize_trial(simulate(from_dict(raw), 1)), "etcd")
     assert svg.count('opacity=".07"') == 2
     assert re.findall(r">(the network is cut|healed|while paused|over)<", svg) == [
         *("the network is cut", "healed", "while paused", "over")
@@ -173,22 +173,24 @@ def test_sentence_and_rows_have_the_numbers_of_the_measures(
     policy: str, settings: dict[str, Any]
 ) -> None:
     found = of_policy(policy, **settings)
-    row, rows = measure(found), trial_of(found).rows
+    row, rows = measure(found), summarize_trial(found).rows
     for side, own in zip(("", "_minority", "_majority"), (rows.main, *rows.sides), strict=True):
         assert own.share == row[f"availability_during{side}"]
         assert own.old == row[f"stale_share_ordered_during{side}"]
         assert own.lost == row[f"lost_writes_during{side}"]
     waits = (row["latency_p50_during_us"], row["latency_p99_during_us"])
     assert rows.main.waits_us == waits and rows.after.share == row["availability_after"]
-    assert f"{percent(row['availability_during'])} of requests" in in_words(trial_of(found))
+    assert f"{percent(row['availability_during'])} of requests" in describe_trial(
+        summarize_trial(found)
+    )
 
 
 def test_a_strip_says_the_share_of_the_rows() -> None:
     """Of ten reads four have no answer, and four of the other six are out of date."""
     marks = ["stale", "answered", "missing", "stale", "missing"]
     marks += ["stale", "answered", "missing", "stale", "missing"]
-    reads = [Request(i, 0, "read", mark) for i, mark in enumerate(marks * 8)]
-    [met] = phases_of(reads, (0, 80))
+    reads = [RequestOutcome(i, 0, "read", mark) for i, mark in enumerate(marks * 8)]
+    [met] = find_outcome_phases(reads, (0, 80))
     assert met.mark == "stale" and met.share == 4 / 6
 
 
@@ -198,12 +200,14 @@ def test_updates_that_others_wrote_over_are_in_the_sentence() -> None:
     scenario = {"policy": "zookeeper", "nodes": 3, "duration": "9s", "workload": workload}
     found = simulate({**scenario, "clients": [{"count": 6}]}, 1)
     lost = measure(found)["lost_updates"]
-    assert lost > 1 and f"{lost} updates were lost to others" in in_words(trial_of(found))
+    assert lost > 1 and f"{lost} updates were lost to others" in describe_trial(
+        summarize_trial(found)
+    )
 
 
 def test_the_trial_in_which_most_happens_tells_most() -> None:
-    half, whole = (trial_of(record([CUT], read=read, write=ALL)) for read in ((0, 15), ALL))
-    assert variety(half) > variety(whole) == 0
+    half, whole = (summarize_trial(record([CUT], read=read, write=ALL)) for read in ((0, 15), ALL))
+    assert outcome_entropy(half) > outcome_entropy(whole) == 0
 
 
 def test_a_story_says_what_became_of_an_answer(
@@ -214,7 +218,7 @@ def test_a_story_says_what_became_of_an_answer(
     raw.pop("variants")
     story = story_from_dict(raw)
     found = simulate(story.scenario(), 0)
-    told_story = tell(story, found, measure(found))
+    told_story = narrate_story(story, found, measure(found))
     print_story("", told_story, "")
     printed = capsys.readouterr().out
     assert "ok, but lost" in printed and re.search(r"1 in [\d.]+ms, out of date", printed)

@@ -12,7 +12,7 @@ from support.operations import operation
 from capray.commands.check import check
 from capray.record.history import write_history
 from capray.record.record import Operation
-from capray.report.prose.violation import shown
+from capray.report.prose.violation import describe_value
 
 Row = tuple[str, Any, Any]  # f, value, result
 
@@ -182,7 +182,7 @@ def test_the_formal_proof_is_there_for_who_asks(tmp_path: Path) -> None:
 
 def test_values_are_said_as_people_say_them() -> None:
     values = [None, "", ":open", [1, 2], {":rent": 5}, "x" * 60, list(range(9))]
-    assert [shown(value) for value in values] == [
+    assert [describe_value(value) for value in values] == [
         "nothing",
         '""',
         "open",

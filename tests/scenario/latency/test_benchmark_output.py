@@ -8,8 +8,13 @@ from typing import Any
 
 import pytest
 
-from capray.errors import InputError, Note
-from capray.scenario.latency.distributions import Empirical, Samples, read_samples, table
+from capray.errors import InputError, InputWarning
+from capray.scenario.latency.distributions import (
+    Empirical,
+    Samples,
+    inverse_cdf_table,
+    read_samples,
+)
 from capray.scenario.latency.regions import read_regions
 from capray.scenario.toml_format import read_toml
 from capray.sweep.import_runs import import_runs, runs_of
@@ -19,7 +24,7 @@ from capray.sweep.results import Results
 def samples(tmp_path: Path, text: str, **options: Any) -> Any:
     (tmp_path / "times").write_text(text, encoding="utf-8")
     with warnings.catch_warnings():
-        warnings.simplefilter("ignore", Note)
+        warnings.simplefilter("ignore", InputWarning)
         return read_samples(Samples(file=str(tmp_path / "times"), **options), "x")
 
 
@@ -43,7 +48,7 @@ PERCENTILES = {
 @pytest.mark.parametrize("tool", PERCENTILES)
 def test_percentiles_are_no_samples(tmp_path: Path, tool: str) -> None:
     read = samples(tmp_path, PERCENTILES[tool])
-    assert isinstance(read, Empirical) and table(read).draw(1 << 63) == 3000
+    assert isinstance(read, Empirical) and inverse_cdf_table(read).draw(1 << 63) == 3000
 
 
 @pytest.mark.parametrize(

@@ -18,7 +18,7 @@ import pytest
 # its `stats` takes most of a second to import, so that a worker without these tests leaves it
 import scipy
 
-from capray.errors import InputError, Note
+from capray.errors import InputError, InputWarning
 from capray.replica.random_streams import Stream
 from capray.scenario.faults import FIELD_DURATIONS
 from capray.scenario.latency import distributions
@@ -33,15 +33,15 @@ from capray.scenario.latency.distributions import (
     Exponential,
     Lognormal,
     Mixture,
+    MixtureComponent,
     Pareto,
-    Part,
     Samples,
     Uniform,
+    inverse_cdf_table,
     read_quantiles,
     read_samples,
-    table,
 )
-from capray.scenario.latency.inverse_cdf import TAIL_BIN, Table
+from capray.scenario.latency.inverse_cdf import TAIL_BIN, InverseCdf
 from capray.scenario.links import DISKS, LINKS
 
 MEASURED = Empirical(
@@ -60,10 +60,13 @@ EVERY: list[AnyDistribution] = [ours for ours, *_ in CLOSED] + [
     MEASURED,
     Samples(times_us=(200, 400, 9000), counts=(2, 1, 1)),
     Constant(7),
-    Mixture((Part(0.9122, Pareto(235, 10)), Part(0.0878, Exponential(602.4)))),
-    Mixture((Part(1, MEASURED, 50), Part(3, Constant(90)))),
     Mixture(
-        tuple(Part(1, Constant(us)) for us in (10, 1_000_000, 10**12)) + (Part(1, Constant(5)),)
+        (MixtureComponent(0.9122, Pareto(235, 10)), MixtureComponent(0.0878, Exponential(602.4)))
+    ),
+    Mixture((MixtureComponent(1, MEASURED, 50), MixtureComponent(3, Constant(90)))),
+    Mixture(
+        tuple(MixtureComponent(1, Constant(us)) for us in (10, 1_000_000, 10**12))
+        + (MixtureComponent(1, Constant(5)),)
     ),
 ]
 SOME = EVERY if os.environ.get("CAPRAY_FULL") else EVERY[:2]  # tables take seconds each
@@ -78,7 +81,7 @@ def test_quantiles_agree_with_scipy(
     ours: AnyDistribution, theirs: str, arguments: tuple[float, ...]
 ) -> None:
     """Within 0.4 %: between the 12,288 entries a draw is linear, which shows where a bin is steep."""
-    drawn = table(ours)
+    drawn = inverse_cdf_table(ours)
     for share in (0.001, 0.01, 0.25, 0.5, 0.9, 0.99, 0.999, 0.9999, 1 - 1e-6, 1 - 1e-8):
         expected = getattr(scipy.stats, theirs)(*arguments).ppf(share)
         assert drawn.draw(bits_at(share)) == pytest.approx(expected, rel=4e-3, abs=1.5), share
@@ -88,7 +91,7 @@ def test_quantiles_agree_with_scipy(
 def test_draws_pass_kolmogorov_smirnov(
     ours: AnyDistribution, theirs: str, arguments: tuple[float, ...]
 ) -> None:
-    drawn, stream = table(ours), Stream(4, "ks")
+    drawn, stream = inverse_cdf_table(ours), Stream(4, "ks")
     # integers, rounded up
     sample = np.array([drawn.draw(stream.bits()) for _ in range(20_000)]) + np.random.default_rng(
         1
@@ -97,7 +100,7 @@ def test_draws_pass_kolmogorov_smirnov(
 
 
 def test_the_tail_is_resolved_to_two_to_the_minus_47() -> None:
-    drawn = table(Pareto(1000, 2))
+    drawn = inverse_cdf_table(Pareto(1000, 2))
     for k in (13, 20, 24, 30, 35, 41, 47):
         assert drawn.draw(2**64 - 2 ** (64 - k)) == pytest.approx(1000 * 2 ** (k / 2), rel=2e-3), k
     assert drawn.draw(2**64 - 1) < CEILING_US
@@ -108,7 +111,7 @@ def test_every_entry_is_the_smallest_integer_that_reaches_its_quantile(
     distribution: AnyDistribution,
 ) -> None:
     """By the definition itself, in 40 digits, on a sample of entries of each level."""
-    drawn = table(distribution)
+    drawn = inverse_cdf_table(distribution)
     for level in range(LEVELS):
         for i in [1, 2, 100, 1024, 2048, 2049, 3072, 3700, 4000, 4094, 4095]:
             t = drawn.levels[level][i]
@@ -120,7 +123,7 @@ def test_every_entry_is_the_smallest_integer_that_reaches_its_quantile(
 
 @pytest.mark.parametrize("distribution", EVERY, ids=lambda d: type(d).__name__)
 def test_tables_rise_join_and_start_at_the_least(distribution: AnyDistribution) -> None:
-    drawn = table(distribution)
+    drawn = inverse_cdf_table(distribution)
     assert drawn.draw(0) == drawn.least == distribution.least()
     for level in drawn.levels:
         assert all(a <= b for a, b in pairwise(level))
@@ -140,7 +143,7 @@ def test_a_processor_whose_floats_are_an_ulp_off_builds_the_same_table(
         kind = type(distribution)
         if kind is Mixture or kind is Constant:
             continue
-        honest = table(distribution)
+        honest = inverse_cdf_table(distribution)
         plain = kind.survival
         with monkeypatch.context() as patch:
             patch.setattr(
@@ -148,46 +151,50 @@ def test_a_processor_whose_floats_are_an_ulp_off_builds_the_same_table(
                 "survival",
                 lambda self, t, plain=plain: np.nextafter(plain(self, t), ulp * np.inf),
             )
-            shifted = table.__wrapped__(distribution)
+            shifted = inverse_cdf_table.__wrapped__(distribution)
         assert shifted.levels == honest.levels, kind
 
 
 def test_without_the_exact_decision_an_ulp_would_show(monkeypatch: pytest.MonkeyPatch) -> None:
     """The test above can fail: uniform on [0, 4096] has a boundary on every entry."""
     distribution = Uniform(0, 4096)
-    honest = table(distribution).levels
+    honest = inverse_cdf_table(distribution).levels
     monkeypatch.setattr(distributions, "_decide", lambda _, t, a, b: t)
     plain = Uniform.survival
     monkeypatch.setattr(Uniform, "survival", lambda self, t: np.nextafter(plain(self, t), np.inf))
-    assert table.__wrapped__(distribution).levels != honest
+    assert inverse_cdf_table.__wrapped__(distribution).levels != honest
 
 
 def test_a_long_flat_stretch_is_crossed_in_few_steps() -> None:
     """Six incidents, each as likely: at one half the survival function is flat for 42 minutes of
     microseconds."""
     incidents = FIELD_DURATIONS["incidents"]
-    drawn = table(incidents)
+    drawn = inverse_cdf_table(incidents)
     assert [drawn.draw(bits_at((k + 0.5) / 6)) for k in range(6)] == [
         p.of.value_us for p in incidents.parts
     ]  # type: ignore[union-attr]
 
 
 def test_a_mixture_is_its_parts_and_adds_its_constants() -> None:
-    both = table(Mixture((Part(1, Constant(10), 5), Part(3, Uniform(100, 200)))))
+    both = inverse_cdf_table(
+        Mixture((MixtureComponent(1, Constant(10), 5), MixtureComponent(3, Uniform(100, 200))))
+    )
     assert (both.draw(bits_at(0.2)), both.least) == (15, 15)
     assert both.draw(bits_at(0.625)) == pytest.approx(150, abs=1)
 
 
 def test_a_constant_is_constant_and_rounded_up() -> None:
-    drawn = table(Constant(2.5))
+    drawn = inverse_cdf_table(Constant(2.5))
     assert {drawn.draw(Stream(i, "c").bits()) for i in range(50)} == {3} and drawn.constant
 
 
 def test_presets_reproduce_the_means_they_cite() -> None:
     assert np.mean(
-        [table(LINKS["lan"].latency).draw(Stream(i, "m").bits()) for i in range(20_000)]
+        [inverse_cdf_table(LINKS["lan"].latency).draw(Stream(i, "m").bits()) for i in range(20_000)]
     ) == pytest.approx(75, rel=0.03)
-    fsync = sorted(table(DISKS["fsync-2ms"]).draw(Stream(i, "d").bits()) for i in range(20_000))  # type: ignore[arg-type]
+    fsync = sorted(
+        inverse_cdf_table(DISKS["fsync-2ms"]).draw(Stream(i, "d").bits()) for i in range(20_000)
+    )  # type: ignore[arg-type]
     assert fsync[10_000] == pytest.approx(2_000, rel=0.03) and fsync[19_800] == pytest.approx(
         20_000, rel=0.1
     )
@@ -208,10 +215,10 @@ def test_presets_reproduce_the_means_they_cite() -> None:
         (Empirical(points=((0, 5), (1, 5))), "points"),
         (Empirical(points=((0.1, 5), (1, 6))), "points"),
         (Mixture(()), "parts"),
-        (Mixture((Part(0, Constant(1)),)), "weight"),
-        (Mixture((Part(1, Constant(1), -5),)), "plus_us"),
-        (Mixture((Part(float("nan"), Constant(1)),)), "weight"),
-        (Mixture((Part(1, Exponential(0)),)), "mean_us 0"),
+        (Mixture((MixtureComponent(0, Constant(1)),)), "weight"),
+        (Mixture((MixtureComponent(1, Constant(1), -5),)), "plus_us"),
+        (Mixture((MixtureComponent(float("nan"), Constant(1)),)), "weight"),
+        (Mixture((MixtureComponent(1, Exponential(0)),)), "mean_us 0"),
     ],
     ids=str,
 )
@@ -226,7 +233,9 @@ def test_quantiles_come_from_a_file_with_or_without_a_header(tmp_path: Path) -> 
     assert read_quantiles(str(file), "link.latency") == Empirical(
         points=((0, 100), (0.5, 200), (1, 1000))
     )
-    assert table(read_quantiles(str(file), "x")).draw(bits_at(0.75)) == pytest.approx(600, abs=1)
+    assert inverse_cdf_table(read_quantiles(str(file), "x")).draw(bits_at(0.75)) == pytest.approx(
+        600, abs=1
+    )
 
 
 @pytest.mark.parametrize(
@@ -261,7 +270,7 @@ def test_quantiles_without_a_unit_are_microseconds_and_that_is_said(
     tmp_path: Path, text: str
 ) -> None:
     (tmp_path / "cdf.csv").write_text(text)
-    with pytest.warns(Note, match="cdf.csv name no unit and are read as microseconds"):
+    with pytest.warns(InputWarning, match="cdf.csv name no unit and are read as microseconds"):
         read = read_quantiles(str(tmp_path / "cdf.csv"), "x")
     assert read.points == ((0, 1), (1, 90))
     with warnings.catch_warnings():
@@ -301,10 +310,12 @@ def test_equal_times_are_an_atom(tmp_path: Path, text: str, unit: str) -> None:
     """Two fifths of the messages took 4 ms to the microsecond, one in a thousand 90 ms."""
     (tmp_path / "cdf").write_text(text.replace(",,", ","))
     read = read_quantiles(str(tmp_path / "cdf"), "x", unit)
-    drawn = [table(read).draw(bits_at(share)) for share in (0.25, 0.51, 0.7, 0.89, 0.9995)]
+    drawn = [
+        inverse_cdf_table(read).draw(bits_at(share)) for share in (0.25, 0.51, 0.7, 0.89, 0.9995)
+    ]
     assert drawn == [2750, 4000, 4000, 4000, 90_000]
     halved = read_quantiles(str(tmp_path / "cdf"), "x", unit, round_trip=True)
-    assert table(halved).draw(bits_at(0.7)) == 2000
+    assert inverse_cdf_table(halved).draw(bits_at(0.7)) == 2000
 
 
 PINGS = {
@@ -344,7 +355,7 @@ def test_what_is_no_measurement_is_passed_over_and_said(
 ) -> None:
     (tmp_path / "log.csv").write_text(text)
     column = "time_ms" if "time_ms" in text else ""
-    with pytest.warns(Note, match=says):
+    with pytest.warns(InputWarning, match=says):
         read = read_samples(Samples(file=str(tmp_path / "log.csv"), column=column), "x")
     assert read.times_us == (400, 2000)
 
@@ -393,7 +404,10 @@ def test_raw_samples_are_drawn_as_often_as_they_were_measured(tmp_path: Path) ->
     file.write_text("0.4\n0.2\n\n# a remark\n0.2\n9\n")
     read = read_samples(Samples(file=str(file), unit="ms"), "link.latency")
     assert (read.times_us, read.counts) == ((200, 400, 9000), (2, 1, 1)) and read.least() == 200
-    drawn = [table(read).draw(bits_at(share)) for share in (0.1, 0.49, 0.51, 0.74, 0.76, 0.999)]
+    drawn = [
+        inverse_cdf_table(read).draw(bits_at(share))
+        for share in (0.1, 0.49, 0.51, 0.74, 0.76, 0.999)
+    ]
     assert drawn == [200, 200, 400, 400, 9000, 9000]
     halved = Samples(values=(0.4, 0.2, 0.2, 9), unit="ms", round_trip=True)
     assert read_samples(halved, "link.latency").times_us == (100, 200, 4500)
@@ -402,8 +416,10 @@ def test_raw_samples_are_drawn_as_often_as_they_were_measured(tmp_path: Path) ->
 def test_a_table_of_samples_is_what_the_definition_says() -> None:
     """The way without arithmetic of 40 digits, against that of every other distribution."""
     samples = Samples(times_us=(3, 70, 500, 501, 9000), counts=(64, 1000, 30, 1, 1))
-    general = Mixture((Part(1, samples),))
-    for level, (quick, slow) in enumerate(zip(table(samples).levels, table(general).levels)):
+    general = Mixture((MixtureComponent(1, samples),))
+    for level, (quick, slow) in enumerate(
+        zip(inverse_cdf_table(samples).levels, inverse_cdf_table(general).levels)
+    ):
         assert quick == slow, level
 
 
@@ -413,7 +429,9 @@ def test_many_samples_are_grouped_but_for_the_longest() -> None:
     assert len(read.times_us) <= MOST_TIMES and sum(read.counts) == len(values)
     assert read.times_us[-1000:] == values[-1000:]
     for share in (0.01, 0.5, 0.9, 0.995):
-        assert table(read).draw(bits_at(share)) == pytest.approx(share * 100_000, abs=150)
+        assert inverse_cdf_table(read).draw(bits_at(share)) == pytest.approx(
+            share * 100_000, abs=150
+        )
 
 
 @pytest.mark.parametrize(
@@ -469,15 +487,15 @@ def test_distributions_survive_the_wire() -> None:
 
 
 def test_a_table_costs_no_more_than_its_levels() -> None:
-    assert [len(level) for level in table(Exponential(75)).levels] == [
+    assert [len(level) for level in inverse_cdf_table(Exponential(75)).levels] == [
         BINS + 1
-    ] * LEVELS and isinstance(table(Exponential(75)), Table)
+    ] * LEVELS and isinstance(inverse_cdf_table(Exponential(75)), InverseCdf)
 
 
 def test_a_convex_tail_is_not_bent_upwards_between_two_entries() -> None:
     """A linear chord over a bin of a Pareto tail lies above it: drawn over the whole last 1/64, the
     mean excess stays within 1 % of the true one."""
-    drawn, n = table(Pareto(1050, 1.51)), 200_000
+    drawn, n = inverse_cdf_table(Pareto(1050, 1.51)), 200_000
     for low, high in ((0.98, 0.99), (0.999, 0.9995), (0.9995, 0.9999)):
         mean = sum(
             drawn.draw(int((low + (high - low) * (k + 0.5) / n) * 2**64)) for k in range(0, n, 20)

@@ -12,7 +12,7 @@ import pytest
 from capray.engines import pickle_by_value  # noqa: F401 (registers how a scenario is pickled)
 from capray.engines.trial_jobs import run_local
 from capray.errors import InputError
-from capray.measures.inputs.version_intervals import holdings
+from capray.measures.inputs.version_intervals import build_key_versions
 from capray.measures.measure import measure
 from capray.record.record import Record
 from capray.scenario.fault_kinds import KINDS
@@ -119,7 +119,7 @@ def test_after_a_full_disk_the_record_has_of_each_replica_what_it_holds(policy, 
     trial.advance(trial.scenario.end_us)
     record = trial.record()
     assert record.faults[-1].touched == {"processes": 1}
-    told = (holdings(record) or {})["x"]
+    told = (build_key_versions(record) or {})["x"]
     assert [told.newest(node.id) for node in trial.nodes] == [[n.peek("x")] for n in trial.nodes]
 
 

@@ -17,9 +17,9 @@ from capray.replica.tcp import (
     GIVE_UP_US,
     WINDOW_BYTES,
     abandoned_at,
-    redial_at,
+    connect_retry_at,
     retransmission_at,
-    runs_out,
+    timer_expires_at,
 )
 from capray.scenario.faults import Fault
 from capray.scenario.latency.distributions import Constant
@@ -229,7 +229,9 @@ def test_a_kernels_timer_ends_late_by_the_grain_of_its_wheel_at_most(
     """kernel/time/timer.c, its table for HZ 250: level 1 from 252 ms, "Granularity 32 ms", level 2
     from 2016 ms 256 ms, level 3 from 16128 ms 2048 ms; "a timer does not fire early"."""
     starts = [start + boot for start in range(0, 4 * S, 37_003) for boot in (0, 5_001)]
-    late = [runs_out(start, pause_ms * MS, 5_001) - start - pause_ms * MS for start in starts]
+    late = [
+        timer_expires_at(start, pause_ms * MS, 5_001) - start - pause_ms * MS for start in starts
+    ]
     assert min(late) > 0 and 0.8 * late_ms * MS < max(late) <= late_ms * MS
 
 
@@ -250,7 +252,7 @@ def test_hosts_booted_at_different_times_retransmit_at_different_times() -> None
     assert (
         len({retransmission_at(S, 50 * S, boot=boot) for boot in boots})
         > 1
-        < len({redial_at(S, 50 * S, boot) for boot in boots})
+        < len({connect_retry_at(S, 50 * S, boot) for boot in boots})
     )
 
 

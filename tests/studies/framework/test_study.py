@@ -12,12 +12,12 @@ from msgspec.structs import replace
 from capray._compat.manifests import as_of_today, deciding
 from capray._compat.variant_labels import with_coordinates
 from capray.commands.experiment import parse_request
-from capray.report.figures.interactive.style import style
-from capray.report.pages.html import unpacked
-from capray.studies.framework.answers import Answer, answer_from, as_csv, say
-from capray.studies.framework.page import Page, untitled, write_study
+from capray.report.figures.interactive.style import apply_common_layout
+from capray.report.pages.html import extract_embedded_data
+from capray.studies.framework.answers import Answer, answer_from, as_csv, print_answers
+from capray.studies.framework.page import Page, split_off_title, write_study
 from capray.studies.framework.study import STUDIES, study_named
-from capray.sweep.grid import Grid, Sweep, Variant, sweep_of, without_news
+from capray.sweep.grid import Grid, Sweep, Variant, backward_compatible_spec, sweep_of
 from capray.sweep.run import manifest_of
 
 
@@ -25,7 +25,9 @@ def test_a_figure_says_what_its_marks_are_above_them() -> None:
     """The page says its title; a long legend stays below."""
     for names, above in ((["reads", "writes"], True), (["a long name"] * 12, False)):
         figure = go.Figure([{"y": [1], "name": name} for name in names])
-        made, *said = untitled(style(figure, "Its title", "two seeds;<br>a cut<br>of 60 s", 500))
+        made, *said = split_off_title(
+            apply_common_layout(figure, "Its title", "two seeds;<br>a cut<br>of 60 s", 500)
+        )
         assert said == ["Its title", "two seeds; a cut; of 60 s"] and "title" not in made["layout"]
         assert (made["layout"]["legend"]["y"] == 1) is above and made["layout"]["height"] < 500
 
@@ -38,7 +40,7 @@ def test_the_table_of_all_trials_knows_the_clients_deadline(
     path, asked = tmp_path / "page.html", {"base": {"workload": deadline}}
     row = {"key": "a", "seed": 0, "policy": "abd", "duration_us": 0}
     write_study(path, {"spec": asked}, [row], "Who answers?", Page(answer="All."))
-    assert unpacked(path.read_text())["meta"]["deadline_us"] == 5_000_000
+    assert extract_embedded_data(path.read_text())["meta"]["deadline_us"] == 5_000_000
 
 
 def test_an_answer_agrees_where_its_mean_lies_in_the_range_that_is_accepted() -> None:
@@ -58,13 +60,13 @@ def test_people_are_told_of_many_answers_what_is_not_as_published(
 ) -> None:
     """And of few all; programs get every one, as CSV too."""
     few = [Answer(measure="served", simulated=i, published=3, within=i == 3) for i in range(4)]
-    say(few, (), False)
+    print_answers(few, (), False)
     assert capsys.readouterr().out.count("NOT as published: 3") == 3
     many = few + [Answer(measure="served", simulated=3, published=3, within=True)] * 100
-    say(many, (), False)
+    print_answers(many, (), False)
     told = capsys.readouterr().out.splitlines()
     assert len(told) == 4 and told[-1].startswith("104 answers. 101 of 104 published values")
-    say(many, ("simulated", "within"), True)
+    print_answers(many, ("simulated", "within"), True)
     lines = [json.loads(line) for line in capsys.readouterr().out.splitlines()]
     assert lines[:1] == [{"simulated": 0, "within": False}] and len(lines) == 104
     assert len(as_csv(many).splitlines()) == 105
@@ -134,5 +136,5 @@ def test_coordinates_stand_in_a_manifest_only_where_there_are_any() -> None:
     assert "about" not in manifest_of(plain, "local", "")["spec"]["variants"][0]
     spec = manifest_of(placed, "local", "")["spec"]
     assert spec["variants"][0]["about"] == {"store": "abd"} and sweep_of({"spec": spec}) == placed
-    assert without_news(placed) == without_news(plain)
+    assert backward_compatible_spec(placed) == backward_compatible_spec(plain)
     assert deciding(spec) == deciding(manifest_of(plain, "local", "")["spec"])

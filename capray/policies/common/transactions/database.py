@@ -2,14 +2,14 @@
 and 20.12 (time-outs), 27.4 (hot standby).
 
 Decides: what a statement sees, when it waits, when it is refused; when a session ends.
-May not know: how a commit is made durable, or copied: that is its store's `Log`.
+May not know: how a commit is made durable, or copied: that is its store's `TransactionLog`.
 
 - Read committed: each statement sees what is committed when it begins. An UPDATE that has waited
   goes on with the row's new version.
 - Repeatable read: all see what the first saw. Who would change a row that has changed since is
   refused. Serializable refuses some more (serializable.py).
 - A row's lock lasts as long as its transaction, and that as long as its session. A session that
-  waits for a row or a standby does not notice that its client is gone (sockets.py).
+  waits for a row or a standby does not notice that its client is gone (tcp_timeouts.py).
 
 These rows are a table of their own: single reads and writes do not meet them.
 Simplified: statements take no time; rows are named, so there are no phantoms.
@@ -24,7 +24,7 @@ from typing import Any, Protocol
 from capray.policies.common.transactions import messages as sql
 from capray.policies.common.transactions.locks import Locks
 from capray.policies.common.transactions.messages import Interrupt, Open, Opened, Outcome, Statement
-from capray.policies.common.transactions.rows import Commit, Place, Table, Transaction
+from capray.policies.common.transactions.rows import Commit, MvccTable, Place, Transaction
 from capray.policies.common.transactions.serializable import Conflicts
 from capray.policies.common.transactions.settings import TransactionSettings
 from capray.policies.common.transactions.tcp_timeouts import Kernel, Socket
@@ -33,7 +33,7 @@ from capray.replica import Message, Replica
 HOLDER = "who holds "  # before a row's name: `peek` answers with that client's machine
 
 
-class Log(Protocol):
+class TransactionLog(Protocol):
     """What a store does for its database."""
 
     def takes_writes(self) -> bool | None:
@@ -61,9 +61,9 @@ class Session:
 class Database:
     """The table, its locks, and the sessions."""
 
-    def __init__(self, owner: Replica, settings: TransactionSettings, log: Log) -> None:
+    def __init__(self, owner: Replica, settings: TransactionSettings, log: TransactionLog) -> None:
         self.owner, self.settings, self.log = owner, settings, log
-        self.table = Table(owner)
+        self.table = MvccTable(owner)
         self.kernel = Kernel(owner, settings.patience)
         self.locks: Locks[Session] = Locks(owner.stream)
         self.keeps_snapshot = settings.isolation != "read-committed"

@@ -40,7 +40,7 @@ class RowVersion(NamedTuple):
     writer: int | None
 
 
-class Table:
+class MvccTable:
     """All that is visible at one server."""
 
     def __init__(self, owner: Replica) -> None:

@@ -10,7 +10,7 @@ from capray.policies.common.transactions.tcp_timeouts import (
     KEEPALIVE_COUNT,
     KEEPALIVE_IDLE_US,
     KEEPALIVE_INTERVAL_US,
-    Patience,
+    TcpTimeouts,
 )
 from capray.replica import Settings
 
@@ -50,9 +50,9 @@ class TransactionSettings(Settings, frozen=True, kw_only=True):
     tcp_user_timeout_us: int = 0
 
     @property
-    def patience(self) -> Patience:
+    def patience(self) -> TcpTimeouts:
         """When the server's kernel gives a client up."""
-        return Patience(
+        return TcpTimeouts(
             self.tcp_keepalives_idle_us,
             self.tcp_keepalives_interval_us,
             self.tcp_keepalives_count,

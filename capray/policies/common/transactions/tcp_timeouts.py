@@ -29,7 +29,7 @@ from capray.replica.tcp import (
     RTO_FIRST_US,
     abandoned_at,
     retransmission_at,
-    runs_out,
+    timer_expires_at,
     whole_jiffies,
 )
 
@@ -42,7 +42,7 @@ TIMED_OUT = "could not receive data from server: Connection timed out"
 CLOSED = "server closed the connection unexpectedly"
 
 
-class Patience(NamedTuple):
+class TcpTimeouts(NamedTuple):
     """TCP_KEEPIDLE, TCP_KEEPINTVL, TCP_KEEPCNT and TCP_USER_TIMEOUT (0: none)."""
 
     idle_us: int
@@ -121,7 +121,7 @@ class Socket:
         rto_us = max(RTO_US, whole_jiffies(RTO_FIRST_US + self.round_trip_us))
         if limit := self.kernel.patience.user_timeout_us:
             # from the first time-out on, which follows the tail loss probe: 2.4 s and 10.4 s seen
-            ends = abandoned_at(runs_out(since, rto_us, boot), limit, rto_us, boot)
+            ends = abandoned_at(timer_expires_at(since, rto_us, boot), limit, rto_us, boot)
         else:
             ends = retransmission_at(since, since + GIVE_UP_US, rto_us, boot, alone=True)
         if now >= ends:
@@ -132,7 +132,7 @@ class Socket:
     def _keep_alive(self, now: int) -> int | None:
         """tcp_keepalive_timer; when to look again, None: never."""
         patience, boot = self.kernel.patience, self.owner.kernel_phase
-        first = runs_out(self.heard_at, patience.idle_us, boot)
+        first = timer_expires_at(self.heard_at, patience.idle_us, boot)
         due = self.keepalive_at if self.keepalives else first
         if now < due:
             return due
@@ -142,7 +142,7 @@ class Socket:
         elif self.keepalives >= patience.count:
             return None
         self.keepalives += 1
-        self.keepalive_at = runs_out(now, patience.interval_us, boot)
+        self.keepalive_at = timer_expires_at(now, patience.interval_us, boot)
         self._probe(now)
         return min(self.keepalive_at, now + patience.idle_us)
 
@@ -162,7 +162,7 @@ class Socket:
 class Kernel:
     """The sessions' connections of one machine."""
 
-    def __init__(self, owner: Replica, patience: Patience) -> None:
+    def __init__(self, owner: Replica, patience: TcpTimeouts) -> None:
         self.owner, self.patience = owner, patience
         self.sockets: dict[str, Socket] = {}
 

@@ -2,7 +2,7 @@
 partitioned.
 
 Decides: how the plane is drawn: a numbered mark for each policy, its name beside it.
-May not know: how a policy's place is measured (places.py), policies.
+May not know: how a policy's place is measured (report/cap_points.py), policies.
 Source: docs/measures.md, "The picture".
 
 It is drawn for a known size, since names can be kept apart only in pixels; a page holds one for
@@ -16,40 +16,40 @@ from typing import Any, NamedTuple
 
 import plotly.graph_objects as go
 
-from capray.report.cap_points import Place, pair
+from capray.report.cap_points import CapPoint, estimate_cap_pair
 from capray.report.figures.interactive import style
 from capray.report.figures.interactive.label_placement import (
     Box,
+    bounding_box,
     box_around,
-    box_of,
-    groups_of,
-    put,
-    side_by_side,
+    group_overlapping_marks,
+    place_label,
+    spread_marks,
 )
 from capray.report.figures.interactive.style import (
     FAINT,
     GRID,
     INK,
-    Choice,
-    as_text,
-    bars,
-    chosen,
-    count_trials,
-    heading,
-    on,
+    MenuChoice,
+    add_choice_menu,
+    contrasting_text_colour,
+    escape_for_plotly,
+    format_estimate,
+    format_figure_title,
+    format_trial_count,
+    make_annotation,
+    make_error_bars,
     page_layout,
     scatter,
-    show,
-    washed,
-    written,
+    with_opacity,
 )
 from capray.report.plot_series import (
     Row,
-    called,
-    healthy,
+    healthy_rows,
     labels,
     main_size,
-    partitioned,
+    names_by_label,
+    partitioned_rows,
     sizes,
 )
 from capray.theme import LINES
@@ -109,14 +109,14 @@ def frame_of(width: int) -> Frame:
     return frame._replace(width=width, height=round(high) + frame.top + frame.bottom)
 
 
-def signature(rows: Sequence[Row], deadline_us: int, frame: Frame = STILL) -> go.Figure | None:
+def plot_cap_plane(rows: Sequence[Row], deadline_us: int, frame: Frame = STILL) -> go.Figure | None:
     """Healthy -> partitioned for every policy; hollow where a trial was not linearizable. A menu
     chooses the cluster size."""
-    drawn = plane(rows, deadline_us, frame, TITLE)
+    drawn = build_cap_plane_dict(rows, deadline_us, frame, TITLE)
     return None if drawn is None else go.Figure(drawn).update_layout(width=frame.width)
 
 
-def plane(
+def build_cap_plane_dict(
     rows: Sequence[Row], deadline_us: int, frame: Frame = WIDE, title: str = ""
 ) -> dict[str, Any] | None:
     """The same as plotly.js reads it."""
@@ -125,7 +125,10 @@ def plane(
     names = labels(rows)
     trials = {nodes: [row for row in rows if row["nodes"] == nodes] for nodes in sizes(rows)}
     pairs = {
-        nodes: [pair([row for row in own if row["label"] == name], deadline_us) for name in names]
+        nodes: [
+            estimate_cap_pair([row for row in own if row["label"] == name], deadline_us)
+            for name in names
+        ]
         for nodes, own in trials.items()
     }
     if frame.narrow:
@@ -135,21 +138,23 @@ def plane(
     traces: list[dict[str, Any]] = []
     choices = []
     for nodes, own in trials.items():
-        marks = _marks(pairs[nodes], names, called(own), frame)
+        marks = _marks(pairs[nodes], names, names_by_label(own), frame)
         drawn = [trace for mark in marks for trace in _traces(mark, nodes, frame)]
-        words = heading(title, _drawn_from(own, nodes, deadline_us, frame))
+        words = format_figure_title(title, _drawn_from(own, nodes, deadline_us, frame))
         said = IMPOSSIBLE.rpartition(": ")[2] if frame.narrow else IMPOSSIBLE
-        corner = written(1, 1, said, xanchor="right", yanchor="bottom", xshift=12, yshift=13)
+        corner = make_annotation(
+            1, 1, said, xanchor="right", yanchor="bottom", xshift=12, yshift=13
+        )
         beside = [] if frame.narrow else _names(marks, frame)
         changes = {"title.text": words, "annotations": [corner, *beside]}
         own_traces = range(len(traces), len(traces) + len(drawn))
-        choices.append(Choice(f"{nodes} machines", own_traces, changes))
+        choices.append(MenuChoice(f"{nodes} machines", own_traces, changes))
         traces += drawn
     figure = {"data": traces, "layout": _layout(frame)}
-    return chosen(figure, choices, list(trials).index(main_size(rows))) if traces else None
+    return add_choice_menu(figure, choices, list(trials).index(main_size(rows))) if traces else None
 
 
-def _showing(places: Sequence[Place | None], frame: Frame) -> Frame:
+def _showing(places: Sequence[CapPoint | None], frame: Frame) -> Frame:
     """The frame with the part of the plane that holds all of these places."""
     lowest = min([0.9, *(at.x.mean if at.x.low is None else at.x.low for at in places if at)])
     left = max(-0.04, lowest - 0.04)
@@ -179,10 +184,13 @@ def _layout(frame: Frame) -> dict[str, Any]:
 
 
 def _drawn_from(used: Sequence[Row], nodes: int, deadline_us: int, frame: Frame) -> str:
-    cut, uncut = count_trials(partitioned(used, deadline_us)), count_trials(healthy(used))
+    cut, uncut = (
+        format_trial_count(partitioned_rows(used, deadline_us)),
+        format_trial_count(healthy_rows(used)),
+    )
     if frame.narrow:
         return f"{nodes} machines, {cut} with a cut<br>hollow: not always one truth"
-    small = f"{uncut} without a cut" if healthy(used) else "before the cut"
+    small = f"{uncut} without a cut" if healthy_rows(used) else "before the cut"
     return (
         f"{nodes} machines; large: {cut} with a cut longer than a client waits; small: {small}"
         "<br>bars: 95% intervals over seeds; hollow: not every run told one truth"
@@ -197,8 +205,8 @@ class Mark(NamedTuple):
     number: int
     label: str
     name: str
-    before: Place | None
-    at: Place
+    before: CapPoint | None
+    at: CapPoint
     state: str
     spot: tuple[float, float]
 
@@ -209,7 +217,7 @@ class Mark(NamedTuple):
 
 
 def _marks(
-    pairs: Sequence[tuple[Place | None, Place | None]],
+    pairs: Sequence[tuple[CapPoint | None, CapPoint | None]],
     names: Sequence[str],
     stores: Mapping[str, str],
     frame: Frame,
@@ -222,8 +230,8 @@ def _marks(
             spot = frame.pixel(at.x.mean, at.y.mean)
             marks.append(Mark(number, label, stores[label], first, at, state, spot))
     spots = [mark.spot for mark in marks]
-    for group in groups_of(spots, MARK):
-        for i, spot in side_by_side(spots, group, MARK).items():
+    for group in group_overlapping_marks(spots, MARK):
+        for i, spot in spread_marks(spots, group, MARK).items():
             marks[i] = marks[i]._replace(spot=spot)
     return marks
 
@@ -244,20 +252,20 @@ def _traces(mark: Mark, nodes: int, frame: Frame) -> list[dict[str, Any]]:
         [y],
         mode="markers+text",
         marker={**look, "line": {"width": 2.5, "color": colour}, "opacity": 1},
-        error_x={**bars([at.x]), "color": washed(colour, 0.55)},
-        error_y={**bars([at.y]), "color": washed(colour, 0.55)},
+        error_x={**make_error_bars([at.x]), "color": with_opacity(colour, 0.55)},
+        error_y={**make_error_bars([at.y]), "color": with_opacity(colour, 0.55)},
         text=[f"<b>{mark.number}</b>"],
         textposition="middle center",
-        textfont={"size": 11, "color": on(colour) if filled else INK},
+        textfont={"size": 11, "color": contrasting_text_colour(colour) if filled else INK},
         cliponaxis=False,
         **_on_hover(mark, nodes, mark.state, at),
     )
     if frame.narrow:
-        large["name"] = as_text(f"{mark.number} {mark.name}")
+        large["name"] = escape_for_plotly(f"{mark.number} {mark.name}")
     if mark.before is None:
         return [large]
     x0, y0 = mark.before.x.mean, mark.before.y.mean
-    line = {"color": washed(colour, 0.35), "width": 1.5}
+    line = {"color": with_opacity(colour, 0.35), "width": 1.5}
     quiet = {"legendgroup": mark.label, "showlegend": False, "hoverinfo": "skip"}
     way = scatter([x0, x], [y0, y], mode="lines", line=line, **quiet)
     small = scatter([x0], [y0], mode="markers", marker={"size": 7, "color": colour})
@@ -265,14 +273,28 @@ def _traces(mark: Mark, nodes: int, frame: Frame) -> list[dict[str, Any]]:
     return [way, small, large]
 
 
-def _on_hover(mark: Mark, nodes: int, state: str, at: Place) -> dict[str, Any]:
+def _on_hover(mark: Mark, nodes: int, state: str, at: CapPoint) -> dict[str, Any]:
     """What a mark says when it is pointed at, and which trials a click on it shows."""
-    verdicts, name = at.linearizable, as_text(mark.label)
-    linear = "not checked" if verdicts is None else f"{show(verdicts)} of {verdicts.trials} trials"
+    verdicts, name = at.linearizable, escape_for_plotly(mark.label)
+    linear = (
+        "not checked"
+        if verdicts is None
+        else f"{format_estimate(verdicts)} of {verdicts.trials} trials"
+    )
     return {
         "name": name,
         "legendgroup": mark.label,
-        "customdata": [[mark.label, nodes, state, show(at.x), show(at.y), linear, at.y.trials]],
+        "customdata": [
+            [
+                mark.label,
+                nodes,
+                state,
+                format_estimate(at.x),
+                format_estimate(at.y),
+                linear,
+                at.y.trials,
+            ]
+        ],
         "hovertemplate": f"<b>{name}</b>, {nodes} nodes, {state}<br>not stale: "
         "%{customdata[3]}<br>worst-served node: %{customdata[4]}<br>linearizable: "
         "%{customdata[5]}<br>%{customdata[6]} trials<extra></extra>",
@@ -287,17 +309,21 @@ def _names(marks: Sequence[Mark], frame: Frame) -> list[dict[str, Any]]:
     taken.append(Box(x - 7 * len(IMPOSSIBLE), y - 30, x + 14, y + 12))
     faint = [box for mark in marks for box in _crossed(mark.at, frame)]
     out = []
-    groups = groups_of([frame.pixel(mark.at.x.mean, mark.at.y.mean) for mark in marks], MARK)
+    groups = group_overlapping_marks(
+        [frame.pixel(mark.at.x.mean, mark.at.y.mean) for mark in marks], MARK
+    )
     for group in sorted(groups, key=lambda group: (-len(group), group)):
         own = [marks[i] for i in group]
-        whole = box_of([box_around(*mark.spot, MARK) for mark in own])
+        whole = bounding_box([box_around(*mark.spot, MARK) for mark in own])
         lines = [mark.name for mark in own]
         if len(group) > 1:  # which of them is which
             lines = [f"{mark.number} {mark.name}" for mark in own]
-        spot = put(whole, lines, frame.plot, taken, faint)
+        spot = place_label(whole, lines, frame.plot, taken, faint)
         taken.append(spot.box)
         middle = frame.place((whole.left + whole.right) / 2, (whole.top + whole.bottom) / 2)
-        text = written(*middle, "<br>".join(map(as_text, lines)), 12, INK, borderpad=0)
+        text = make_annotation(
+            *middle, "<br>".join(map(escape_for_plotly, lines)), 12, INK, borderpad=0
+        )
         text |= {"ax": spot.dx, "ay": spot.dy, "xanchor": spot.xanchor, "yanchor": spot.yanchor}
         text["align"] = "right" if spot.xanchor == "right" else "left"
         # plotly sets a text aside from its point by an arrow alone
@@ -307,7 +333,7 @@ def _names(marks: Sequence[Mark], frame: Frame) -> list[dict[str, Any]]:
     return out
 
 
-def _crossed(at: Place, frame: Frame) -> list[Box]:
+def _crossed(at: CapPoint, frame: Frame) -> list[Box]:
     """The bars of a mark, and steps of the way to it, which a text had better not cover."""
     x, y = frame.pixel(at.x.mean, at.y.mean)
     x1, y1 = frame.pixel(1, 1)

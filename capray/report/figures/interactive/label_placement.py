@@ -38,7 +38,7 @@ class Box(NamedTuple):
         return (self.right - self.left) * (self.bottom - self.top)
 
 
-class Spot(NamedTuple):
+class LabelPosition(NamedTuple):
     """Where a text stands: its anchor's distance from the middle of its points, and which of its
     sides the anchor is on."""
 
@@ -55,7 +55,7 @@ def box_around(x: float, y: float, size: float) -> Box:
     return Box(x - size / 2, y - size / 2, x + size / 2, y + size / 2)
 
 
-def groups_of(places: Sequence[tuple[float, float]], size: float) -> list[list[int]]:
+def group_overlapping_marks(places: Sequence[tuple[float, float]], size: float) -> list[list[int]]:
     """The points whose marks of that size would touch, together; each set of them in its order.
     Marks of a group stand side by side, so a group is as wide as its marks are."""
     groups = [[i] for i in range(len(places))]
@@ -70,7 +70,7 @@ def groups_of(places: Sequence[tuple[float, float]], size: float) -> list[list[i
     return groups
 
 
-def side_by_side(
+def spread_marks(
     places: Sequence[tuple[float, float]], group: Sequence[int], size: float
 ) -> dict[int, tuple[float, float]]:
     """Where the marks of a group stand: each at its own height, one beside the other."""
@@ -81,10 +81,12 @@ def side_by_side(
 
 
 def _extent(places: Sequence[tuple[float, float]], group: Sequence[int], size: float) -> Box:
-    return box_of([box_around(*at, size) for at in side_by_side(places, group, size).values()])
+    return bounding_box(
+        [box_around(*at, size) for at in spread_marks(places, group, size).values()]
+    )
 
 
-def box_of(boxes: Sequence[Box]) -> Box:
+def bounding_box(boxes: Sequence[Box]) -> Box:
     """The smallest one that holds all of these."""
     return Box(
         min(box.left for box in boxes),
@@ -94,14 +96,14 @@ def box_of(boxes: Sequence[Box]) -> Box:
     )
 
 
-def put(
+def place_label(
     mark: Box, lines: Sequence[str], plot: Box, taken: Sequence[Box], faint: Sequence[Box]
-) -> Spot:
+) -> LabelPosition:
     """The best place for a text beside its mark: inside the plot, on nothing that is `taken`, on as
     little as can be of what is `faint`, and near."""
     wide, high = LETTER * max(map(len, lines)) + 6, LINE * len(lines) + 2
 
-    def cost(spot: Spot) -> float:
+    def cost(spot: LabelPosition) -> float:
         outside = 1 - spot.box.shared(plot) / spot.box.area
         covers = sum(spot.box.shared(other) for other in taken) / spot.box.area
         crosses = sum(spot.box.shared(other) for other in faint) / spot.box.area
@@ -111,7 +113,7 @@ def put(
     return min(_spots(mark, wide, high), key=cost)
 
 
-def _spots(mark: Box, wide: float, high: float) -> Iterator[Spot]:
+def _spots(mark: Box, wide: float, high: float) -> Iterator[LabelPosition]:
     middle, centre = (mark.left + mark.right) / 2, (mark.top + mark.bottom) / 2
     for gap in GAPS:
         xs = (("right", mark.left - gap), ("center", middle), ("left", mark.right + gap))
@@ -122,4 +124,6 @@ def _spots(mark: Box, wide: float, high: float) -> Iterator[Spot]:
                 if (xanchor, yanchor) != ("center", "middle"):
                     top = y - {"top": 0.0, "middle": high / 2, "bottom": high}[yanchor]
                     box = Box(left, top, left + wide, top + high)
-                    yield Spot(x - middle, y - centre, xanchor, yanchor, box, gap > LED_FROM)
+                    yield LabelPosition(
+                        x - middle, y - centre, xanchor, yanchor, box, gap > LED_FROM
+                    )

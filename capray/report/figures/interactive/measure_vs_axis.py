@@ -11,29 +11,29 @@ from collections.abc import Callable, Mapping, Sequence
 from typing import Any, NamedTuple
 
 from capray.report.figures.interactive.style import (
-    Choice,
-    Look,
-    as_text,
-    bars,
-    chosen,
+    LineStyle,
+    MenuChoice,
+    add_choice_menu,
+    assign_line_styles,
     dodge,
+    escape_for_plotly,
+    format_estimate,
+    format_trial_coverage,
     legend_room,
-    looks,
-    of_trials,
+    make_error_bars,
     page_layout,
     scatter,
-    show,
     value_ticks,
 )
-from capray.report.pages.labels_and_captions import Measured
+from capray.report.pages.labels_and_captions import MeasureColumn
 from capray.report.plot_series import (
     Estimate,
-    LogLike,
     Row,
+    SymlogScale,
     best_estimate,
-    by_history,
-    called,
-    results_of,
+    history_only_column,
+    names_by_label,
+    result_by_label,
 )
 
 Plain = dict[str, Any]
@@ -48,10 +48,12 @@ class Axis(NamedTuple):
     of: Callable[[Row], str]
 
 
-def measures_against(rows: Sequence[Row], axis: Axis, measures: Sequence[Measured]) -> Plain | None:
+def plot_measures_vs_axis(
+    rows: Sequence[Row], axis: Axis, measures: Sequence[MeasureColumn]
+) -> Plain | None:
     """One line a store; a menu chooses the measure. None where nothing was measured."""
-    stores = called(rows)
-    styles = looks(list(stores), results_of(rows))
+    stores = names_by_label(rows)
+    styles = assign_line_styles(list(stores), result_by_label(rows))
     by_place: dict[tuple[str, str], list[Row]] = {}
     for row in rows:
         by_place.setdefault((row["label"], axis.of(row)), []).append(row)
@@ -62,30 +64,30 @@ def measures_against(rows: Sequence[Row], axis: Axis, measures: Sequence[Measure
     for measure in measures:
         if not (values := _values(rows, measure)):
             continue
-        scale = None if measure.how == "share" else LogLike.of_values(values, 4)
+        scale = None if measure.how == "share" else SymlogScale.of_values(values, 4)
         lines = _lines(stores, styles, by_place, axis, measure, scale)
         vertical = {**layout["yaxis"], **_vertical(measure, scale, max(values))}
         own = range(len(data), len(data) + len(lines))
-        choices.append(Choice(measure.title, own, {"yaxis": vertical}))
+        choices.append(MenuChoice(measure.title, own, {"yaxis": vertical}))
         data += lines
     if not data:
         return None
     layout["margin"] = {"l": 70, "r": 24, "t": TOP, "b": 60 + room}
     layout["xaxis"] |= {
-        "title": {"text": as_text(axis.title), "standoff": 8},
+        "title": {"text": escape_for_plotly(axis.title), "standoff": 8},
         "tickvals": list(range(len(axis.values))),
-        "ticktext": list(map(as_text, axis.values)),
+        "ticktext": list(map(escape_for_plotly, axis.values)),
         "range": [-0.4, len(axis.values) - 0.6],
     }
-    figure = chosen({"data": data, "layout": layout}, choices, 0)
+    figure = add_choice_menu({"data": data, "layout": layout}, choices, 0)
     for menu in layout.get("updatemenus", ()):  # where the title of other figures stands
         menu |= {"x": 0, "xanchor": "left", "pad": {"b": 12}, "showactive": True}
     return figure
 
 
-def _values(rows: Sequence[Row], measure: Measured) -> list[float]:
+def _values(rows: Sequence[Row], measure: MeasureColumn) -> list[float]:
     """What single trials have of a measure, or of what stands for it."""
-    columns = (measure.column, by_history(measure.column))
+    columns = (measure.column, history_only_column(measure.column))
     known = (
         next((v for name in columns if (v := row.get(name)) is not None), None) for row in rows
     )
@@ -94,11 +96,11 @@ def _values(rows: Sequence[Row], measure: Measured) -> list[float]:
 
 def _lines(
     stores: Mapping[str, str],
-    styles: Mapping[str, Look],
+    styles: Mapping[str, LineStyle],
     by_place: Mapping[tuple[str, str], list[Row]],
     axis: Axis,
-    measure: Measured,
-    scale: LogLike | None,
+    measure: MeasureColumn,
+    scale: SymlogScale | None,
 ) -> list[Plain]:
     """A measure of each store. Shares stand as they are; durations and counts on a log-like scale
     that shows 0."""
@@ -107,7 +109,7 @@ def _lines(
         trials = [by_place.get((label, at), []) for at in axis.values]
         points = [(i, best_estimate(own, measure.column)) for i, own in enumerate(trials)]
         known = [(i, one) for i, one in points if one]
-        aside, name = dodge(number, len(stores)) / 2, as_text(stores[label])
+        aside, name = dodge(number, len(stores)) / 2, escape_for_plotly(stores[label])
         line = scatter(
             [i + aside for i, _ in known],
             [scale(one.mean) if scale else one.mean for _, one in known],
@@ -115,25 +117,27 @@ def _lines(
             name=name,
             line={"color": look.colour, "dash": look.dash, "width": 1.8},
             marker={"symbol": look.marker, "size": 8, "color": look.colour},
-            error_y=bars([one for _, one in known], scale, None if scale else 1.0),
+            error_y=make_error_bars([one for _, one in known], scale, None if scale else 1.0),
             customdata=[_behind(trials[i], one, axis.values[i], measure) for i, one in known],
             hovertemplate=f"<b>{name}</b><br>{axis.title}: %{{customdata[3]}}<br>"
-            f"{as_text(measure.title)}: %{{customdata[4]}}<br>%{{customdata[5]}}<extra></extra>",
+            f"{escape_for_plotly(measure.title)}: %{{customdata[4]}}<br>%{{customdata[5]}}<extra></extra>",
         )
         line["error_y"]["color"] = look.colour
         out.append(line)
     return out
 
 
-def _behind(trials: Sequence[Row], estimate: Estimate, at: str, measure: Measured) -> list[Any]:
+def _behind(
+    trials: Sequence[Row], estimate: Estimate, at: str, measure: MeasureColumn
+) -> list[Any]:
     """What a point says, and by what its trials are found."""
     first = trials[0]
     place = [first.get("variant") or first["label"], first["nodes"], first["duration"], at]
-    return [*place, show(estimate, measure.how), of_trials(estimate, trials)]
+    return [*place, format_estimate(estimate, measure.how), format_trial_coverage(estimate, trials)]
 
 
-def _vertical(measure: Measured, scale: LogLike | None, top: float) -> Plain:
-    title = {"text": as_text(measure.title), "standoff": 6}
+def _vertical(measure: MeasureColumn, scale: SymlogScale | None, top: float) -> Plain:
+    title = {"text": escape_for_plotly(measure.title), "standoff": 6}
     if scale is not None:
         return {"title": title, **value_ticks(scale, top, measure.how)}
     ticks = {"tickformat": ".0%", "tickvals": None, "ticktext": None}

@@ -11,16 +11,16 @@ from collections.abc import Sequence
 from functools import partial
 from typing import Any
 
-from capray.report.figures.interactive.measure_vs_axis import Axis, Plain, measures_against
-from capray.report.pages.labels_and_captions import numbers_of
+from capray.report.figures.interactive.measure_vs_axis import Axis, Plain, plot_measures_vs_axis
+from capray.report.pages.labels_and_captions import select_measure_columns
 from capray.report.plot_series import Row
 from capray.sweep.user_measures import GRID
 
 
-def against_settings(rows: Sequence[Row]) -> dict[str, Plain]:
+def plot_measures_vs_settings(rows: Sequence[Row]) -> dict[str, Plain]:
     """A figure for each setting that was swept, by its name. `rows`: of one size and one length of
     the cut."""
-    names = swept(rows)
+    names = swept_settings(rows)
     drawn = {}
     for name in names:
         others = [one for one in names if one != name]
@@ -29,13 +29,13 @@ def against_settings(rows: Sequence[Row]) -> dict[str, Plain]:
         axis = Axis(
             name.replace("_", " "), sorted(place, key=place.__getitem__), partial(_value, name=name)
         )
-        figure = measures_against(there, axis, numbers_of(rows))
+        figure = plot_measures_vs_axis(there, axis, select_measure_columns(rows))
         if figure is not None:
             drawn[axis.title] = figure
     return drawn
 
 
-def swept(rows: Sequence[Row]) -> list[str]:
+def swept_settings(rows: Sequence[Row]) -> list[str]:
     """The settings that the trials go over, by their names."""
     columns = dict.fromkeys(name for row in rows for name in row if name.startswith(GRID))
     columns.pop(f"{GRID}label", None)

@@ -13,15 +13,15 @@ from collections.abc import Mapping, Sequence
 from typing import Any, NamedTuple
 
 from capray.report.figures.interactive.style import (
-    as_text,
-    bars,
-    heading,
+    escape_for_plotly,
+    format_estimate,
+    format_figure_title,
+    make_error_bars,
+    make_line_shape,
     page_layout,
-    ruled,
     scatter,
-    show,
 )
-from capray.report.plot_series import Row, called, estimate, main_size, partitioned
+from capray.report.plot_series import Row, estimate, main_size, names_by_label, partitioned_rows
 from capray.theme import LIGHT, LINES
 
 S = 1_000_000
@@ -51,7 +51,7 @@ SERIES = (
 ROW, LEFT, TOP, BELOW = 74, 210, 60, 110  # pixels: a variant's row, and the room around all
 
 
-def asks_for_times(manifest: Mapping[str, Any]) -> bool:
+def is_timeout_sweep(manifest: Mapping[str, Any]) -> bool:
     """Whether a sweep's variants are one policy under one cut that differ in time-outs alone."""
     variants = (manifest.get("spec") or {}).get("variants") or ()
     if len(variants) < 2 or len({(one["policy"], one.get("shape")) for one in variants}) > 1:
@@ -66,34 +66,37 @@ def asks_for_times(manifest: Mapping[str, Any]) -> bool:
     )
 
 
-def times_figure(
+def plot_outage_vs_timeout(
     rows: Sequence[Row], deadline_us: int, form: Any = None, title: str = ""
 ) -> dict[str, Any] | None:
     """A row for each variant, over the longest cut on the main cluster size; None where nothing was
     cut for longer than the deadline. `form`: of a narrow figure once."""
     nodes = main_size(rows)
-    cut = partitioned([row for row in rows if row["nodes"] == nodes], deadline_us)
+    cut = partitioned_rows([row for row in rows if row["nodes"] == nodes], deadline_us)
     if not cut:
         return None
     longest = max(cut, key=lambda row: float(row["duration_us"]))["duration"]
     cut = [row for row in cut if row["duration"] == longest]
-    stores = called(cut)
+    stores = names_by_label(cut)
     names = list(stores)
     data = [_marks(cut, names, nodes, longest, series) for series in SERIES]
     said = f"{nodes} machines, cut for {longest}, {len(cut)} runs; "
     said += "mean over seeds with its 95% interval"
-    layout = page_layout(heading(title, said), TOP + ROW * len(names) + BELOW)
+    layout = page_layout(format_figure_title(title, said), TOP + ROW * len(names) + BELOW)
     layout["margin"] = {"l": LEFT, "r": 34, "t": TOP, "b": BELOW}
     layout["xaxis"] |= {"title": {"text": "seconds"}, "rangemode": "tozero"}
     layout["yaxis"] |= {
         "range": [len(names) - 0.5, -0.5],
         "tickvals": list(range(len(names))),
-        "ticktext": [f"<b>{i}</b> {as_text(name)} " for i, name in enumerate(stores.values(), 1)],
+        "ticktext": [
+            f"<b>{i}</b> {escape_for_plotly(name)} " for i, name in enumerate(stores.values(), 1)
+        ],
         "showgrid": False,
     }
     line = {"color": LIGHT["rule"], "width": 1}
     layout["shapes"] = [
-        ruled((0, i - 0.5), (1, i - 0.5), line, xref="paper") for i in range(1, len(names))
+        make_line_shape((0, i - 0.5), (1, i - 0.5), line, xref="paper")
+        for i in range(1, len(names))
     ]
     return {"data": [trace for trace in data if trace["x"]], "layout": layout}
 
@@ -110,11 +113,16 @@ def _marks(
     return scatter(
         [one.mean / S for _, _, one in marks],
         [i + series.aside for i, _, _ in marks],
-        error_x={**bars([one for _, _, one in marks], lambda us: us / S), "color": series.colour},
+        error_x={
+            **make_error_bars([one for _, _, one in marks], lambda us: us / S),
+            "color": series.colour,
+        },
         mode="markers",
         name=series.name,
         marker={"symbol": series.marker, "size": 9, "color": series.colour},
-        customdata=[[name, nodes, length, show(one, "us"), one.trials] for _, name, one in marks],
+        customdata=[
+            [name, nodes, length, format_estimate(one, "us"), one.trials] for _, name, one in marks
+        ],
         hovertemplate=f"<b>%{{customdata[0]}}</b><br>{series.name}: %{{customdata[3]}}<br>"
         "%{customdata[4]} trials<extra></extra>",
     )

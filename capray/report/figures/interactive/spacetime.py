@@ -10,17 +10,17 @@ from typing import Any, NamedTuple
 
 import plotly.graph_objects as go
 
-from capray.errors import show_us, wrong
+from capray.errors import invalid_value, show_us
 from capray.record.record import Record, TraceEvent
 from capray.report.figures.interactive.style import (
     INK,
-    as_text,
-    heading,
+    escape_for_plotly,
+    format_figure_title,
+    make_fault_band,
     page_layout,
     scatter,
-    shaded,
 )
-from capray.report.figures.interactive.timeline import S, lane_names, lanes
+from capray.report.figures.interactive.timeline import S, lane_names, lane_order
 from capray.theme import LIGHT, LINES
 
 KIND_LOOKS = {
@@ -57,10 +57,10 @@ def spacetime(
     >>> traced = {"policy": "abd", "nodes": 3, "duration": "2s", "trace": ["0s", "1s"]}
     >>> spacetime(simulate(traced)).write_html("messages.html")
     """
-    return go.Figure(plain_spacetime(record, window, title, names))
+    return go.Figure(build_spacetime_dict(record, window, title, names))
 
 
-def plain_spacetime(
+def build_spacetime_dict(
     record: Record,
     window: tuple[int, int] | None = None,
     title: str = "",
@@ -70,7 +70,7 @@ def plain_spacetime(
     view, sent = _window_and_messages(record, window)
     near = sorted(sent, key=lambda event: (abs(event.sent - view[0]), event.sent))[:MOST_MESSAGES]
     shown = sorted(near, key=lambda event: (event.sent, event.src, event.dst))
-    nodes = lanes(record)
+    nodes = lane_order(record)
     ends = {end for event in shown for end in (event.src, event.dst)}
     clients = sorted(ends - set(nodes))  # those on machines of their own
     order = [*nodes, *clients]
@@ -86,14 +86,14 @@ def plain_spacetime(
     )
     data = [*_messages(shown, _held_from(sent), order, view), lifelines]
     more = "" if len(shown) == len(sent) else f" (of {len(sent)} traced)"
-    name = as_text(title or f"{record.policy}, {record.nodes} nodes, seed {record.seed}")
+    name = escape_for_plotly(title or f"{record.policy}, {record.nodes} nodes, seed {record.seed}")
     said = "shaded: a fault; drag to look at another part, double-click for all"
-    words = heading(
+    words = format_figure_title(
         f"Messages between the machines: {name}", f"{len(shown)} messages{more}; {said}"
     )
     called = [*lane_names(record, nodes), *(f"n{node}, a client" for node in clients)]
     if names:
-        words = heading(name, f"Messages between the machines{more}; {said}")
+        words = format_figure_title(name, f"Messages between the machines{more}; {said}")
         called = lane_names(record, order, names)
         for path in data[:-1]:
             path["text"] = [_NODE.sub(lambda it: names[int(it[1])], one) for one in path["text"]]
@@ -120,13 +120,13 @@ def _window_and_messages(
     there are none."""
     if not record.trace:
         accepts = "a window of time (from, to) in which the trial keeps its messages"
-        raise wrong("trace_us", "(none)", accepts)
+        raise invalid_value("trace_us", "(none)", accepts)
     view = window or _interesting(record.trace)
     sent = [one for one in record.trace if window is None or window[0] <= one.sent < window[1]]
     if not sent:
         first, last = record.trace[0].sent, record.trace[-1].sent
         accepts = f"a window that holds messages: they were traced from {first} to {last}"
-        raise wrong("window", view, accepts)
+        raise invalid_value("window", view, accepts)
     return view, sent
 
 
@@ -137,7 +137,7 @@ def _shades(record: Record, zero: int, start: int, end: int) -> list[dict[str, A
         left = max(fault.at, start)
         right = min(record.end if fault.until is None else fault.until, end + (end - start))
         if left < right:
-            out.append(shaded((left - zero) / 1000, (right - zero) / 1000))
+            out.append(make_fault_band((left - zero) / 1000, (right - zero) / 1000))
     return out
 
 
@@ -258,6 +258,6 @@ def _message(event: TraceEvent) -> str:
         if event.arrived is not None
         else f"dropped: {REASONS.get(event.dropped or '', event.dropped)}"
     )
-    return as_text(
+    return escape_for_plotly(
         f"{event.label} ({event.kind}) n{event.src} -> n{event.dst}, sent at {event.sent / S:.6f} s, {end}"
     )

@@ -4,7 +4,7 @@ size.
 Decides: appearance only.
 May not know: what is drawn.
 Each line has a marker and a dash of its own beside its colour, so that no figure depends on colour
-alone. Colours are those of look.toml.
+alone. Colours are those of theme.toml.
 """
 
 from __future__ import annotations
@@ -17,8 +17,8 @@ from typing import Any, NamedTuple
 import plotly.graph_objects as go
 
 from capray.errors import show_us
-from capray.report.plot_series import Estimate, LogLike
-from capray.theme import FONT, LIGHT, LINES, percent, took
+from capray.report.plot_series import Estimate, SymlogScale
+from capray.theme import FONT, LIGHT, LINES, format_duration, percent
 
 COLOURS = tuple(LINES.values())
 MARKERS = (
@@ -42,7 +42,7 @@ MENU = {  # at the upper right, outside the plot
 }
 
 
-class Look(NamedTuple):
+class LineStyle(NamedTuple):
     """How one line is told from the others."""
 
     colour: str
@@ -50,7 +50,9 @@ class Look(NamedTuple):
     dash: str
 
 
-def looks(names: Sequence[str], results: Mapping[str, str] | None = None) -> dict[str, Look]:
+def assign_line_styles(
+    names: Sequence[str], results: Mapping[str, str] | None = None
+) -> dict[str, LineStyle]:
     """A look for each line, by its place; the same names in the same order look the same in every
     figure. `results`: where two results are laid over one another, the one that each line is of.
     Their lines (`label [first]`, `label [second]`) share colour and marker; dashes, and a dot in
@@ -65,13 +67,13 @@ def looks(names: Sequence[str], results: Mapping[str, str] | None = None) -> dic
         which = both.index(of[name]) if name in of else 0
         # those two have no such form
         dotted = "-dot" if which and marker not in ("bowtie", "hourglass") else ""
-        out[name] = Look(
+        out[name] = LineStyle(
             COLOURS[i % len(COLOURS)], marker + dotted, DASHES[(which if of else i) % len(DASHES)]
         )
     return out
 
 
-def hollow(marker: str) -> str:
+def hollow_marker(marker: str) -> str:
     """The open form of a marker."""
     return marker.removesuffix("-dot") + "-open" + ("-dot" if marker.endswith("-dot") else "")
 
@@ -124,7 +126,7 @@ def scatter(x: Sequence[Any], y: Sequence[Any], **fields: Any) -> dict[str, Any]
     return {"type": "scatter", "x": x, "y": y, **fields}
 
 
-def written(
+def make_annotation(
     x: float, y: float, text: str, size: int = 11, colour: str = FAINT, **place: Any
 ) -> dict[str, Any]:
     """A text in a figure; `place`: what else plotly's annotations take."""
@@ -132,7 +134,7 @@ def written(
     return {"x": x, "y": y, "text": text, "font": font, "showarrow": False, **place}
 
 
-def ruled(
+def make_line_shape(
     start: tuple[float, float], end: tuple[float, float], line: Mapping[str, Any], **place: Any
 ) -> dict[str, Any]:
     """A line below all marks; `line`: its looks, `place`: what else plotly's shapes take."""
@@ -140,18 +142,18 @@ def ruled(
     return {"type": "line", **ends, "line": line, "layer": "below", **place}
 
 
-def shaded(left: float, right: float) -> dict[str, Any]:
+def make_fault_band(left: float, right: float) -> dict[str, Any]:
     """The time of a fault, over the whole height."""
     place = {"x0": left, "x1": right, "yref": "paper", "y0": 0, "y1": 1}
     return {"type": "rect", **place, "fillcolor": SHADE, "line": {"width": 0}, "layer": "below"}
 
 
-def style(
+def apply_common_layout(
     figure: go.Figure, title: str, subtitle: str, height: int, legend: bool = True
 ) -> go.Figure:
     """Give a figure of any number of panels the common layout, with what it was drawn from below
     its title."""
-    common = page_layout(heading(title, subtitle), height, legend)
+    common = page_layout(format_figure_title(title, subtitle), height, legend)
     x, y = common.pop("xaxis"), common.pop("yaxis")
     figure.update_layout(width=None, template="none", **common)
     figure.update_annotations(font_size=13)  # the facets' titles
@@ -167,7 +169,7 @@ def legend_room(names: Sequence[str], width: int = 1000) -> int:
     return 24 + 20 * -(-len(names) // per_row)
 
 
-def value_ticks(scale: LogLike, top: float, unit: str) -> dict[str, Any]:
+def value_ticks(scale: SymlogScale, top: float, unit: str) -> dict[str, Any]:
     """A log-like value axis to `top`, 0 shown; `unit`: `us` writes durations, anything else plain
     numbers."""
     ticks = scale.decades(top)
@@ -185,7 +187,7 @@ def dodge(index: int, of: int) -> float:
     return 0.0 if of < 2 else (index / (of - 1) - 0.5) * min(0.4, 0.05 * (of - 1))
 
 
-def show(estimate: Estimate | None, how: str = "share") -> str:
+def format_estimate(estimate: Estimate | None, how: str = "share") -> str:
     """An estimate in words: mean [low, high]; `how`: share (in percent), us (a duration), count."""
     if estimate is None:
         return "not measured"
@@ -195,9 +197,9 @@ def show(estimate: Estimate | None, how: str = "share") -> str:
     return f"{show_value(mean, how)} [{show_value(low, how)}, {show_value(high, how)}]"
 
 
-def brief(estimate: Estimate | None, how: str = "share") -> str:
-    """As `show`, without the interval where all seeds agree."""
-    return show(
+def format_estimate_briefly(estimate: Estimate | None, how: str = "share") -> str:
+    """As `format_estimate`, without the interval where all seeds agree."""
+    return format_estimate(
         estimate
         if estimate is None or not estimate.low == estimate.high == estimate.mean
         else estimate._replace(low=None, high=None),
@@ -205,7 +207,7 @@ def brief(estimate: Estimate | None, how: str = "share") -> str:
     )
 
 
-def of_trials(estimate: Estimate, rows: Sequence[Mapping[str, Any]]) -> str:
+def format_trial_coverage(estimate: Estimate, rows: Sequence[Mapping[str, Any]]) -> str:
     """`8 trials`, or `3 of 8 trials` where the others have no value (never stale, never
     converged)."""
     return (
@@ -215,7 +217,7 @@ def of_trials(estimate: Estimate, rows: Sequence[Mapping[str, Any]]) -> str:
     )
 
 
-def count_trials(rows: Sequence[Mapping[str, Any]]) -> str:
+def format_trial_count(rows: Sequence[Mapping[str, Any]]) -> str:
     """`1 trial`, `8 trials`."""
     return f"{len(rows)} trial" + "s" * (len(rows) != 1)
 
@@ -225,12 +227,12 @@ def show_value(x: float, how: str) -> str:
     needless digits."""
     if how == "us":
         if abs(x) >= 1000:
-            return "-" * (x < 0) + took(abs(x))
+            return "-" * (x < 0) + format_duration(abs(x))
         return show_us(round(x)) if abs(x) >= 0.5 else "0"
     return percent(x) if how == "share" else f"{x:,.3g}" if abs(x) < 1000 else f"{x:,.0f}"
 
 
-class Choice(NamedTuple):
+class MenuChoice(NamedTuple):
     """An entry of a figure's menu: its name, the traces that it shows, and what it changes of the
     layout."""
 
@@ -239,7 +241,9 @@ class Choice(NamedTuple):
     changes: Mapping[str, Any]
 
 
-def chosen(figure: dict[str, Any], choices: Sequence[Choice], active: int) -> dict[str, Any]:
+def add_choice_menu(
+    figure: dict[str, Any], choices: Sequence[MenuChoice], active: int
+) -> dict[str, Any]:
     """Show the `active` choice; where there are several, a menu at the upper right, outside the
     plot."""
     count, layout = len(figure["data"]), figure["layout"]
@@ -262,33 +266,33 @@ def chosen(figure: dict[str, Any], choices: Sequence[Choice], active: int) -> di
     return figure
 
 
-def as_text(name: str) -> str:
+def escape_for_plotly(name: str) -> str:
     """A name as plotly.js draws it letter by letter: it reads `<`, `>` and `&` of HTML, and no
     other sign's name."""
     return html.escape(name, quote=False)
 
 
-def washed(colour: str, strength: float) -> str:
+def with_opacity(colour: str, strength: float) -> str:
     """A colour (#rrggbb) let through by so much."""
     red, green, blue = (int(colour[i : i + 2], 16) for i in (1, 3, 5))
     return f"rgba({red},{green},{blue},{strength})"
 
 
-def on(colour: str) -> str:
+def contrasting_text_colour(colour: str) -> str:
     """What can be read on a colour: white, or black where it is light."""
     red, green, blue = (int(colour[i : i + 2], 16) for i in (1, 3, 5))
     return "white" if 0.299 * red + 0.587 * green + 0.114 * blue < 140 else "black"
 
 
-def heading(title: str, subtitle: str) -> str:
+def format_figure_title(title: str, subtitle: str) -> str:
     """A title with its smaller second line, or that line alone."""
     first = f"<b>{title}</b><br>" if title else ""
     return f"{first}<span style='font-size:12px;color:{FAINT}'>{subtitle}</span>"
 
 
-def bars(
+def make_error_bars(
     estimates: Sequence[Estimate | None],
-    scale: LogLike | Callable[[float], float] | None = None,
+    scale: SymlogScale | Callable[[float], float] | None = None,
     ceiling: float | None = None,
 ) -> dict[str, Any]:
     """Plotly's asymmetric error bars for a list of estimates, through a scale, cut off at 0 and at

@@ -12,20 +12,20 @@ from collections.abc import Sequence
 
 import plotly.graph_objects as go
 
-from capray.report.figures.interactive.cap_plane import STILL, frame_of, signature
-from capray.report.figures.interactive.measure_vs_axis import Axis, Plain, measures_against
-from capray.report.pages.labels_and_captions import numbers_of
+from capray.report.figures.interactive.cap_plane import STILL, frame_of, plot_cap_plane
+from capray.report.figures.interactive.measure_vs_axis import Axis, Plain, plot_measures_vs_axis
+from capray.report.pages.labels_and_captions import select_measure_columns
 from capray.report.plot_series import (
     DEFAULT_DEADLINE_US,
     Row,
-    opened_at,
-    ordered,
+    normalize_rows,
+    pick_size_and_duration,
     sizes,
-    tidy,
+    sort_rows,
 )
 
 
-def figures(
+def plot_sweep_figures(
     rows: Sequence[Row],
     deadline_us: int = DEFAULT_DEADLINE_US,
     names: Sequence[str] = (),
@@ -34,19 +34,19 @@ def figures(
     """Every figure that these rows allow, by name: `signature lengths sizes`.
     `names` is the order of the labels; without it, alphabetical. `width`: pixels that there are for
     each."""
-    tidied = tidy(ordered(rows, names))
+    tidied = normalize_rows(sort_rows(rows, names))
     if not tidied:
         return {}
     drawn = {
-        "signature": signature(tidied, deadline_us, frame_of(width) if width else STILL),
-        **{name: go.Figure(figure) for name, figure in further_figures(tidied).items()},
+        "signature": plot_cap_plane(tidied, deadline_us, frame_of(width) if width else STILL),
+        **{name: go.Figure(figure) for name, figure in plot_detail_figures(tidied).items()},
     }
-    return Drawn(
+    return SweepFigures(
         {name: figure for name, figure in drawn.items() if figure is not None}, tidied, deadline_us
     )
 
 
-class Drawn(dict[str, go.Figure]):
+class SweepFigures(dict[str, go.Figure]):
     """A sweep's figures by name, with the rows and the client deadline that they were drawn from."""
 
     def __init__(self, drawn: dict[str, go.Figure], rows: Sequence[Row], deadline_us: int) -> None:
@@ -54,22 +54,22 @@ class Drawn(dict[str, go.Figure]):
         self.rows, self.deadline_us = rows, deadline_us
 
 
-def further_figures(
+def plot_detail_figures(
     tidied: Sequence[Row], shown: tuple[int, str] | None = None
 ) -> dict[str, Plain]:
     """Those that stand behind the answer, as plotly.js reads them. `shown`: the cluster size and
     the length of the cut that a page speaks of."""
-    nodes, length = shown or opened_at(
+    nodes, length = shown or pick_size_and_duration(
         (row["nodes"], row["duration"], row["duration_us"]) for row in tidied
     )
     drawn = {
-        "lengths": by_length([row for row in tidied if row["nodes"] == nodes]),
-        "sizes": by_size([row for row in tidied if row["duration"] == length]),
+        "lengths": plot_by_duration([row for row in tidied if row["nodes"] == nodes]),
+        "sizes": plot_by_cluster_size([row for row in tidied if row["duration"] == length]),
     }
     return {name: figure for name, figure in drawn.items() if figure is not None}
 
 
-def by_length(rows: Sequence[Row]) -> Plain | None:
+def plot_by_duration(rows: Sequence[Row]) -> Plain | None:
     """Every measure against the length of the cut; None where there is one."""
     return _every_measure(rows, length_axis(rows))
 
@@ -82,7 +82,7 @@ def length_axis(rows: Sequence[Row]) -> Axis:
     return Axis("length of the cut", values, lambda row: said[row["duration"]])
 
 
-def by_size(rows: Sequence[Row]) -> Plain | None:
+def plot_by_cluster_size(rows: Sequence[Row]) -> Plain | None:
     """Every measure against the number of machines; None where there is one."""
     axis = Axis("machines", [str(nodes) for nodes in sizes(rows)], lambda row: str(row["nodes"]))
     return _every_measure(rows, axis)
@@ -91,4 +91,4 @@ def by_size(rows: Sequence[Row]) -> Plain | None:
 def _every_measure(rows: Sequence[Row], axis: Axis) -> Plain | None:
     if len(axis.values) < 2:
         return None
-    return measures_against(rows, axis, numbers_of(rows))
+    return plot_measures_vs_axis(rows, axis, select_measure_columns(rows))

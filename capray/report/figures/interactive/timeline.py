@@ -15,27 +15,27 @@ from typing import Any, NamedTuple
 import plotly.graph_objects as go
 
 from capray.errors import show_us
-from capray.measures.consistency.wrong_answers import LOST, OLD, Wrong, wrong_answers
-from capray.measures.inputs.phases import due
+from capray.measures.consistency.wrong_answers import LOST, OLD, WrongAnswer, wrong_answers
+from capray.measures.inputs.phases import intended_start_us
 from capray.measures.measure import divergence_curve
 from capray.record.record import FaultWindow, Operation, Record
 from capray.report.figures.interactive.style import (
     FAINT,
     GRID,
-    as_text,
-    heading,
+    escape_for_plotly,
+    format_figure_title,
+    make_annotation,
+    make_fault_band,
+    make_line_shape,
     page_layout,
-    ruled,
     scatter,
-    shaded,
-    written,
 )
 from capray.theme import LIGHT, LINES
 
 S = 1_000_000
 
 
-class Tick(NamedTuple):
+class OutcomeStyle(NamedTuple):
     """How one outcome is drawn in a node's lane: its own row beside its own colour."""
 
     name: str
@@ -45,23 +45,23 @@ class Tick(NamedTuple):
 
 
 TICKS = {
-    "read": Tick("read answered", LIGHT["answered"], 0.12, 1.2),
-    "write": Tick("write answered", LIGHT["answered"], 0.28, 1.2),
-    OLD: Tick("read out of date", LIGHT["stale"], 0.44, 1.6),
-    LOST: Tick("write ok, but lost", LIGHT["stale"], 0.58, 1.6),
-    "fail": Tick("refused", LIGHT["faint"], 0.74, 1.3),
-    "info": Tick("no answer", LIGHT["missing"], 0.88, 1.2),
+    "read": OutcomeStyle("read answered", LIGHT["answered"], 0.12, 1.2),
+    "write": OutcomeStyle("write answered", LIGHT["answered"], 0.28, 1.2),
+    OLD: OutcomeStyle("read out of date", LIGHT["stale"], 0.44, 1.6),
+    LOST: OutcomeStyle("write ok, but lost", LIGHT["stale"], 0.58, 1.6),
+    "fail": OutcomeStyle("refused", LIGHT["faint"], 0.74, 1.3),
+    "info": OutcomeStyle("no answer", LIGHT["missing"], 0.88, 1.2),
 }
 
 
-def lanes(record: Record) -> list[int]:
+def lane_order(record: Record) -> list[int]:
     """The nodes from top to bottom, side by side as the first cut grouped them."""
     groups = next((fault.groups for fault in record.faults if fault.groups), ())
     grouped = [node for group in groups for node in group]
     return [*dict.fromkeys(grouped), *(node for node in range(record.nodes) if node not in grouped)]
 
 
-def sides(record: Record) -> dict[int, str]:
+def side_names_by_node(record: Record) -> dict[int, str]:
     """The side of each node in the first cut: the larger, the smaller, or its group's number; empty
     without a cut."""
     groups = next((fault.groups for fault in record.faults if fault.groups), ())
@@ -78,8 +78,10 @@ def lane_names(
     record: Record, order: Sequence[int], names: Sequence[str] | None = None
 ) -> list[str]:
     """`n3 (smaller side)`: what stands beside each lane; `names`: the nodes' own."""
-    side = sides(record)
-    called = {node: f"n{node}" if names is None else as_text(names[node]) for node in order}
+    side = side_names_by_node(record)
+    called = {
+        node: f"n{node}" if names is None else escape_for_plotly(names[node]) for node in order
+    }
     return [
         f"{name} <span style='color:{FAINT}'>{side[node]}</span>" if node in side else name
         for node, name in called.items()
@@ -96,27 +98,30 @@ def timeline(
 
     >>> timeline(simulate({"policy": "abd", "nodes": 3, "duration": "2s"})).write_html("trial.html")
     """
-    figure = plain_timeline(record, title, hover)
+    figure = build_timeline_dict(record, title, hover)
     if names is not None:
-        figure["layout"]["yaxis"]["ticktext"] = lane_names(record, lanes(record), names)
+        figure["layout"]["yaxis"]["ticktext"] = lane_names(record, lane_order(record), names)
     return go.Figure(figure)
 
 
-def plain_timeline(
-    record: Record, title: str = "", hover: bool = True, wrong: Mapping[int, Wrong] | None = None
+def build_timeline_dict(
+    record: Record,
+    title: str = "",
+    hover: bool = True,
+    wrong: Mapping[int, WrongAnswer] | None = None,
 ) -> dict[str, Any]:
     """The same as plotly.js reads it. `wrong`: its wrong answers, where they are known."""
     wrong = wrong_answers(record) if wrong is None else wrong
-    order = lanes(record)
-    outcomes: dict[str, list[tuple[Operation, Wrong | None]]] = {name: [] for name in TICKS}
+    order = lane_order(record)
+    outcomes: dict[str, list[tuple[Operation, WrongAnswer | None]]] = {name: [] for name in TICKS}
     for i, op in enumerate(record.history):
         outcomes[_outcome(op, wrong.get(i))].append((op, wrong.get(i)))
     data = [_ticks(outcomes[name], tick, order, hover) for name, tick in TICKS.items()]
     curve = _curve(record)
     data += [curve] if curve else []
-    name = as_text(title or f"{record.policy}, {record.nodes} nodes, seed {record.seed}")
+    name = escape_for_plotly(title or f"{record.policy}, {record.nodes} nodes, seed {record.seed}")
     said = _counted(record, outcomes)
-    words = heading(f"Machine by machine: {name}", said)
+    words = format_figure_title(f"Machine by machine: {name}", said)
     return {"data": data, "layout": _timeline_layout(record, order, words, bool(curve))}
 
 
@@ -143,22 +148,22 @@ def _timeline_layout(
         "showgrid": False,
     }
     grid = {"color": GRID, "width": 1}
-    lines = [ruled((0, i), (1, i), grid, xref="x domain") for i in range(1, len(order))]
+    lines = [make_line_shape((0, i), (1, i), grid, xref="x domain") for i in range(1, len(order))]
     layout["shapes"] = [*_shades(record, order), *lines]
     layout["annotations"] = [_fault_label(fault) for fault in record.faults[:6]]
     layout["margin"] |= {"t": 112, "b": 84}
     return layout
 
 
-def _outcome(op: Operation, wrong: Wrong | None) -> str:
+def _outcome(op: Operation, wrong: WrongAnswer | None) -> str:
     if op.type != "ok":
         return op.type
     return wrong.how if wrong else "read" if op.f == "read" else "write"
 
 
 def _ticks(
-    chosen: Sequence[tuple[Operation, Wrong | None]],
-    tick: Tick,
+    chosen: Sequence[tuple[Operation, WrongAnswer | None]],
+    tick: OutcomeStyle,
     order: Sequence[int],
     hover: bool,
 ) -> dict[str, Any]:
@@ -181,7 +186,7 @@ def _ticks(
     return scatter(x, y, mode="lines", line=line, name=name, showlegend=True, **said)
 
 
-def _operation(op: Operation, wrong: Wrong | None) -> str:
+def _operation(op: Operation, wrong: WrongAnswer | None) -> str:
     """`n2 read k3 -> 17, ok, 1.2ms`: one operation for hover."""
     said = f"n{op.node} {op.f} {op.key}"
     if op.f != "read":
@@ -190,12 +195,12 @@ def _operation(op: Operation, wrong: Wrong | None) -> str:
         said += f" -> {op.result}"
     said += f", {op.type}"
     if op.complete is not None:
-        said += f" {show_us(op.complete - due(op))}"
+        said += f" {show_us(op.complete - intended_start_us(op))}"
     if wrong is not None:
         age = f"overwritten {show_us(wrong.age_us)} before"
         said += ", but lost" if wrong.how == LOST else f", {age}"
     said += f" ({op.error})" if op.error else ""
-    return as_text(said + ", final" * op.final)
+    return escape_for_plotly(said + ", final" * op.final)
 
 
 def _counted(record: Record, outcomes: Mapping[str, Sequence[object]]) -> str:
@@ -209,7 +214,7 @@ def _counted(record: Record, outcomes: Mapping[str, Sequence[object]]) -> str:
         said.append(f"{fault_name(fault)} from {show_us(fault.at)} {until}{touched}")
     more = [f"and {len(said) - 4} more faults"] if len(said) > 4 else []
     rows = ", ".join(tick.name for tick in TICKS.values())
-    return f"{as_text('; '.join(said[:4] + more))}<br>rows in a lane from the top: {rows}"
+    return f"{escape_for_plotly('; '.join(said[:4] + more))}<br>rows in a lane from the top: {rows}"
 
 
 def fault_name(fault: FaultWindow) -> str:
@@ -222,21 +227,21 @@ def fault_name(fault: FaultWindow) -> str:
 
 def _shades(record: Record, order: Sequence[int]) -> list[dict[str, Any]]:
     """Each fault shaded over every row; a heavy line between the sides while they are cut."""
-    side, out = sides(record), []
+    side, out = side_names_by_node(record), []
     for fault in record.faults:
         left, right = fault.at / S, (record.end if fault.until is None else fault.until) / S
-        out.append(shaded(left, right))
+        out.append(make_fault_band(left, right))
         for i, (above, below) in enumerate(pairwise(order), 1) if fault.groups else ():
             if side.get(above) != side.get(below):
                 heavy = {"color": LIGHT["cut"], "width": 2.5}
-                out.append(ruled((left, i), (right, i), heavy, layer="above"))
+                out.append(make_line_shape((left, i), (right, i), heavy, layer="above"))
     return out
 
 
 def _fault_label(fault: FaultWindow) -> dict[str, Any]:
-    said = as_text(fault.kind + (f": {fault.shape}" if fault.shape else ""))
+    said = escape_for_plotly(fault.kind + (f": {fault.shape}" if fault.shape else ""))
     place = {"xref": "x", "yref": "y domain", "xanchor": "left", "yanchor": "bottom"}
-    return written(fault.at / S, 1, said, 11, LIGHT["cut"], **place)
+    return make_annotation(fault.at / S, 1, said, 11, LIGHT["cut"], **place)
 
 
 def _curve(record: Record) -> dict[str, Any] | None:

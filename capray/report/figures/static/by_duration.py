@@ -12,11 +12,11 @@ from collections.abc import Mapping, Sequence
 from html import escape
 from typing import NamedTuple
 
-from capray.report.figures.interactive.style import brief
-from capray.report.figures.static.canvas import PAGE, Drawing, even_lines
-from capray.report.partition_summary import Cut, Store
-from capray.report.plot_series import Estimate, Row, called, estimate
-from capray.report.prose.headline import in_words
+from capray.report.figures.interactive.style import format_estimate_briefly
+from capray.report.figures.static.canvas import PAGE, Drawing, wrap_evenly
+from capray.report.partition_summary import DatabaseSummary, PartitionSummary
+from capray.report.plot_series import Estimate, Row, estimate, names_by_label
+from capray.report.prose.headline import spell_out_duration
 from capray.theme import LIGHT
 
 WIDTH, HEIGHT = 246.0, 162.0
@@ -27,7 +27,7 @@ DASHED = 'stroke-dasharray="4 3"'
 BOUND = 'stroke-opacity=".25"'
 
 
-class Line(NamedTuple):
+class PanelLine(NamedTuple):
     """A line of a panel: its look, what it shows, and its points by length of the cut."""
 
     colour: str
@@ -37,7 +37,7 @@ class Line(NamedTuple):
     look: str = ""
 
 
-class Place(NamedTuple):
+class PanelSubject(NamedTuple):
     """What a panel is of: a store by its plain name and its label, and the lengths that were
     cut."""
 
@@ -47,7 +47,9 @@ class Place(NamedTuple):
     lengths: Sequence[str]
 
 
-def by_length(cuts: Sequence[Cut], colours: Mapping[str, str] = PAGE) -> list[str]:
+def draw_duration_panels(
+    cuts: Sequence[PartitionSummary], colours: Mapping[str, str] = PAGE
+) -> list[str]:
     """Who is answered, and what is out of date. `cuts`: the same stores at one size, the shortest
     cut first."""
     stores = {store.label: store for cut in cuts for store in cut.stores}
@@ -64,31 +66,31 @@ def by_length(cuts: Sequence[Cut], colours: Mapping[str, str] = PAGE) -> list[st
                 if i < len(one.sides) and (at := one.sides[i].measured)
             }
             machines = f"answered at the {side.machines} machines"
-            lines.append(Line("answered", 4 if i == len(sides) - 1 else 1.6, machines, known))
+            lines.append(PanelLine("answered", 4 if i == len(sides) - 1 else 1.6, machines, known))
         if any(one.stale for one in own.values()):
             old = {length: one.old for length, one in own.items() if one.old}
-            lines.append(Line("stale", 3, "of its reads out of date", old))
+            lines.append(PanelLine("stale", 3, "of its reads out of date", old))
         if any(one.lost for one in own.values()):
             lost = {length: _lost(one) for length, one in own.items()}
-            lines.append(Line("stale", 3, "of confirmed writes lost", lost, DASHED))
-        place = Place(stores[label].name, label, cuts[0].nodes, lengths)
-        out.append(panel(place, lines, colours))
+            lines.append(PanelLine("stale", 3, "of confirmed writes lost", lost, DASHED))
+        place = PanelSubject(stores[label].name, label, cuts[0].nodes, lengths)
+        out.append(draw_panel(place, lines, colours))
     return out
 
 
-def _lost(store: Store) -> Estimate:
+def _lost(store: DatabaseSummary) -> Estimate:
     """Its share of lost writes, which is of all its trials together and has no interval."""
     answered = store.sides[0].measured
     return Estimate(store.lost, None, None, answered.trials if answered else 0)
 
 
-def what_copies_allow(
+def draw_bound_panels(
     rows: Sequence[Row], lengths: Sequence[str], colours: Mapping[str, str] = PAGE
 ) -> list[str]:
     """For stores with fewer copies than machines: reads and writes as measured, and on thick lines
     the most that ring and cut allow any protocol. `rows`: of one size."""
     out = []
-    for label, name in called(rows).items():
+    for label, name in names_by_label(rows).items():
         own = {
             length: [row for row in rows if (row["label"], row["duration"]) == (label, length)]
             for length in lengths
@@ -100,17 +102,17 @@ def what_copies_allow(
                 (f"availability_during_{kind}", 2, f"of {kind}s answered", look),
             ):
                 points = {at: one for at in lengths if (one := estimate(own[at], column))}
-                lines.append(Line("answered", width, said, points, more))
+                lines.append(PanelLine("answered", width, said, points, more))
         if any(line.points for line in lines if line.look == BOUND):
-            place = Place(name, label, rows[0]["nodes"], lengths)
-            out.append(panel(place, lines, colours))
+            place = PanelSubject(name, label, rows[0]["nodes"], lengths)
+            out.append(draw_panel(place, lines, colours))
     return out
 
 
-def panel(place: Place, lines: Sequence[Line], colours: Mapping[str, str]) -> str:
+def draw_panel(place: PanelSubject, lines: Sequence[PanelLine], colours: Mapping[str, str]) -> str:
     """One store's panel as SVG."""
     figure = Drawing(WIDTH, dict(colours))
-    for i, said in enumerate(even_lines(place.name, 28)[:2]):
+    for i, said in enumerate(wrap_evenly(place.name, 28)[:2]):
         figure.text(0, said, 13, weight=600, down=14 + 16 * i)
     for share in (0.0, 0.5, 1.0):
         y = _height(share)
@@ -129,7 +131,7 @@ def panel(place: Place, lines: Sequence[Line], colours: Mapping[str, str]) -> st
         figure.parts += [_spot(x, length, one, place, line) for x, length, one in spots]
     measured = {length for line in lines for length in line.points}
     if len(measured) == 1 < len(place.lengths):
-        said = f"only measured at {in_words(measured.pop())}"
+        said = f"only measured at {spell_out_duration(measured.pop())}"
         figure.text(LEFT, said, 11, "faint", down=TOP - 5)
     every = -(-LABEL // step)
     for i, (length, x) in enumerate(places.items()):
@@ -139,7 +141,7 @@ def panel(place: Place, lines: Sequence[Line], colours: Mapping[str, str]) -> st
     return figure.svg(f"{place.name}, by the length of the cut")
 
 
-def sheet(panels: Sequence[str], key: str) -> str:
+def tile_panels(panels: Sequence[str], key: str) -> str:
     """Panels side by side, as one picture; `key` says what the lines are."""
     across = min(ACROSS, len(panels))
     whole = Drawing(across * (WIDTH + 16) - 16, LIGHT)
@@ -147,7 +149,7 @@ def sheet(panels: Sequence[str], key: str) -> str:
         place = f'x="{i % across * (WIDTH + 16):g}" y="{i // across * (HEIGHT + 10):g}"'
         whole.parts.append(one.replace("<svg ", f"<svg {place} ", 1))
     whole.y = -(-len(panels) // across) * (HEIGHT + 10)
-    for line in even_lines(key, 38 * across):
+    for line in wrap_evenly(key, 38 * across):
         whole.y += 17
         whole.text(0, line, 12, "faint")
     whole.y += 6
@@ -158,11 +160,13 @@ def _height(share: float) -> float:
     return TOP + HIGH * (1 - share)
 
 
-def _spot(x: float, length: str, estimate: Estimate, place: Place, line: Line) -> str:
+def _spot(x: float, length: str, estimate: Estimate, place: PanelSubject, line: PanelLine) -> str:
     """What a point says, and which trials it shows."""
     wanted = {"pick": {"label": place.label, "nodes": str(place.nodes), "duration": length}}
     trials = f"{estimate.trials} trial{'s' * (estimate.trials != 1)}"
-    said = f"{in_words(length)}: {brief(estimate)} {line.said}, {trials}"
+    said = (
+        f"{spell_out_duration(length)}: {format_estimate_briefly(estimate)} {line.said}, {trials}"
+    )
     return (
         f'<circle cx="{x:.1f}" cy="{_height(estimate.mean):.1f}" r="7" fill="transparent" '
         f'data-rows="{escape(json.dumps(wanted))}"><title>{escape(said)}</title></circle>'

@@ -13,7 +13,7 @@ import textwrap
 from collections.abc import Callable, Mapping
 from html import escape
 
-from capray.theme import DARK, FONT, LIGHT, bound
+from capray.theme import DARK, FONT, LIGHT, make_units_nonbreaking
 
 PAGE = {name: f"var(--{name})" for name in LIGHT}  # as look.css() defines them
 
@@ -28,7 +28,7 @@ class Drawing:
 
     def title(self, said: str, wide: bool) -> None:
         """The bold sentence, in lines about as long as one another."""
-        for line in even_lines(said, 50 if wide else 32):
+        for line in wrap_evenly(said, 50 if wide else 32):
             self.y += 32 if wide else 24
             self.text(0, line, 26 if wide else 18, weight=700)
         self.y += 12
@@ -97,22 +97,24 @@ class Drawing:
         )
 
 
-def even_lines(said: str, most: int) -> list[str]:
+def wrap_evenly(said: str, most: int) -> list[str]:
     """As few lines of so many letters as hold a text, about as long as one another. A number and
     its unit stay together."""
-    whole = bound(said)
+    whole = make_units_nonbreaking(said)
     count = len(textwrap.wrap(whole, most))
     tried = (textwrap.wrap(whole, width) for width in range(len(said) // max(1, count), most + 1))
     lines = next((wrapped for wrapped in tried if len(wrapped) == count), [said])
     return [line.replace("\u00a0", " ") for line in lines]
 
 
-def for_any_window(draw: Callable[[bool], str]) -> str:
+def render_responsive(draw: Callable[[bool], str]) -> str:
     """A figure in a page: one for desks, another for telephones. `draw`: of whether it is wide."""
     return f"<div class=desk>{draw(True)}</div><div class=phone>{draw(False)}</div>"
 
 
-def four_looks(name: str, draw: Callable[[bool, Mapping[str, str]], str]) -> dict[str, str]:
+def render_svg_versions(
+    name: str, draw: Callable[[bool, Mapping[str, str]], str]
+) -> dict[str, str]:
     """A figure for wide and narrow places, light and dark, by the names of its files. `draw`: of
     whether it is wide, and the colours."""
     return {

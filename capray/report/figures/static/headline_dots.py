@@ -15,7 +15,7 @@ from itertools import accumulate, pairwise
 from textwrap import wrap
 from typing import NamedTuple
 
-from capray import theme as look
+from capray import theme
 from capray.report.figures.static.canvas import Drawing
 from capray.report.partition_summary import (
     BOTH,
@@ -23,12 +23,12 @@ from capray.report.partition_summary import (
     NONE_DID,
     SEEN,
     THEOREM,
-    Cut,
-    Served,
-    Side,
-    Store,
+    DatabaseSummary,
+    OutcomeShares,
+    PartitionSummary,
+    SideSummary,
 )
-from capray.report.prose.headline import headline, in_words
+from capray.report.prose.headline import headline, spell_out_duration
 from capray.theme import LIGHT, percent
 
 HALVES = (50, 48)  # dots of the writes, and of the reads: the first that parts evenly
@@ -43,7 +43,7 @@ SHORT = "One truth, all answered"
 TITLE = "What became of requests while the network was cut"
 
 
-class Form(NamedTuple):
+class DotLayout(NamedTuple):
     """Lengths in pixels: of the whole, from one dot to the next, and to the first one."""
 
     width: int
@@ -51,10 +51,10 @@ class Form(NamedTuple):
     left: float
 
 
-WIDE, NARROW = Form(860, 11.2, 356.0), Form(372, 12.6, 3.0)
+WIDE, NARROW = DotLayout(860, 11.2, 356.0), DotLayout(372, 12.6, 3.0)
 
 
-class Block(NamedTuple):
+class DotBlock(NamedTuple):
     """The dots of one side: where they begin and end, how many of each kind, and whether they are
     counted from the right, where the cut is."""
 
@@ -64,8 +64,8 @@ class Block(NamedTuple):
     leftwards: bool
 
 
-def draw_cut(
-    cut: Cut,
+def draw_headline_dots(
+    cut: PartitionSummary,
     wide: bool = True,
     colours: Mapping[str, str] = LIGHT,
     titled: bool = True,
@@ -73,7 +73,7 @@ def draw_cut(
 ) -> str:
     """The figure as SVG. `titled`: with its sentence, for a picture that stands alone; `clicks`: in
     a page a click on a database shows one run of it."""
-    figure = Dots(cut, WIDE if wide else NARROW, colours)
+    figure = DotsDrawing(cut, WIDE if wide else NARROW, colours)
     figure.clicks = clicks and figure.in_page
     if titled:
         figure.title(headline(cut)[0], wide)
@@ -83,7 +83,9 @@ def draw_cut(
     top = figure.y - 4
     if cut.length and wide:
         x = figure.cut_at or figure.form.left
-        figure.text(x + GAP, f"network cut for {in_words(cut.length)}", 12, "cut", 600, down=10)
+        figure.text(
+            x + GAP, f"network cut for {spell_out_duration(cut.length)}", 12, "cut", 600, down=10
+        )
     figure.stores()
     if cut.length and wide and figure.cut_at:
         figure.y -= 6
@@ -93,7 +95,7 @@ def draw_cut(
     return figure.svg(TITLE if cut.length else TITLE.partition(" while")[0])
 
 
-def draw_narrow(cut: Cut, colours: Mapping[str, str]) -> tuple[str, str]:
+def draw_narrow(cut: PartitionSummary, colours: Mapping[str, str]) -> tuple[str, str]:
     """The figure for a telephone's first screen, a few stores of each group, of different policies
     if it can be; and that of all others, empty where there are none."""
     first = list(cut.stores)
@@ -105,14 +107,17 @@ def draw_narrow(cut: Cut, colours: Mapping[str, str]) -> tuple[str, str]:
             first += sorted(own, key=lambda one: one not in leaders)[: FEW // 2]
     others = tuple(one for one in cut.stores if one not in first)
     parts = cut._replace(stores=tuple(first)), cut._replace(stores=others, forced=False)
-    drawn = [draw_cut(part, False, colours, titled=False) if part.stores else "" for part in parts]
+    drawn = [
+        draw_headline_dots(part, False, colours, titled=False) if part.stores else ""
+        for part in parts
+    ]
     return drawn[0], drawn[1]
 
 
-class Dots(Drawing):
+class DotsDrawing(Drawing):
     """The figure as it grows downwards."""
 
-    def __init__(self, cut: Cut, form: Form, colours: Mapping[str, str]) -> None:
+    def __init__(self, cut: PartitionSummary, form: DotLayout, colours: Mapping[str, str]) -> None:
         super().__init__(form.width, dict(colours))
         self.cut, self.form, self.wide = cut, form, form is WIDE
         self.clicks = False
@@ -136,14 +141,14 @@ class Dots(Drawing):
         self.cut_at = self.common[0].right + GAP if len(cut.sides) == 2 else 0.0
         self.right = max(block.right for shape in shapes for block in self.blocks(shape))
 
-    def blocks(self, sides: tuple[int, ...]) -> list[Block]:
+    def blocks(self, sides: tuple[int, ...]) -> list[DotBlock]:
         """Where the dots of each side stand, in the order of the sides."""
         every, nodes = self.half * self.deep // 2, sum(sides)
         ends = [round(every * machines / nodes) for machines in accumulate(sides)]
         out, left = [], self.form.left
         for i, (first, last) in enumerate(pairwise([0, *ends])):
             right = left + -(-(last - first) // self.deep) * self.pitch
-            out.append(Block(left, right, last - first, leftwards=i == 0 and len(sides) == 2))
+            out.append(DotBlock(left, right, last - first, leftwards=i == 0 and len(sides) == 2))
             left = right + 2 * GAP
         return out
 
@@ -173,7 +178,7 @@ class Dots(Drawing):
     def before(self) -> None:
         """Who stands on which side; and the first row, the worst store before the cut. A telephone
         has room for that only where something was wrong."""
-        worst = Served(
+        worst = OutcomeShares(
             min(one.before.answered for one in self.cut.stores),
             max(one.before.wrong for one in self.cut.stores),
         )
@@ -194,16 +199,16 @@ class Dots(Drawing):
         if self.wide:
             self.text(0, who, 14, weight=600, down=28 if self.deep > 1 else 17)
             if whole and worst.wrong and self.deep > 1:
-                name = look.policy_name(late.policy, self.cut.nodes)
+                name = theme.policy_name(late.policy, self.cut.nodes)
                 said = _short(f"{name}: {percent(worst.wrong)} of reads out of date", 50)
                 self.text(0, said, 12, "faint", down=44)
         if whole:
-            worst = Served(1.0)
-        sides = [Side(0, None, Served(worst.answered), worst) for _ in blocks]
+            worst = OutcomeShares(1.0)
+        sides = [SideSummary(0, None, OutcomeShares(worst.answered), worst) for _ in blocks]
         self.requests(blocks, sides)
         self.y += 10
 
-    def machines(self, blocks: list[Block]) -> None:
+    def machines(self, blocks: list[DotBlock]) -> None:
         """How many machines stand on each side."""
         for block, count in zip(blocks, self.cut.sides or (self.cut.nodes,)):
             said = f"{count} machine{'s' * (count > 1)}"
@@ -227,7 +232,7 @@ class Dots(Drawing):
             for store in own:
                 (self.row if self.wide else self.narrow_row)(store)
 
-    def row(self, store: Store) -> None:
+    def row(self, store: DatabaseSummary) -> None:
         """A store's name, its dots, and its numbers beside them."""
         thick, first, above = self.deep > 1, len(self.parts), self.y - 3
         high = 29 if thick else 17  # where the row's numbers stand
@@ -253,7 +258,7 @@ class Dots(Drawing):
         self.y += 5
         self.open_on_click(store, first, above)
 
-    def open_on_click(self, store: Store, first: int, above: float) -> None:
+    def open_on_click(self, store: DatabaseSummary, first: int, above: float) -> None:
         """In a page a click on a database shows one run of it, second by second."""
         if self.clicks:
             exact = f" ({store.label})" if store.label != store.name else ""
@@ -261,14 +266,14 @@ class Dots(Drawing):
                 first, above, f"{store.name}{exact}, second by second", store=store.name
             )
 
-    def beside(self, blocks: list[Block], store: Store, high: float) -> None:
+    def beside(self, blocks: list[DotBlock], store: DatabaseSummary, high: float) -> None:
         """How many were answered, left and right of the dots."""
         for block, side in zip(blocks, store.sides):
             x, anchor = (block.left - 8, "end") if block.leftwards else (block.right + 8, "start")
             if side.answered is not None:
                 self.text(x, percent(side.answered), 14, "answered", 700, anchor, high)
 
-    def beneath(self, blocks: list[Block], store: Store) -> None:
+    def beneath(self, blocks: list[DotBlock], store: DatabaseSummary) -> None:
         """How many were answered, below the dots."""
         self.y += 15
         for block, side in zip(blocks, store.sides):
@@ -277,7 +282,7 @@ class Dots(Drawing):
                 what = "answered " if block.leftwards and block.right - block.left > SAID else ""
                 self.text(x, what + percent(side.answered), 13, "answered", 700, anchor)
 
-    def wrong(self, store: Store, high: float, thick: bool) -> None:
+    def wrong(self, store: DatabaseSummary, high: float, thick: bool) -> None:
         """At the right end: how much was out of date, how much was lost."""
         x = self.right + 109  # where the number ends
         if not store.wrongs and store.truth is False:  # though no single read was out of date
@@ -291,7 +296,7 @@ class Dots(Drawing):
             for i, line in enumerate(wrap(f"{what} {how.replace(' ', NO_BREAK)}", 12)):
                 self.text(x + 7, line.replace(NO_BREAK, " "), 12, "said", down=high - 8 + 14 * i)
 
-    def narrow_row(self, store: Store) -> None:
+    def narrow_row(self, store: DatabaseSummary) -> None:
         """The same for a telephone: numbers stand below the dots."""
         first, above = len(self.parts), self.y
         self.y += 16
@@ -322,12 +327,12 @@ class Dots(Drawing):
         self.y += 8
 
     # ---- dots and lines --------------------------------------------------------------------------
-    def requests(self, blocks: list[Block], sides: list[Side]) -> None:
+    def requests(self, blocks: list[DotBlock], sides: list[SideSummary]) -> None:
         """The dots of each side, from here down."""
         places: dict[str, list[tuple[float, float]]] = {"missing": [], "answered": [], "stale": []}
         for block, side in zip(blocks, sides):
             for first, served in ((0, side.writes), (self.deep, side.reads)):
-                for i, mark in enumerate(outcomes(served, block.dots)):
+                for i, mark in enumerate(assign_dot_outcomes(served, block.dots)):
                     across = (i // self.deep + 0.5) * self.pitch
                     x = block.right - across if block.leftwards else block.left + across
                     y = (first + i % self.deep + 0.5) * self.pitch + 2 * (first > 0)
@@ -336,7 +341,7 @@ class Dots(Drawing):
             self.marks(mark, spots, self.pitch - 2.4)
         self.y += 2 * self.deep * self.pitch + 2
 
-    def lines(self, blocks: list[Block], top: float) -> None:
+    def lines(self, blocks: list[DotBlock], top: float) -> None:
         """The cut between the sides of one row."""
         for block in blocks[:-1]:
             self.line(block.right + GAP, top)
@@ -346,9 +351,9 @@ class Dots(Drawing):
         self.path(f"M{x:g} {top:g}V{self.y:g}", "cut", 2, 'stroke-dasharray="5 4"')
 
 
-def outcomes(served: Served, dots: int) -> list[str]:
+def assign_dot_outcomes(served: OutcomeShares, dots: int) -> list[str]:
     """What each of so many dots stands for, from the cut outwards."""
-    answered, stale, missing = look.dots(dots, served.answered, served.wrong)
+    answered, stale, missing = theme.allocate_dots(dots, served.answered, served.wrong)
     return ["stale"] * stale + ["answered"] * answered + ["missing"] * missing
 
 

@@ -3,7 +3,7 @@ answer.
 
 Decides: how that is drawn, for a wide and a narrow place, in any colours.
 May not know: which settings, where numbers come from.
-Dots and lengths are those of the headline figure (dots.py).
+Dots and lengths are those of the headline figure (headline_dots.py).
 """
 
 from __future__ import annotations
@@ -11,7 +11,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import NamedTuple
 
-from capray import theme as look
+from capray import theme
 from capray.report.figures.static.canvas import Drawing
 from capray.report.figures.static.headline_dots import NARROW, WIDE
 from capray.theme import LIGHT, percent
@@ -24,7 +24,7 @@ LEGEND = (
 )
 
 
-class Fate(NamedTuple):
+class MessageOutcomes(NamedTuple):
     """What became of a setting's messages. `exact`: what a configuration calls it. Shares of all
     that were sent; `lost`: they had been confirmed."""
 
@@ -36,14 +36,14 @@ class Fate(NamedTuple):
 
 def draw_messages(
     title: str,
-    groups: Mapping[str, Sequence[Fate]],
+    groups: Mapping[str, Sequence[MessageOutcomes]],
     wide: bool = True,
     colours: Mapping[str, str] = LIGHT,
     titled: bool = True,
 ) -> str:
     """The figure as SVG, a heading above each group. `titled`: with its sentence, for a picture that
     stands alone."""
-    figure = Messages(wide, colours)
+    figure = MessagesDrawing(wide, colours)
     if titled:
         figure.title(title, wide)
     figure.legend()
@@ -56,7 +56,7 @@ def draw_messages(
     return figure.svg(title)
 
 
-class Messages(Drawing):
+class MessagesDrawing(Drawing):
     """The figure as it grows downwards."""
 
     def __init__(self, wide: bool, colours: Mapping[str, str]) -> None:
@@ -76,14 +76,14 @@ class Messages(Drawing):
             self.text(x + 15, said, 13)
             x += width
 
-    def row(self, fate: Fate) -> None:
+    def row(self, fate: MessageOutcomes) -> None:
         """A setting's name, its dots, and its numbers."""
         self.y += 0 if self.wide else 16
         self.text(0, fate.name, 14, weight=600, down=20 * self.wide)
         self.y += 0 if self.wide else 16
         self.text(0, fate.exact, 12, "faint", down=37 * self.wide)
         self.y += 0 if self.wide else 6
-        counts = look.dots(COUNT, fate.arrived + fate.lost, fate.lost)
+        counts = theme.allocate_dots(COUNT, fate.arrived + fate.lost, fate.lost)
         first = 0
         for mark, count in (
             ("answered", counts.answered),
@@ -101,7 +101,7 @@ class Messages(Drawing):
         column, row = divmod(number, DEEP)
         return self.left + (column + 0.5) * self.pitch, self.y + (row + 0.5) * self.pitch
 
-    def numbers(self, fate: Fate) -> None:
+    def numbers(self, fate: MessageOutcomes) -> None:
         """How many arrived, and how many were lost: beside the dots, or below them."""
         said = [(f"{percent(fate.arrived)} arrived", "answered")]
         said += [(f"{percent(fate.lost)} lost", "said")] * (fate.lost > 0)

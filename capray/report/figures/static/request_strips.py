@@ -10,9 +10,15 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 
 from capray.record.record import FaultWindow
-from capray.report.figures.static.canvas import Drawing, even_lines
-from capray.report.prose.trial import Request, S, Trial, in_words, phases_of
-from capray.report.prose.trial_faults import words_of
+from capray.report.figures.static.canvas import Drawing, wrap_evenly
+from capray.report.prose.trial import (
+    RequestOutcome,
+    S,
+    TrialSummary,
+    describe_trial,
+    find_outcome_phases,
+)
+from capray.report.prose.trial_faults import fault_wording
 from capray.theme import LIGHT
 
 SAID = {"stale": "out of date", "missing": "no answer", "lost": "ok, but lost"}
@@ -27,12 +33,16 @@ CUT = "the network is cut"
 
 
 def draw_trial(
-    trial: Trial, name: str, wide: bool = True, colours: Mapping[str, str] = LIGHT, among: int = 1
+    trial: TrialSummary,
+    name: str,
+    wide: bool = True,
+    colours: Mapping[str, str] = LIGHT,
+    among: int = 1,
 ) -> str:
     """The figure as SVG, with its name and what happened in words; without a `name` the page says
     both. `among`: the runs of which it is one."""
-    figure = Strips(trial, wide, colours)
-    words = f"One of {among} runs. " * (among > 1) + in_words(trial)
+    figure = StripsDrawing(trial, wide, colours)
+    words = f"One of {among} runs. " * (among > 1) + describe_trial(trial)
     if name:
         figure.heading(name, [words])
     figure.y += 20
@@ -42,22 +52,22 @@ def draw_trial(
     return figure.svg(f"{name}: {words}" if name else words)
 
 
-class Strips(Drawing):
+class StripsDrawing(Drawing):
     """The figure as it grows downwards."""
 
-    def __init__(self, trial: Trial, wide: bool, colours: Mapping[str, str]) -> None:
+    def __init__(self, trial: TrialSummary, wide: bool, colours: Mapping[str, str]) -> None:
         super().__init__(1000 if wide else 372, dict(colours))
         self.trial, self.wide = trial, wide
         self.left = 70.0 if wide else 54.0
 
     def heading(self, name: str, sentences: Sequence[str]) -> None:
         """What the figure is of, and what came out."""
-        for line in even_lines(name, 76 if self.wide else 34):
+        for line in wrap_evenly(name, 76 if self.wide else 34):
             self.y += 24
             self.text(0, line, 22 if self.wide else 17, weight=700)
         self.y += 3
         for sentence in sentences:
-            for line in even_lines(sentence, 116 if self.wide else 54):
+            for line in wrap_evenly(sentence, 116 if self.wide else 54):
                 self.y += 20
                 self.text(0, line, 15 if self.wide else 13)
         self.y += 14
@@ -97,7 +107,7 @@ class Strips(Drawing):
         free = 0.0
         for number, fault in enumerate(faults):
             since, until = (self.at(second) for second in self.trial.lasted(fault))
-            said = CUT if fault.groups else words_of(fault).during
+            said = CUT if fault.groups else fault_wording(fault).during
             since = min(since, self.width - LETTER * len(said))
             if since < free:
                 continue
@@ -111,10 +121,10 @@ class Strips(Drawing):
                 self.text(after, over, 12.5, "faint", down=-6)
                 free = after + LETTER * len(over) + 6
 
-    def strip(self, own: Sequence[Request], name: str) -> None:
+    def strip(self, own: Sequence[RequestOutcome], name: str) -> None:
         """One kind of requests on one side, with what they met above them."""
         high, after = 24 if self.wide else 20, 0.0
-        for one in phases_of(own, self.trial.during):
+        for one in find_outcome_phases(own, self.trial.during):
             x = max(self.at(one.since), after)
             room = (self.at(one.until) - x) / LETTER + (0 if self.wide else 4)
             short = SAID[one.mark]

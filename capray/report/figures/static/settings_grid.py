@@ -14,9 +14,9 @@ from textwrap import wrap
 from typing import NamedTuple
 
 from capray.report.figures.static.canvas import Drawing
-from capray.report.figures.static.headline_dots import NARROW, Dots
-from capray.report.partition_summary import Cut, Store
-from capray.theme import LIGHT, bound, percent
+from capray.report.figures.static.headline_dots import NARROW, DotsDrawing
+from capray.report.partition_summary import DatabaseSummary, PartitionSummary
+from capray.theme import LIGHT, make_units_nonbreaking, percent
 
 WIDE, PHONE = 1100, 372  # pixels
 NAMED, FITS = 306, 27  # for a name; letters of one in its usual size
@@ -26,7 +26,7 @@ LETTER = 7  # pixels of one in a column's head, at most
 TITLE = "What each setting does, and what it gives up"
 
 
-class Column(NamedTuple):
+class MeasureBars(NamedTuple):
     """One number of each setting: what stands above it, how it is written, how long its bar is
     (of the longest), and whether it counts wrong answers."""
 
@@ -36,30 +36,32 @@ class Column(NamedTuple):
     wrong: bool
 
 
-class Settings(NamedTuple):
+class SettingsGrid(NamedTuple):
     """What is drawn: a name and a sentence for each setting, and `cut`: what each did while the
     network was cut, in their order; None where it was not. `named`: what stands above the names."""
 
     named: str
     names: tuple[str, ...]
     gives_up: tuple[str, ...]
-    columns: tuple[Column, ...]
-    cut: Cut | None
+    columns: tuple[MeasureBars, ...]
+    cut: PartitionSummary | None
 
 
-def draw_choice(shown: Settings, wide: bool = True, colours: Mapping[str, str] = LIGHT) -> str:
+def draw_settings_grid(
+    shown: SettingsGrid, wide: bool = True, colours: Mapping[str, str] = LIGHT
+) -> str:
     """The figure as SVG."""
-    figure = Choice(shown, wide, colours)
+    figure = SettingsGridDrawing(shown, wide, colours)
     figure.heads()
     for number in range(len(shown.names)):
         figure.setting(number)
     return figure.svg(TITLE)
 
 
-class Choice(Drawing):
+class SettingsGridDrawing(Drawing):
     """The figure as it grows downwards."""
 
-    def __init__(self, shown: Settings, wide: bool, colours: Mapping[str, str]) -> None:
+    def __init__(self, shown: SettingsGrid, wide: bool, colours: Mapping[str, str]) -> None:
         super().__init__(WIDE if wide else PHONE, dict(colours))
         self.shown, self.wide = shown, wide
         left = NAMED + DOTTED * (shown.cut is not None) if wide else 0
@@ -71,7 +73,7 @@ class Choice(Drawing):
         """What a dot means, and what stands in each column."""
         if self.shown.cut is not None:
             self.y += 16
-            dots = Dots(self.shown.cut, NARROW, self.colours)
+            dots = DotsDrawing(self.shown.cut, NARROW, self.colours)
             dots.legend()
             self._put(dots, 0)
         room = int((self.places[0] if self.wide and self.places else self.width) / LETTER)
@@ -103,14 +105,16 @@ class Choice(Drawing):
             self.y += 6
         below = self._bars(number, top if self.wide else self.y)
         self.y = max(self.y, below)
-        for line in wrap(bound(self.shown.gives_up[number]), 150 if self.wide else 52):
+        for line in wrap(
+            make_units_nonbreaking(self.shown.gives_up[number]), 150 if self.wide else 52
+        ):
             self.y += 18
             self.text(0, line, 13, "faint")
         self.y += 8
 
-    def _dots(self, store: Store, cut: Cut) -> None:
+    def _dots(self, store: DatabaseSummary, cut: PartitionSummary) -> None:
         """What became of a hundred requests on each side, and the shares beside them."""
-        dots = Dots(cut._replace(stores=(store,)), NARROW, self.colours)
+        dots = DotsDrawing(cut._replace(stores=(store,)), NARROW, self.colours)
         blocks = dots.blocks(tuple(side.machines for side in store.sides))
         dots.requests(blocks, list(store.sides))
         dots.lines(blocks, -2)
@@ -145,7 +149,7 @@ class Choice(Drawing):
             self.path(f"{begins}h{size:g}" if size else "", colour, 5)
         return top + (14 if self.wide else 20 * len(self.places) + 2)
 
-    def _put(self, dots: Dots, x: float) -> None:
+    def _put(self, dots: DotsDrawing, x: float) -> None:
         """Set another drawing in at this height."""
         self.parts.append(f'<g transform="translate({x:g} {self.y:g})">{"".join(dots.parts)}</g>')
         self.y += dots.y

@@ -10,8 +10,8 @@ from __future__ import annotations
 import textwrap
 from collections.abc import Mapping
 
-from capray.report.figures.static.canvas import Drawing, even_lines
-from capray.report.prose.requests import Request, Told
+from capray.report.figures.static.canvas import Drawing, wrap_evenly
+from capray.report.prose.requests import NarratedRequest, RequestLine
 from capray.theme import LIGHT
 
 _LEFT = 44  # of the cards: the arrow that leads back passes there
@@ -20,14 +20,18 @@ _BACK = 12
 _LINE = 21
 
 
-def draw_circle(
-    told: Told, file: str, count: int, is_wide: bool = True, colours: Mapping[str, str] = LIGHT
+def draw_transaction_cycle(
+    told: NarratedRequest,
+    file: str,
+    count: int,
+    is_wide: bool = True,
+    colours: Mapping[str, str] = LIGHT,
 ) -> str:
     """The anomaly as SVG; `count`: the transactions of the whole history."""
     figure = Drawing(640 if is_wide else 372, dict(colours))
     figure.parts.append(f'<path d="M0 0h{figure.width:g}v9999H0z" fill="{colours["paper"]}"/>')
     for words, size, colour in ((told.problem, 23, "ink"), (told.one_copy, 18, "faint")):
-        for line in even_lines(words, 46 if is_wide else 32):
+        for line in wrap_evenly(words, 46 if is_wide else 32):
             figure.y += size + 5 if is_wide else size + 1
             figure.text(0, line, size if is_wide else size - 4, colour, 700)
     figure.y += 22
@@ -37,7 +41,7 @@ def draw_circle(
         _remark(figure, request, letters - 3, bool(told.circle), number == told.circle, top)
     if told.circle > len(told.requests):
         more = f"and {told.circle - len(told.requests):,} more"
-        _remark(figure, Request("", "", more, 0, 0), letters, True, True, top)
+        _remark(figure, RequestLine("", "", more, 0, 0), letters, True, True, top)
     why = "An arrow: must come before. No order keeps them all." if told.circle else ""
     whose = f"{file}, {count:,} transactions." if is_wide else f"{count:,} transactions."
     figure.y += 10
@@ -48,7 +52,7 @@ def draw_circle(
     return figure.svg(f"{told.problem} {told.one_copy}")
 
 
-def _card(figure: Drawing, request: Request, letters: int) -> None:
+def _card(figure: Drawing, request: RequestLine, letters: int) -> None:
     """Who, when, and the steps, one a line."""
     name, *steps = request.parts
     lines = [line for step in steps for line in textwrap.wrap(step, letters)]
@@ -70,7 +74,7 @@ def _card(figure: Drawing, request: Request, letters: int) -> None:
 
 
 def _remark(
-    figure: Drawing, request: Request, letters: int, has_arrow: bool, is_last: bool, top: float
+    figure: Drawing, request: RequestLine, letters: int, has_arrow: bool, is_last: bool, top: float
 ) -> None:
     """What is said of a transaction, beside the arrow that leaves it. `top`: of the first card."""
     begin, colour = figure.y, "stale" if request.wrong else "ink"

@@ -1,0 +1,143 @@
+"""The module paths and names of released versions still import, and mean what they meant."""
+
+import ast
+import pickle
+import subprocess
+import sys
+from importlib import import_module
+
+import pytest
+from support.doc_pages import PAGES, ROOT, blocks
+
+from capray._compat import imports
+from capray._compat.constants import VALUES
+from capray._compat.moved_definitions import GIVEN_AWAY
+from capray._compat.moved_modules import MOVED, SPLIT
+from capray._compat.renamed import RENAMED
+from capray.measures.definition import Definition
+
+
+def run_python(*arguments):
+    """Run a new interpreter, in which no module of capray has been imported yet."""
+    done = subprocess.run([sys.executable, *arguments], capture_output=True, text=True, check=False)
+    assert done.returncode == 0, done.stderr
+    return done.stdout.strip()
+
+
+def test_an_old_path_gives_the_same_object_as_the_current_path():
+    assert import_module("capray.cluster").__name__ == "capray.engines.interactive_cluster"
+    for old, current in MOVED.items():
+        assert import_module(old) is import_module(current), old
+        assert import_module(old).__name__ == current
+
+
+def test_no_old_path_hides_a_file():
+    for old in (*MOVED, *SPLIT):
+        path = ROOT.joinpath(*old.split("."))
+        assert not path.with_suffix(".py").exists() and not (path / "__init__.py").exists(), old
+
+
+def test_a_renamed_definition_is_the_same_object_under_both_names():
+    for path, renamed in RENAMED.items():
+        module = import_module(path)
+        for old, current in renamed.items():
+            assert getattr(module, old) is getattr(module, current), (path, old)
+
+
+def test_a_module_offers_the_definitions_that_moved_to_other_modules():
+    for path, holders in (GIVEN_AWAY | SPLIT).items():
+        module = import_module(path)
+        for holder in holders:
+            names = [name for name in vars(import_module(holder)) if not name.startswith("_")]
+            assert names and all(hasattr(module, name) for name in names), (path, holder)
+        with pytest.raises(AttributeError, match="no_such_name"):
+            _ = module.no_such_name
+
+
+def test_a_removed_constant_has_the_value_that_it_had():
+    from capray.studies.partial.trials import BETWEEN
+
+    assert BETWEEN == " | "
+    for path, values in VALUES.items():
+        module = import_module(path)
+        assert {name: getattr(module, name) for name in values} == values, path
+
+
+def test_a_module_keeps_its_ordinary_loader():
+    module = import_module("capray.errors")
+    assert module.__loader__ is module.__spec__.loader
+    assert not isinstance(module.__loader__, imports.OldNamesLoader)
+
+
+def test_a_compiled_module_that_bypassed_the_finder_gets_its_old_names(monkeypatch):
+    transport = import_module("capray.simulation.net.transport")
+    monkeypatch.delitem(vars(transport), "Lanes")
+    monkeypatch.setattr(transport, "__file__", "transport.cpython-311-x86_64-linux-gnu.so")
+    imports.add_old_names_to_compiled_modules()
+    assert transport.Lanes is transport.Transport
+
+
+@pytest.mark.parametrize(
+    ("program", "current_name"),
+    [
+        ("from capray.look import *; found = took", "format_duration"),
+        ("from capray import look; found = look.took", "format_duration"),
+        ("import capray.checkers; found = capray.checkers.set_reads.settled", "is_satisfiable"),
+        ("from capray.sweep.run import Where as found", "EngineConfig"),
+        ("from capray.links import Distribution as found", "Distribution"),
+        ("from capray.record.foreign.table import Table as found", "ColumnTable"),
+    ],
+)
+def test_each_style_of_import_works_in_a_new_process(program, current_name):
+    assert run_python("-c", f"{program}; print(found.__name__)") == current_name
+
+
+def test_a_script_runs_under_its_old_path():
+    assert "--check" in run_python("-m", "capray.commands.helps", "--help")
+
+
+def test_a_pickle_that_names_an_old_path_loads():
+    loaded = pickle.loads(b"ccapray.measures.observed\nObserved\n.")
+    assert loaded.__module__ == "capray.measures.inputs.trial_data"
+
+
+FIRST_SIX = ("gap", "H", "text", "source", "us", "2026-01-01")
+WAS, ALWAYS, LINES = ("pause",), ("gap_us",), {"gap": "gap_us"}
+
+
+@pytest.mark.parametrize(
+    ("positional", "named"),
+    [
+        ((ALWAYS, LINES, "other", "line"), {"was": WAS}),  # the order of release c73122d
+        ((WAS, ALWAYS, LINES, "other", "line"), {}),  # the order of 56f84b6 and e2e06731
+        ((ALWAYS, LINES, "other", "line", WAS), {}),
+        ((ALWAYS,), {"was": WAS, "lines": LINES, "unless": "other", "line": "line"}),
+        ((WAS,), {"always": ALWAYS, "lines": LINES, "unless": "other", "line": "line"}),
+    ],
+)
+def test_a_definition_takes_its_arguments_in_the_order_of_any_release(positional, named):
+    definition = Definition(*FIRST_SIX, *positional, **named)
+    assert tuple(definition) == (*FIRST_SIX, ALWAYS, LINES, "other", "line", WAS)
+    assert pickle.loads(pickle.dumps(definition)) == definition
+
+
+def test_a_seventh_argument_of_a_definition_is_recognised_by_its_content():
+    assert Definition(*FIRST_SIX, ALWAYS) == Definition(*FIRST_SIX, always=ALWAYS)
+    assert Definition(*FIRST_SIX, WAS) == Definition(*FIRST_SIX, was=WAS)
+
+
+def test_the_repository_itself_imports_no_old_name():
+    files = [p for top in ("capray", "experiments", "tests") for p in (ROOT / top).rglob("*.py")]
+    sources = {str(p): p.read_text() for p in files if p.parent != ROOT / "tests" / "compat"}
+    for page in PAGES:
+        sources[str(page)] = "\n".join(b.text for b in blocks(page) if b.language == "python")
+    old = [
+        f"{place}: {node.module}.{alias.name}"
+        for place, source in sources.items()
+        for node in ast.walk(ast.parse(source))
+        if isinstance(node, ast.ImportFrom)
+        for alias in node.names
+        if {node.module, f"{node.module}.{alias.name}"} & imports.OLD_PATHS
+        or alias.name in RENAMED.get(node.module, ())
+    ]
+    assert not old
