@@ -2,12 +2,18 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
 
 from capray.commands.check import check
 from capray.commands.report import save_figures
 from capray.errors import InputError
+from capray.play.films import anomalies as judging
+from capray.play.films.remote_clients import without_lock_notifications
+from capray.play.films.verdict import verdict_of
+from capray.record.record import Record
+from capray.scenario.stories.story import Story
 from capray.studies.framework.study import STUDIES
 
 __all__ = ["STUDIES"]
@@ -30,3 +36,11 @@ def draw_pngs(directory: Path) -> tuple[list[Path], str]:
     except InputError as error:
         return [], str(error)
     return [file for file in files if file.suffix == ".png"], ""
+
+
+def format_story_verdict(record: Record, measurement: Mapping[str, Any]) -> str:
+    """The last line of a story whose nodes have no names of their own."""
+    names = Story(setup={"nodes": record.nodes}).node_names()
+    return verdict_of(
+        record, judging.find_trial_anomalies(without_lock_notifications(record)), names
+    ).line

@@ -28,14 +28,7 @@ from capray.report.figures.interactive.style import (
 from capray.report.figures.interactive.sweep_figures import length_axis
 from capray.report.figures.interactive.timeline import timeline
 from capray.report.pages.labels_and_captions import MeasureColumn
-from capray.report.plot_series import (
-    Point,
-    Row,
-    SymlogScale,
-    estimate,
-    main_size,
-    thin_ticks,
-)
+from capray.report.plot_series import Point, Row, SymlogScale, estimate, main_size
 from capray.report.prose.story import NarratedStory
 
 __all__ = ["SCALE", "to_static_dict", "triangle"]
@@ -206,3 +199,14 @@ def story_figure(
 def narrow_story(wide: go.Figure) -> go.Figure:
     """The same for a telephone."""
     return wide
+
+
+def thin_ticks(ticks: Sequence[tuple[float, str]], gap: float) -> list[tuple[float, str]]:
+    """Ticks (place, text) at least `gap` apart, the first and the last kept."""
+    kept: list[tuple[float, str]] = []
+    for tick in sorted(ticks):
+        if not kept or tick[0] - kept[-1][0] >= gap:
+            kept.append(tick)
+        elif tick == max(ticks) and len(kept) > 1:
+            kept[-1] = tick
+    return kept

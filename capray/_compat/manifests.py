@@ -16,7 +16,8 @@ from capray.scenario.faults import FLAPPING_US, Fault
 RENAMED = {"partial": "partial_partitions"}
 # Scripts whose sweeps once named no study: the manifest's command begins with their name.
 SCRIPTS = ("redis_failover", "zookeeper_minority", "repair_ablation", "real_servers")
-PILOT = 30  # elections of a range; where none of them ended, no more were run
+# Releases ran this many elections of each range first, and no more if none of them ended.
+PILOT = 30
 
 
 def as_of_today(manifest: dict[str, Any], labels: Iterable[str] = ()) -> dict[str, Any]:
@@ -61,23 +62,3 @@ def _fault_of_today(fault: dict[str, Any]) -> dict[str, Any]:
     if "bandwidth" not in fault and idle:
         fault = {name: value for name, value in fault.items() if name != "period_us"}
     return {**today, **fault}
-
-
-# what a variant only tells its readers
-TOLD = ("name", "note", "about")
-
-
-def deciding(spec: dict[str, Any]) -> dict[str, Any]:
-    """A request without what only its readers are told, and with `over` as a list, for the order of its
-    names is in the trials' keys."""
-    variants = [
-        {name: value for name, value in variant.items() if name not in TOLD}
-        for variant in spec.get("variants", ())
-    ]
-    grids = [
-        {**grid, "over": [[name, over[name]] for name in over]}
-        if (over := grid.get("over"))
-        else grid
-        for grid in spec.get("grids", ())
-    ]
-    return {**spec, "variants": variants, "grids": grids}

@@ -134,12 +134,6 @@ def line_of(path: str | Path, index: int) -> int:
     return read_file(path).line(index)
 
 
-def process_names(path: str | Path) -> dict[int, str]:
-    """The names of a file's processes by the numbers that `read_history` gives them; of those that
-    have one."""
-    return read_file(path).names
-
-
 def write_history(path: str | Path, ops: Sequence[Operation]) -> None:
     """Write `ops` so that `read_history` gives them back, field for field; the form follows the
     file's name. The bytes depend on `ops` only.

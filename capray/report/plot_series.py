@@ -15,7 +15,6 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from functools import cache
 from typing import Any, NamedTuple
 
-from capray import theme
 from capray.errors import duration_us, show_us
 from capray.measures.measure import definition_of
 from capray.sweep.stats import mean_interval, wilson_interval
@@ -24,7 +23,6 @@ from capray.sweep.user_measures import GRID, is_user_measure
 Row = dict[str, Any]
 OF_RESULT = "of result"  # where two results are laid over one another: the column with a row's own
 BROKE = "what broke"  # the column with a point's faults beside its cut, in words
-percent = theme.percent  # its place in earlier versions
 MINUTE_US = 60_000_000  # the length of the cut that is shown first: by then all have a new leader
 SHOWN_US = 20_000_000  # where there is no such cut, the nearest to this one
 DEFAULT_DEADLINE_US = 1_000_000  # capray.scenario.workload.Workload.deadline_us
@@ -355,14 +353,3 @@ class SymlogScale(NamedTuple):
         while ticks[-1] < top:
             ticks.append(ticks[-1] * 10)
         return ticks
-
-
-def thin_ticks(ticks: Sequence[tuple[float, str]], gap: float) -> list[tuple[float, str]]:
-    """Ticks (place, text) at least `gap` apart, the first and the last kept."""
-    kept: list[tuple[float, str]] = []
-    for tick in sorted(ticks):
-        if not kept or tick[0] - kept[-1][0] >= gap:
-            kept.append(tick)
-        elif tick == max(ticks) and len(kept) > 1:
-            kept[-1] = tick
-    return kept

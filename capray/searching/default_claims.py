@@ -117,12 +117,6 @@ def _losing(source: str) -> Claim:
     return Claim("none", source, loses=True)
 
 
-LESS = {  # as earlier versions had it
-    "patroni": {"": _losing("Patroni documentation, Replication modes"), "healthy": STRICTEST},
-    "kafka": {"": STRICTEST, "power": _losing("Kafka documentation, Replication")},
-}
-
-
 def _kafka(line: PromiseEntry, settings: Any, nodes: int) -> PromiseEntry:
     """Kafka documentation, Replication and Producer Configs. It leaves its log to the page cache:
     what the last replicas in sync lose with their power is gone, and one host may be all of them."""

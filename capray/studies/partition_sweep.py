@@ -23,7 +23,6 @@ from capray.studies.framework.study import Study
 from capray.sweep.adaptive_seeds import SeedStoppingRule
 from capray.sweep.grid import Grid, Sweep, Variant
 
-LEVEL = {"ONE": ONE, "QUORUM": QUORUM}  # as earlier versions had them
 PATRONI = "patroni, primary in minority"
 # What theory says of each, and what comes out as built; RING stands before Cassandra's with RF 3.
 _NOTES = """
@@ -126,8 +125,6 @@ FURTHER = (  # at the full scale
     _set_up("cassandra QUORUM, RF 3", "Cassandra on 3 of {nodes}, 2 must agree", "cassandra", "majority", **QUORUM),
 )  # fmt: skip
 VARIANTS = (*SET_UPS, *FURTHER)
-# as earlier versions had them
-SETTINGS = {one.label: one.settings for one in VARIANTS if one.policy == "cassandra"}
 LARGE = ("rdbms", "zookeeper", "write-all", "cassandra")  # policies that are tried on 25 nodes too
 AT_ALL_SIZES = tuple(variant.label for variant in VARIANTS if variant.policy in LARGE)
 ALL_DURATIONS = ("0s", "1s", "2s", "5s", "10s", "20s", "43s", "60s", "90s")

@@ -43,7 +43,6 @@ from typing import Any
 import plotly.graph_objects as go
 from msgspec.structs import replace
 
-from capray._compat.manifests import PILOT
 from capray.errors import InputError, invalid_value
 from capray.record.record import Record
 from capray.report.figures.interactive.style import (
@@ -61,6 +60,8 @@ from capray.sweep.adaptive_seeds import SeedStoppingRule
 from capray.sweep.grid import Grid, Sweep, Variant
 from capray.sweep.results import Row
 
+# Each range of timeouts runs this many elections first. If none of them ends, no more are run.
+PILOT = 30
 LIMIT_US = 60_000_000  # no election lasts longer
 ROUNDS = 2500  # nor more of the largest timeout: from 24 ms on, the former comes first
 LATENCY_MS, BROADCAST_MS = [2.0, 3.0], 15.0  # figure 16's

@@ -36,11 +36,12 @@ from typing import TYPE_CHECKING, Any, overload
 
 import msgspec
 
-from capray._compat.manifests import as_of_today, deciding
+from capray._compat.manifests import as_of_today
 from capray.atomic_write import replace_file
 from capray.errors import UNWRITABLE, InputError, invalid_value
 from capray.measures.measure import current_name, downgrade_row, upgrade_column_names
 from capray.scenario.links import inline_sample_files
+from capray.sweep.comparable_spec import deciding
 from capray.sweep.export_tables import TABLES, schema_of, write_tables
 from capray.sweep.extend_seeds import with_more_seeds
 from capray.sweep.provenance import (

@@ -1,6 +1,8 @@
 """Renamed definitions of the command line, the player and the browser engine."""
 
 RENAMED: dict[str, dict[str, str]] = {
+    "capray._compat.commands": {"told_in_the_end": "format_story_verdict"},
+    "capray._compat.figures": {"thinned": "thin_ticks"},
     "capray.browser.course.exercise": {
         "Answers": "AnswerKey",
         "Wrong": "WrongAnswer",
@@ -87,7 +89,6 @@ RENAMED: dict[str, dict[str, str]] = {
     "capray.commands.support.narrate_story": {
         "run_here": "simulate_in_process",
         "tell": "narrate_story",
-        "told_in_the_end": "format_story_verdict",
     },
     "capray.commands.support.script_runner": {
         "place_of": "resolve_name_and_directory",

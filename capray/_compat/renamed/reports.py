@@ -180,7 +180,6 @@ RENAMED: dict[str, dict[str, str]] = {
         "ordered": "sort_rows",
         "partitioned": "partitioned_rows",
         "results_of": "result_by_label",
-        "thinned": "thin_ticks",
         "tidy": "normalize_rows",
         "value": "measure_value",
         "within": "clamp_interval",

@@ -42,7 +42,6 @@ from capray.checkers.weak.set_reads import (
     iter_set_bits,
     propagate_constraints,
 )
-from capray.record.record import Operation
 
 TWICE = "an element is added twice: answers do not tell which add they saw"
 
@@ -379,8 +378,3 @@ def _explains(story: CommutingHistory, order: Sequence[int]) -> bool:
         elif op.f != "remove":
             held[op.key] = held.get(op.key, 0) | 1 << n
     return True
-
-
-def removed_levels(ops: Sequence[Operation]) -> dict[str, LevelResult] | Evidence:
-    """`check_set_levels`, for programs written for earlier versions."""
-    return check_set_levels(CommutingHistory(ops))

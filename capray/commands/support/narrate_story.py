@@ -243,11 +243,3 @@ def _with_held(
         if held is None
         else {names[node]: format_stored_value(held[node]) for node in sorted(held)},
     )
-
-
-def format_story_verdict(record: Record, measurement: Mapping[str, Any]) -> str:
-    """The last line of a story whose nodes have no names of their own."""
-    names = Story(setup={"nodes": record.nodes}).node_names()
-    return verdict_of(
-        record, judging.find_trial_anomalies(without_lock_notifications(record)), names
-    ).line

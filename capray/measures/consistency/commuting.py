@@ -130,12 +130,6 @@ def check_commuting_trial(record: Record, budget: int) -> dict[str, Verdict]:
     return check_commuting_levels(record.history, *kind_and_witness(record), budget)
 
 
-def measure_merged(record: Record, calendar: FaultTimeline, budget: int = BUDGET) -> Row:
-    """In place of the columns of registers: see the head of this file. For programs written for
-    earlier versions."""
-    return _measure(record, calendar, budget)[0]
-
-
 def _measure(
     record: Record, calendar: FaultTimeline, budget: int
 ) -> tuple[Row, list[StaleRead] | None]:

@@ -49,7 +49,7 @@ from capray.measures.inputs.history_columns import (
     tally_reads_by_phase_and_side,
     with_columns,
 )
-from capray.measures.inputs.phases import PHASES, FaultTimeline, metric_column_name
+from capray.measures.inputs.phases import PHASES, metric_column_name
 from capray.measures.inputs.trial_data import TrialData
 from capray.measures.inputs.version_intervals import KeyVersions
 from capray.measures.service.availability import Row, share
@@ -235,26 +235,3 @@ def _acknowledged(applied: int, deletes: Iterable[Operation]) -> int:
         and (op.type != "ok" or applied <= (op.complete or 0))
     ]
     return max(under_way, default=NEVER_US)
-
-
-def orders_of(keys: Mapping[str, KeyVersions]) -> dict[tuple[str | None, Hashable], Order]:
-    """The store's order of every write that some replica applied, by key and value, as
-    `stale_by_order` takes it. For programs written for earlier versions."""
-    return {
-        (key, value): holdings.orders[write]
-        for key, holdings in keys.items()
-        for value, write in holdings.number.items()
-        if holdings.orders[write]
-    }
-
-
-def ordered_staleness(
-    history: Sequence[Operation],
-    keys: Mapping[str, KeyVersions] | None,
-    calendar: FaultTimeline,
-    initial: Any = None,
-) -> Row:
-    """`measure`, for programs written for earlier versions."""
-    seen = TrialData(history, calendar, initial)
-    seen.keys = None if keys is None else dict(keys)
-    return measure(seen) or stale_by_version_columns(seen, None)

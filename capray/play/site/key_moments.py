@@ -279,8 +279,3 @@ def _state(film: Film, at: int) -> MomentOutcome:
     return MomentOutcome(
         f"{join_names(own)} {both if len(own) > 1 else alone}", "", WRONG if wrong else "", at
     )
-
-
-def is_lost(film: Film, op: FilmOperation) -> bool:
-    """`op.lost`, for programs written for earlier versions."""
-    return op.lost

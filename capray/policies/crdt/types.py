@@ -180,8 +180,3 @@ def or_elements(state: OrSet) -> list[Any]:
     """The elements, each once, in the order of their bytes."""
     elements = {value_bytes(entry[3]): entry[3] for entry in state[0]}
     return [elements[key] for key in sorted(elements)]
-
-
-def context_has(context: Context, node: int, number: int) -> bool:
-    """Whether the dot was seen."""
-    return number <= dict(context[0]).get(node, 0) or (node, number) in context[1]

@@ -273,11 +273,6 @@ def parse_time_cell(cells: Sequence[str], at: int, place: str) -> float:
     raise InputError(f"{place}: {cell!r} is not accepted; it takes {takes}")
 
 
-def read_column(path: str, column: str, field: str) -> tuple[str, list[float]]:
-    """One column of numbers, 0 or more, with its name. Raises InputError naming file and line."""
-    return column_of(read_samples_lines(path, field), path, column, field)
-
-
 def read_samples_lines(path: str, field: str) -> SampleTable:
     """The lines of a file whose first is its names unless it has a number. Raises InputError."""
     return read_lines(path, field, lambda cells: any(map(is_number, cells)))

@@ -240,7 +240,6 @@ ROWA: Bernstein, Hadzilacos and Goodman 1987, 8.2: write all, read one, under tw
   one-copy serializable, for single operations linearizable
 """
 SOURCES = dict(parse_named_entries(_SOURCES))
-globals().update(SOURCES)  # each under its own name, too: earlier versions had them so
 
 # What each line is promised: a level (two where the first does not imply the second), `!` where
 # acknowledged writes may be lost, and the source, by its name above. What is promised under some
@@ -440,6 +439,3 @@ CI_FAULTS = (
     *("none", "leader cut", "bridge", "pause + cut", "clock skew"),
     *("power failure", "drift + leader alone"),
 )
-# names of earlier versions
-C_EVENTUAL = next(rung.claims for rung in RUNGS if rung.name == "cassandra ONE")
-STANDBY_STAYS = ("followers cut", "one-way", "flapping")

@@ -320,9 +320,6 @@ def promises_kept(table: Sequence[LadderCell]) -> str:
     )
 
 
-kept = promises_kept  # its name in earlier versions
-
-
 def render_deviations(table: Sequence[LadderCell]) -> str:
     """The promises that were broken or left open; empty where there are none."""
     rows = [

@@ -9,6 +9,7 @@ from typing import Any
 
 import pytest
 
+from capray._compat.figures import thin_ticks
 from capray._compat.triangle import Shares, shares
 from capray.report.cap_points import counterexamples, estimate_cap_point
 from capray.report.figures.interactive import sweep_figures as plots
@@ -41,7 +42,6 @@ from capray.report.plot_series import (
     partitioned_rows,
     share_linearizable,
     sort_rows,
-    thin_ticks,
 )
 
 S = 1_000_000

@@ -9,7 +9,7 @@ import plotly.graph_objects as go
 import pytest
 from msgspec.structs import replace
 
-from capray._compat.manifests import as_of_today, deciding
+from capray._compat.manifests import as_of_today
 from capray._compat.variant_labels import with_coordinates
 from capray.commands.experiment import parse_request
 from capray.report.figures.interactive.style import apply_common_layout
@@ -17,6 +17,7 @@ from capray.report.pages.html import extract_embedded_data
 from capray.studies.framework.answers import Answer, answer_from, as_csv, print_answers
 from capray.studies.framework.page import Page, split_off_title, write_study
 from capray.studies.framework.study import STUDIES, study_named
+from capray.sweep.comparable_spec import deciding
 from capray.sweep.grid import Grid, Sweep, Variant, backward_compatible_spec, sweep_of
 from capray.sweep.run import manifest_of
 
