@@ -30,6 +30,7 @@ GIVEN_AWAY: dict[str, tuple[str, ...]] = {
         "capray.simulation.windowed_batch",
     ),
     "capray.engines.engine": ("capray._compat.engines",),
+    "capray.engines.interactive_cluster": ("capray.engines.interactive_trial",),
     "capray.engines.mixed": ("capray.engines.trial_jobs",),
     "capray.measures.consistency.commuting": ("capray._compat.measures",),
     "capray.measures.consistency.stale_by_version": ("capray._compat.measures",),

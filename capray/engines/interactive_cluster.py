@@ -13,6 +13,7 @@ from typing import Any, Self
 
 import msgspec
 
+from capray.engines.interactive_trial import InteractiveTrial
 from capray.errors import InputError, duration_us, invalid_value, show_us
 from capray.record.record import Operation, Record
 from capray.scenario.faults import Fault
@@ -28,52 +29,6 @@ from capray.simulation.trial import Trial
 FOREVER_US = 1 << 44
 CRASHES = ("crash-process", "crash-host")
 STEP_US = 1_000  # time moves in such steps while an answer is awaited
-
-
-class InteractiveTrial:
-    """What is done by hand to one trial, wherever its nodes are: here (`LocalInteractiveTrial`), or on actors."""
-
-    def _network(self) -> Network:
-        raise NotImplementedError
-
-    def advance(self, until: int) -> None:
-        """Run everything up to and including `until` (virtual microseconds)."""
-        raise NotImplementedError
-
-    def call(self, node: int, at: int, f: str, key: str, value: Any) -> int:
-        """A client of `node` asks at `at`.  Returns the request's id."""
-        raise NotImplementedError
-
-    def finished(self, node: int, request: int) -> Operation | None:
-        """The operation of the newest request, once it is over."""
-        raise NotImplementedError
-
-    def ask(
-        self, at: int, node: int, f: str, key: str, value: Any, step: int
-    ) -> tuple[int, Operation]:
-        """`call`, then let time pass in steps until the client has its answer or gives up. Returns
-        when that is, and the operation."""
-        request = self.call(node, at, f, key, value)
-        while (operation := self.finished(node, request)) is None:
-            at += step
-            self.advance(at)
-        return at, operation
-
-    def begin_fault(self, at: int, fault: Fault) -> int:
-        """A fault begins now.  Returns its index, for `end_fault`."""
-        return self._network().begin(at, fault)
-
-    def struck(self, index: int) -> tuple[int, ...]:
-        """The nodes that a fault has struck."""
-        return self._network().windows[index].nodes
-
-    def end_fault(self, at: int, index: int) -> None:
-        """A fault ends now."""
-        self._network().end_fault(at, index)
-
-    def roles(self) -> dict[int, str]:
-        """The newest role that each node announced."""
-        return dict(self._network().roles)
 
 
 class LocalInteractiveTrial(InteractiveTrial):

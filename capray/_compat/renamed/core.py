@@ -32,10 +32,10 @@ RENAMED: dict[str, dict[str, str]] = {
     "capray.engines.engine": {"Where": "EngineConfig", "placed": "make_engine_config"},
     "capray.engines.interactive_cluster": {
         "ByHand": "LocalInteractiveTrial",
-        "Hand": "InteractiveTrial",
         "HandDriven": "ActorInteractiveTrial",
         "InProcess": "LocalInteractiveTrial",
     },
+    "capray.engines.interactive_trial": {"Hand": "InteractiveTrial"},
     "capray.engines.mixed": {"Comparison": "CrossCheckRun", "agreed": "reconcile_outcomes"},
     "capray.engines.pickle_by_value": {
         "Carried": "PortableFunction",

@@ -21,7 +21,7 @@ import ray
 
 from capray.engines.actors.channels import Carrier, HostsDied, open_channel, probe_actors
 from capray.engines.actors.node_actor import NodeActor
-from capray.engines.interactive_cluster import InteractiveTrial
+from capray.engines.interactive_trial import InteractiveTrial
 from capray.engines.ray_cluster import node_actor_scheduling
 from capray.engines.trial_jobs import Job, relax_gc
 from capray.errors import InputError
