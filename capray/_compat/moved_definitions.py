@@ -8,6 +8,7 @@ GIVEN_AWAY: dict[str, tuple[str, ...]] = {
         "capray.benchmarks.partition_sweep",
         "capray.benchmarks.scaling",
         "capray.benchmarks.checkers",
+        "capray.benchmarks.timing",
     ),
     "capray.checkers.linearizability.counters": ("capray.checkers.verdict",),
     "capray.checkers.linearizability.evidence": ("capray.report.figures.violation",),

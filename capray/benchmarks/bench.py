@@ -12,7 +12,7 @@ import json
 import sys
 import time
 import tracemalloc
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Iterable, Iterator
 from functools import partial
 from importlib import import_module
 from itertools import chain
@@ -29,30 +29,11 @@ from capray.benchmarks.baselines import (
     naive_rate,
     quorum_scenario,
 )
+from capray.benchmarks.timing import local_rate, measure_interleaved
 from capray.errors import invalid_value
 from capray.record.record import Record
-from capray.scenario.scenario import Scenario, from_dict
+from capray.scenario.scenario import from_dict
 from capray.simulation.trial import Trial, simulate
-
-
-def local_rate(scenario: Scenario, seed: int = 0) -> float:
-    """Messages a second of processor time of one trial on engine `local`."""
-    began = time.process_time()
-    record = simulate(scenario, seed)
-    spent = time.process_time() - began
-    return record.counters["messages"] / spent
-
-
-def measure_interleaved(
-    contenders: dict[str, Callable[[int], float]], turns: int
-) -> dict[str, float]:
-    """Each contender's rate: the upper quartile of its turns, which all take one after another (a
-    busy machine only slows, and slows all alike)."""
-    rates: dict[str, list[float]] = {name: [] for name in contenders}
-    for turn in range(turns):
-        for name, contender in contenders.items():
-            rates[name].append(contender(turn))
-    return {name: sorted(turn_rates)[3 * turns // 4] for name, turn_rates in rates.items()}
 
 
 def speed_figures() -> Iterator[Figure]:

@@ -24,7 +24,7 @@ from capray.benchmarks.baselines import (
     make_bench_result,
     make_growth_results,
 )
-from capray.benchmarks.bench import local_rate, measure_interleaved
+from capray.benchmarks.timing import local_rate, measure_interleaved
 from capray.engines.engine import Engine, EngineConfig
 from capray.engines.trial_jobs import Job
 from capray.scenario.scenario import from_dict

@@ -3,7 +3,6 @@
 RENAMED: dict[str, dict[str, str]] = {
     "capray.benchmarks.baselines": {"figure": "make_bench_result", "growth": "make_growth_results"},
     "capray.benchmarks.bench": {
-        "alternating": "measure_interleaved",
         "carried": "count_outcome_messages",
         "show": "print_bench_result",
         "sizes": "parse_sizes",
@@ -18,6 +17,7 @@ RENAMED: dict[str, dict[str, str]] = {
         "passed": "time_trials",
         "started": "start_warm_trials",
     },
+    "capray.benchmarks.timing": {"alternating": "measure_interleaved"},
     "capray.choose.constraints": {
         "Wish": "Constraint",
         "excluded": "find_conflicting_constraints",
