@@ -23,7 +23,8 @@ from pathlib import Path
 
 import msgspec
 
-from capray.commands.support.script_runner import main, name_for, parser
+from capray.commands.support.script_runner import main, parser
+from capray.commands.support.sweep_options import name_for
 from capray.commands.sweep import Progress, command_line
 from capray.studies.framework.answers import print_answers
 from capray.studies.pbs.page import draw

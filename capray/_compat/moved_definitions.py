@@ -19,10 +19,12 @@ GIVEN_AWAY: dict[str, tuple[str, ...]] = {
     "capray.commands.cli": (
         "capray.commands.support.options",
         "capray.commands.support.trial_options",
+        "capray.commands.sweep_command",
     ),
     "capray.commands.report": ("capray._compat.commands",),
     "capray.commands.run": ("capray.commands.terminal.trial_summary",),
     "capray.commands.support.narrate_story": ("capray._compat.commands",),
+    "capray.commands.support.script_runner": ("capray.commands.support.sweep_options",),
     "capray.commands.sweep": ("capray.commands.support.options",),
     "capray.engines": ("capray.engines.engine", "capray.engines.trial_jobs"),
     "capray.engines.actors.fleets": ("capray.engines.tasks",),

@@ -7,7 +7,7 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from capray.commands.support.script_runner import resolve_name_and_directory
+from capray.commands.support.sweep_options import resolve_name_and_directory
 from capray.errors import InputError, TrialsFailed, duration_us
 from capray.report.partition_summary import pick_size_and_duration
 from capray.scenario.faults import draw_duration

@@ -91,10 +91,12 @@ RENAMED: dict[str, dict[str, str]] = {
         "tell": "narrate_story",
     },
     "capray.commands.support.script_runner": {
-        "place_of": "resolve_name_and_directory",
         "where": "engine_config_from_args",
-        "where_of": "engine_config_from_options",
         "with_directory": "apply_script_options",
+    },
+    "capray.commands.support.sweep_options": {
+        "place_of": "resolve_name_and_directory",
+        "where_of": "engine_config_from_options",
     },
     "capray.commands.support.trial_options": {
         "Cut": "FaultOptions",

@@ -7,7 +7,6 @@ May not know: what a script asks.
 from __future__ import annotations
 
 import argparse
-import hashlib
 import sys
 from collections.abc import Callable
 from inspect import signature
@@ -17,12 +16,16 @@ from typing import Any, NoReturn, get_args, get_type_hints
 import msgspec
 
 from capray.commands.support.options import command_line
+from capray.commands.support.sweep_options import (
+    engine_config_from_options,
+    resolve_name_and_directory,
+)
 from capray.commands.sweep import run_sweep_with_progress, sweep_and_report
+from capray.commands.sweep_command import sweep as sweep_command
 from capray.commands.terminal.exit_status import run_to_end
-from capray.engines.engine import ENGINES, EngineConfig, parse_fleets
-from capray.engines.trial_jobs import DEFAULT_IN_FLIGHT
+from capray.engines.engine import ENGINES, EngineConfig
 from capray.errors import InputError
-from capray.sweep.grid import Sweep, apply_until_interval, backward_compatible_spec
+from capray.sweep.grid import Sweep, apply_until_interval
 from capray.sweep.results import LazyRows
 
 SCALES = ("ci", "default", "full")
@@ -64,11 +67,9 @@ class Help(argparse.ArgumentDefaultsHelpFormatter, argparse.RawDescriptionHelpFo
 def parser(text: str, engine: str = "mixed") -> argparse.ArgumentParser:
     """A parser with the options of `capray sweep`, as they are declared there, that are not about its
     file; a script adds its own. It raises InputError for what it does not know."""
-    from capray.commands.cli import sweep
-
     added = Parser(description=text, formatter_class=Help)
-    declared = get_type_hints(sweep, include_extras=True)
-    for name, one in signature(sweep).parameters.items():
+    declared = get_type_hints(sweep_command, include_extras=True)
+    for name, one in signature(sweep_command).parameters.items():
         if name in OF_A_FILE:
             continue
         kind, option = get_args(declared[name])
@@ -84,45 +85,9 @@ def parser(text: str, engine: str = "mixed") -> argparse.ArgumentParser:
     return added
 
 
-def engine_config_from_options(
-    engine: str,
-    address: str | None,
-    in_flight: int | None,
-    nodes_per_actor: int,
-    fleets: str,
-    placement: str,
-) -> EngineConfig:
-    """Where the options of a sweep say that trials are run.  Raises InputError."""
-    return EngineConfig(
-        engine=engine,
-        address=address,
-        in_flight=DEFAULT_IN_FLIGHT if in_flight is None else in_flight,
-        nodes_per_actor=nodes_per_actor,
-        fleets=parse_fleets(fleets),
-        placement=placement,
-    )
-
-
 def engine_config_from_args(given: argparse.Namespace) -> EngineConfig:
     """Where a script's options say that trials are run.  Raises InputError."""
     return engine_config_from_options(**{name: getattr(given, name) for name in PLACE})
-
-
-def name_for(name: str, request: Any, own_question: bool) -> str:
-    """What the results of a request are called: `name` where a script is asked its own question,
-    else with the request's digest, so that each has a directory of its own."""
-    if own_question:
-        return name
-    return f"{name}-{hashlib.blake2b(msgspec.msgpack.encode(request), digest_size=4).hexdigest()}"
-
-
-def resolve_name_and_directory(
-    wanted: Sweep, own_question: bool, out: Path | None
-) -> tuple[Sweep, Path]:
-    """A sweep by the name of its request, and the directory of its results."""
-    request = backward_compatible_spec(msgspec.structs.replace(wanted, name=""))
-    name = name_for(wanted.name, request, own_question or out is not None)
-    return msgspec.structs.replace(wanted, name=name), out or Path("results") / name
 
 
 def apply_script_options(sweep: Sweep, given: argparse.Namespace) -> tuple[Sweep, Path]:

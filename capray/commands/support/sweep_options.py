@@ -1,0 +1,52 @@
+"""Turn the options of a sweep into an engine configuration and a results directory.
+
+`capray sweep` and the scripts under experiments/ take the same options, and both use this module.
+"""
+
+from __future__ import annotations
+
+import hashlib
+from pathlib import Path
+from typing import Any
+
+import msgspec
+
+from capray.engines.engine import EngineConfig, parse_fleets
+from capray.engines.trial_jobs import DEFAULT_IN_FLIGHT
+from capray.sweep.grid import Sweep, backward_compatible_spec
+
+
+def engine_config_from_options(
+    engine: str,
+    address: str | None,
+    in_flight: int | None,
+    nodes_per_actor: int,
+    fleets: str,
+    placement: str,
+) -> EngineConfig:
+    """Where the options of a sweep say that trials are run.  Raises InputError."""
+    return EngineConfig(
+        engine=engine,
+        address=address,
+        in_flight=DEFAULT_IN_FLIGHT if in_flight is None else in_flight,
+        nodes_per_actor=nodes_per_actor,
+        fleets=parse_fleets(fleets),
+        placement=placement,
+    )
+
+
+def name_for(name: str, request: Any, own_question: bool) -> str:
+    """What the results of a request are called: `name` where a script is asked its own question,
+    else with the request's digest, so that each has a directory of its own."""
+    if own_question:
+        return name
+    return f"{name}-{hashlib.blake2b(msgspec.msgpack.encode(request), digest_size=4).hexdigest()}"
+
+
+def resolve_name_and_directory(
+    wanted: Sweep, own_question: bool, out: Path | None
+) -> tuple[Sweep, Path]:
+    """A sweep by the name of its request, and the directory of its results."""
+    request = backward_compatible_spec(msgspec.structs.replace(wanted, name=""))
+    name = name_for(wanted.name, request, own_question or out is not None)
+    return msgspec.structs.replace(wanted, name=name), out or Path("results") / name

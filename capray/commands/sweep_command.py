@@ -1,0 +1,59 @@
+"""`capray sweep`: declare the command's options and start the sweep.
+
+The scripts under experiments/ build their own options from this signature
+(`support/script_runner.py`). `sweep.py` runs the sweep and shows its progress. The command imports
+that module only when it runs, so that `capray --help` starts quickly.
+"""
+
+from __future__ import annotations
+
+from capray.commands.support import options
+from capray.commands.support.options import command_line
+
+
+def sweep(
+    spec: options.SweepFile = None,
+    out: options.SweepOut = None,
+    fresh: options.Fresh = False,
+    engine: options.Engine = "mixed",
+    address: options.Address = None,
+    seeds: options.Seeds = None,
+    scale: options.Scale = "default",
+    grid: options.Over = [],
+    measure: options.OwnMeasures = [],
+    until_interval: options.UntilInterval = None,
+    max_seeds: options.MaxSeeds = None,
+    in_flight: options.InFlight = None,
+    nodes_per_actor: options.NodesPerActor = 1,
+    fleets: options.Fleets = "auto",
+    placement: options.Placement = "pack",
+    open_: options.Open = False,
+    json_: options.Json = False,
+    all_: options.Digest = False,
+) -> None:
+    """Run a sweep and draw its report. A killed sweep goes on where it stopped when it is started
+    again."""
+    from capray.commands.support.sweep_options import (
+        engine_config_from_options,
+        resolve_name_and_directory,
+    )
+    from capray.commands.support.trial_options import drop_unset_options
+    from capray.commands.sweep import sweep_and_report
+    from capray.scenario.toml_format import read_toml
+    from capray.studies.partition_sweep import build_partition_sweep
+    from capray.sweep.axes import parse_over
+    from capray.sweep.grid import apply_until_interval, extend_sweep, sweep_from_dict
+
+    if spec is not None:
+        wanted = sweep_from_dict(read_toml(spec) | drop_unset_options(seeds=seeds), spec.stem)
+    else:
+        wanted = build_partition_sweep(scale, seeds)
+    where = engine_config_from_options(
+        engine, address, in_flight, nodes_per_actor, fleets, placement
+    )
+    wanted = extend_sweep(wanted, measure, parse_over(grid))
+    plain = seeds is None and until_interval is None and not measure and not grid
+    wanted, directory = resolve_name_and_directory(
+        apply_until_interval(wanted, until_interval, max_seeds), plain, out
+    )
+    sweep_and_report(wanted, directory, where, json_, command_line(), open_, fresh, all_)
