@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
+from capray.guarantees.documented import RUNGS, SOURCES
 from capray.searching.default_claims import STRICTEST, _losing
-from capray.studies.ladder.claims import RUNGS, SOURCES
 
 LESS = {
     "patroni": {"": _losing("Patroni documentation, Replication modes"), "healthy": STRICTEST},

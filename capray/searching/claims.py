@@ -30,6 +30,14 @@ from capray.checkers.value_equality import canonical
 from capray.checkers.verdict import Verdict
 from capray.checkers.weak.sequential import check_sequential, version_order
 from capray.errors import InputError, invalid_value, show_us
+from capray.guarantees.trial_levels import (
+    LEVELS,
+    check_eventual,
+    check_no_stale_reads,
+    check_trial_levels,
+    has_merge_versions,
+    store_write_order,
+)
 from capray.measures import story_expectations
 from capray.measures.applications.logs import lost_records
 from capray.measures.consistency.staleness import stale_reads
@@ -46,14 +54,6 @@ from capray.scenario.scenario import Scenario
 from capray.searching import application_claims
 from capray.searching.finished_trial import FinishedTrial
 from capray.simulation.trial import Trial
-from capray.studies.ladder.trial import (
-    LEVELS,
-    check_eventual,
-    check_no_stale_reads,
-    check_trial_levels,
-    has_merge_versions,
-    store_write_order,
-)
 
 FUNCTIONS = {"read", "write", "delete"}  # of every store's clients
 BUDGET = 20_000  # configurations of a checker: what takes longer is not looked at further

@@ -15,6 +15,7 @@ import msgspec
 
 from capray.atomic_write import replace_file
 from capray.errors import InputError, show_us
+from capray.guarantees.trial_levels import LEVELS
 from capray.measures.story_expectations import ExpectationResult
 from capray.scenario.stories.story import LETTERS, Story, read_story, story_toml
 from capray.searching.claims import (
@@ -38,7 +39,6 @@ from capray.searching.story_conversion import (
     name_nodes_by_letter,
     story_of,
 )
-from capray.studies.ladder.trial import LEVELS
 from capray.sweep.replay import format_toml
 
 ENOUGH = 8  # messages in the figure

@@ -3,7 +3,7 @@ nobody names a claim.
 
 Decides: which claims a schedule is held against.
 May not know: how schedules are drawn.
-The levels, with their sources, are those of the ladder's study (studies/ladder/claims.py).
+The levels, with their sources, are those of capray.guarantees.documented.
 """
 
 from __future__ import annotations
@@ -11,6 +11,8 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Mapping
 from typing import Any, NamedTuple
 
+from capray.guarantees.documented import RUNGS, Claim
+from capray.guarantees.trial_levels import LEVELS
 from capray.policies.cassandra.settings import SERIAL_LEVELS
 from capray.policies.common.ring import block_for
 from capray.policies.common.transactions.settings import TransactionSettings
@@ -23,8 +25,6 @@ from capray.scenario.scenario import Scenario
 from capray.searching.claims import CLAIMS
 from capray.searching.finished_trial import SETTLED_US, FinishedTrial
 from capray.searching.generate import FAULTS, WHERE_NAMED
-from capray.studies.ladder.claims import RUNGS, Claim
-from capray.studies.ladder.trial import LEVELS
 
 STRICTEST = Claim("linearizable", "what nobody says otherwise")
 # which of the study's groups a kind of fault belongs to

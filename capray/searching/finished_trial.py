@@ -12,11 +12,11 @@ from functools import cached_property
 from msgspec.structs import replace
 
 from capray.checkers.value_equality import canonical
+from capray.guarantees.trial_levels import has_merge_versions
 from capray.measures.inputs.phases import FaultTimeline, kind_of
 from capray.measures.inputs.trial_data import TrialData
 from capray.record.record import Operation, Record
 from capray.simulation.trial import Trial
-from capray.studies.ladder.trial import has_merge_versions
 
 SETTLED_US = 30_000_000  # of rest, after which what is to hold in the end shows
 

@@ -38,6 +38,7 @@ DECIDING = (
     "simulation",
     "checkers",
     "measures",
+    "guarantees",
     "sweep",
     "studies",
 )

@@ -10,11 +10,13 @@ from support.operations import operation
 from capray.checkers.weak.causal import check_pram
 from capray.commands.experiment import parse_request
 from capray.errors import InputError
+from capray.guarantees.documented import RUNGS
+from capray.guarantees.trial_levels import LEVELS, check_trial_levels
 from capray.record.record import Record, Version
 from capray.studies.framework.study import draw
 from capray.studies.ladder import study as ladder_study
 from capray.studies.ladder import trial as ladder
-from capray.studies.ladder.claims import FAULTS, RUNGS, WHY
+from capray.studies.ladder.claims import FAULTS, WHY
 from capray.studies.ladder.study import cell_label
 from capray.studies.ladder.trial import build_ladder_cells
 from capray.sweep.run import run_sweep
@@ -107,7 +109,7 @@ def test_an_unknown_line_or_column_is_refused():
 def test_every_pair_has_a_claim_at_a_known_level_with_a_source():
     for rung, fault in product(RUNGS, FAULTS):
         claim = rung.claim(fault)
-        assert claim.level in (*ladder.LEVELS, ladder.NONE) and claim.source
+        assert claim.level in (*LEVELS, ladder.NONE) and claim.source
         assert set(rung.claims) <= {"", *(f.name for f in FAULTS), *(f.group for f in FAULTS)}
 
 
@@ -117,7 +119,7 @@ def test_every_line_says_why_it_looks_as_it_does():
 
 # ---- many trials together ------------------------------------------------------------------------
 def row(seed=0, lost=0, label="etcd | none", **broken):
-    held = {f"holds_{name}": broken.get(name.replace("-", "_"), "valid") for name in ladder.LEVELS}
+    held = {f"holds_{name}": broken.get(name.replace("-", "_"), "valid") for name in LEVELS}
     why = {name.replace("holds", "why"): "because" for name in held}
     level = ladder.strongest_level({name.removeprefix("holds_"): held[name] for name in held})
     writes = {"lost_writes": lost, "lost_writes_provable": 0, "reordered_writes": 0}
@@ -172,7 +174,7 @@ def record_of(history, versions=()):
 
 def judged(history, versions=()):
     record = record_of(history, versions)
-    return {name: verdict.status for name, verdict in ladder.check_trial_levels(record).items()}
+    return {name: verdict.status for name, verdict in check_trial_levels(record).items()}
 
 
 def test_siblings_are_no_register_but_may_be_causal():

@@ -113,6 +113,16 @@ RENAMED: dict[str, dict[str, str]] = {
         "refutation": "refute_by_write_order",
         "write_order": "can_complete_write_order",
     },
+    "capray.guarantees.documented": {"Rung": "LadderConfig"},
+    "capray.guarantees.trial_levels": {
+        "commutes": "has_merge_versions",
+        "eventual": "check_eventual",
+        "levels": "check_trial_levels",
+        "newest_sibling": "keep_newest_siblings",
+        "one_value_a_read": "split_sibling_reads",
+        "orders": "store_write_order",
+        "regular": "check_no_stale_reads",
+    },
     "capray.measures.applications.bank": {
         "of_the_books": "ledger_columns",
         "of_the_tries": "attempt_columns",

@@ -181,7 +181,6 @@ RENAMED: dict[str, dict[str, str]] = {
         "Choice": "TopicConfig",
         "drawn": "draw_outcomes_svg",
     },
-    "capray.studies.ladder.claims": {"Rung": "LadderConfig"},
     "capray.studies.ladder.study": {
         "answer": "summarize_ladder",
         "code": "cell_label",
@@ -197,13 +196,6 @@ RENAMED: dict[str, dict[str, str]] = {
     "capray.studies.ladder.trial": {
         "Cell": "LadderCell",
         "cells": "build_ladder_cells",
-        "commutes": "has_merge_versions",
-        "eventual": "check_eventual",
-        "levels": "check_trial_levels",
-        "newest_sibling": "keep_newest_siblings",
-        "one_value_a_read": "split_sibling_reads",
-        "orders": "store_write_order",
-        "regular": "check_no_stale_reads",
         "reordered": "count_reordered_writes",
         "strongest": "strongest_level",
         "unbroken_below": "violation_rate_bound",

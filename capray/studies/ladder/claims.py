@@ -1,15 +1,6 @@
-"""The promises of the systems' own documentation, by policy and by fault: the expected
-table of the ladder.
+"""The faults of the ladder study, and the explanation that its page gives for each configuration.
 
-Decides: which policies and settings, which faults, and what is claimed of each pair, with its source.
-May not know: what was measured.
-
-- A claim is the strongest level that the documentation, the paper or a maintainer promises under that
-  fault; `none` where nothing is promised; a second one beside it where the first does not imply it.
-- It also says whether acknowledged writes may be lost.
-- It is a floor: a trial above it is no deviation.
-- `eventual` has no deadline. It is claimed where the system's own intervals (hints, gossip,
-  resynchronisation) end within the quiet period, which a fault may prolong.
+The configurations and their claims are in `capray.guarantees.documented`.
 
 The faults last from 7 s to 15 s of 23 s. Keys are two, and links slow and variable against the requests'
 spacing, so that operations contend. Counters and sets are given distinct numbers; two in five updates of
@@ -18,11 +9,10 @@ the PN counter and the observed-remove set take something away again.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
-from typing import Any, NamedTuple
+from typing import Any
 
+from capray.guarantees.documented import RUNGS, FaultColumn
 from capray.plain_tables import parse_named_entries, table_lines
-from capray.scenario.policy_presets import QUORUM, SENTINEL, STORES
 
 SECOND = 1_000_000
 AT_US, FOR_US, LOAD_US = 7 * SECOND, 8 * SECOND, 23 * SECOND
@@ -30,52 +20,6 @@ NODES = 5
 EXP = {"shape": "exponential", "mean_us": 2000}
 LINK = {"floor_us": 500, "latency": EXP}
 WORKLOAD = {"rate": 10, "keys": 2}
-# of what is not a read: removes of elements that were read, or amounts below 0
-TAKES_AWAY = {"delete_share": 0.4}
-
-
-class Claim(NamedTuple):
-    """The level promised, who says so, whether acknowledged writes may be lost, and a level
-    promised beside the first."""
-
-    level: str
-    source: str
-    loses: bool = False
-    beside: str | None = None
-
-    @property
-    def words(self) -> str:
-        """What is promised."""
-        return self.level if self.beside is None else f"{self.level}, {self.beside}"
-
-
-class LadderConfig(NamedTuple):
-    """One line of the table: a policy with its settings; `claims` by the fault's name, else its
-    group, else `""`; what its clients ask beside WORKLOAD."""
-
-    name: str
-    policy: str
-    settings: dict[str, Any]
-    claims: dict[str, Claim]
-    workload: dict[str, Any] | None = None
-
-    def claim(self, fault: FaultColumn) -> Claim:
-        """What is promised under this fault."""
-        return self.claims.get(fault.name) or self.claims.get(fault.group) or self.claims[""]
-
-    def under(self, fault: FaultColumn) -> str:
-        """The label of its trials with this fault."""
-        return f"{self.name} | {fault.name}"
-
-
-class FaultColumn(NamedTuple):
-    """One column: what goes wrong. `group`: healthy, network, crash, rolling, power, pause, clock
-    or drift; `base`: scenario fields."""
-
-    name: str
-    group: str
-    words: str
-    base: dict[str, Any]
 
 
 # ---- what goes wrong -----------------------------------------------------------------------------
@@ -160,149 +104,7 @@ FAULTS = tuple(
 )
 
 # ---- what is promised ----------------------------------------------------------------------------
-_SOURCES = """
-ONE_COPY: one copy, one server, each commit flushed before it is acknowledged (PostgreSQL 15 manual,
-  13 Concurrency Control, 30.1 Reliability)
-ZK_LOCAL: ZooKeeper Programmer's Guide 3.8, Consistency Guarantees: sequential consistency, single
-  system image; ZooKeeper Internals, Consistency Guarantees: reads can return stale data, so they
-  are not linearizable
-ZK_SYNC: ZooKeeper Internals 3.8, Consistency Guarantees: sync is not an ordinary quorum operation,
-  so a deposed leader that does not yet know answers it; ordered sequential consistency;
-  github.com/jepsen-io/jepsen issue 399
-ZK_STEADY: ZooKeeper Internals 3.8, Consistency Guarantees: sync, then read, sees the latest value
-  while there is one leader
-ETCD: etcd documentation 3.5, KV API guarantees: linearizability for all operations by default
-ETCD_SERIAL: etcd documentation 3.5, API, RangeRequest.serializable: served locally, may be stale
-ETCD_LEASE: etcd-io/raft, ReadOnlyLeaseBased: affected by clock drift, not safe if a clock pauses;
-  issue 166: check-quorum lets a cut-off leader lead for up to two election timeouts, while another
-  is elected after one
-ETCD_LEASE_STEADY: etcd-io/raft, ReadOnlyLeaseBased: linearizable by the leader's lease, with
-  check-quorum on, while clocks keep step
-C_ONE: Cassandra 5.0 documentation, Dynamo: tunable consistency; R + W <= RF gives eventual
-  consistency, the last write wins; hints reach who missed a write
-C_QUORUM: Cassandra 5.0 documentation, Dynamo: R + W > RF: a read sees the latest acknowledged
-  write; Read Repair: blocking gives monotonic quorum reads; both while timestamps follow real time
-C_NONE: Cassandra 5.0 documentation, Dynamo: R + W > RF sees the latest acknowledged write; Read
-  Repair: none gives up monotonic quorum reads
-C_SKEW: Cassandra 5.0 documentation, Dynamo, Data Versioning: last write wins by timestamp, correct
-  only while clocks are synchronised
-C_LOG: cassandra.yaml 5.0: commitlog_sync periodic acknowledges before the 10 s sync: what all
-  replicas hold in memory only is lost with them
-C_SERIAL: Cassandra 5.0 documentation, Dynamo and CQL, lightweight transactions: linearizable
-  consistency by Paxos (SERIAL)
-DYNAMO: DeCandia et al., SOSP 2007, sections 2.3, 4.4: eventual consistency, always writeable;
-  conflicting versions are returned, or the last write wins
-DYNAMO_MERGE: DeCandia et al., SOSP 2007, sections 2.3, 4.4: all updates reach all replicas
-  eventually; vector clocks capture causality between versions; an update seen is never silently
-  lost
-REDIS: one primary executes one command at a time (Redis documentation, replication: clients that
-  speak to the primary only)
-REDIS_ASYNC: Redis documentation, High availability with Sentinel: an eventually consistent system
-  where the merge function is last failover wins; asynchronous replication, acknowledged writes may
-  be lost in a failover and in a partition; sentinel.c 7.0, sentinelVoteLeader: a vote asks nobody
-  whether the primary is down, so that Sentinels of a healed minority may win one against a healthy
-  primary
-REDIS_MEMORY: Redis documentation, persistence: without an append-only file a restart loses what the
-  last snapshot lacks
-REDIS_AOF: Redis documentation, persistence: appendfsync always is durable; replication is
-  asynchronous all the same, so that a failover loses writes
-PG_ASYNC: PostgreSQL 15 manual, 27.2.5, 27.3: asynchronous standby: transactions not yet received
-  are lost at failover; without fencing two primaries serve
-PG_SYNC: PostgreSQL 15 manual, 27.2.8, 27.3: what was acknowledged is on the standby; an old primary
-  must be kept out (STONITH), else it goes on answering reads
-PG_NO_FAILOVER: one primary serves; the standby is not promoted while it hears it (PostgreSQL 15
-  manual, 27.3)
-PG_STANDBY: PostgreSQL 15 manual, 27.4.1: data on a standby takes time to arrive, so reads there may
-  be older than on the primary, also than a client's own writes; it replays the primary's log in
-  order
-CRDT: Shapiro et al., SSS 2011: strong eventual consistency, which promises convergence and no
-  session; the later of two concurrent writes wins
-CRDT_CAUSAL: Shapiro et al., SSS 2011: strong eventual consistency; Almeida et al., JPDC 2018,
-  section 6: delta-intervals in order keep causal consistency, as whole states do; a client stays at
-  its replica, whose state only grows
-CRDT_SUM: Shapiro et al., SSS 2011: strong eventual consistency; Almeida et al., JPDC 2018, section
-  6: delta-intervals in order keep causal consistency, as whole states do; a client stays at its
-  replica, whose state only grows; concurrent updates commute, so that none that was acknowledged is
-  lost (INRIA RR-7506, specifications 6 and 15)
-ABD: Attiya, Bar-Noy, Dolev, JACM 1995; Lynch and Shvartsman, FTCS 1997: atomic register
-ABD_REGULAR: Lamport, On interprocess communication, 1986: a regular register's reads may go
-  backwards while a write is under way; Attiya, Bar-Noy, Dolev, JACM 1995: it is the reader's second
-  round that makes the register atomic
-MONGO: MongoDB manual 8.0, Read Concern "linearizable": with write concern "majority", threads read
-  and write a single document as if one thread did, in real time
-MONGO_LOCAL: MongoDB manual 8.0, Read Concern "local": no guarantee that the data has been written
-  to a majority, and it may be rolled back; Write Concern: what "majority" has acknowledged is not
-MONGO_ALONE: MongoDB manual 8.0, Write Concern: with w: 1 data can be rolled back if the primary
-  steps down before it has replicated
-MONGO_STEADY: MongoDB manual 8.0, Read Preference: while there is one primary, it takes all reads
-  and writes
-ROWA: Bernstein, Hadzilacos and Goodman 1987, 8.2: write all, read one, under two-phase commit:
-  one-copy serializable, for single operations linearizable
-"""
-SOURCES = dict(parse_named_entries(_SOURCES))
 
-# What each line is promised: a level (two where the first does not imply the second), `!` where
-# acknowledged writes may be lost, and the source, by its name above. What is promised under some
-# faults only begins with their names, or their groups'.
-_PROMISES = """
-one server | linearizable ONE_COPY
-zookeeper | sequential ZK_LOCAL
-zookeeper sync | sequential ZK_SYNC | healthy: linearizable ZK_STEADY
-etcd | linearizable ETCD
-etcd serializable | sequential ETCD_SERIAL
-etcd lease reads | linearizable ETCD_LEASE_STEADY | network, pause, clock, drift: sequential ETCD_LEASE
-cassandra ONE | eventual C_ONE | clock, drift: eventual! C_SKEW | power, rolling, crash: eventual! C_LOG
-cassandra ANY | eventual C_ONE | clock, drift: eventual! C_SKEW | power, rolling, crash: eventual! C_LOG
-cassandra QUORUM | linearizable C_QUORUM | clock, drift: none! C_SKEW | cut + host crash, power, rolling: none! C_LOG
-cassandra QUORUM, no read repair | regular C_NONE | clock, drift: none! C_SKEW | cut + host crash, power, rolling: none! C_LOG
-cassandra SERIAL | linearizable C_SERIAL | cut + host crash, power, rolling: none! C_LOG
-dynamo, merging | eventual DYNAMO_MERGE
-dynamo, last write wins | eventual! DYNAMO
-redis | eventual! REDIS_ASYNC | healthy, clock, lossy, flapping: linearizable REDIS | power: eventual! REDIS_MEMORY
-redis, min-replicas 2 | eventual! REDIS_ASYNC | healthy, clock: linearizable REDIS | power: eventual! REDIS_MEMORY
-redis, appendfsync always | eventual! REDIS_AOF | healthy, clock: linearizable REDIS | power: linearizable REDIS_AOF
-postgres | linearizable ONE_COPY
-postgres, asynchronous standby | none! PG_ASYNC | healthy, clock, power, lossy, followers cut, one-way, flapping: linearizable PG_NO_FAILOVER
-postgres, synchronous standby | none PG_SYNC | healthy, clock, power, lossy, followers cut, one-way, flapping: linearizable PG_NO_FAILOVER
-postgres, reads at the standby | monotonic-reads PG_STANDBY
-crdt, last-write-wins register | eventual! CRDT
-crdt, multi-value register | causal-consistency and eventual CRDT_CAUSAL
-crdt, grow-only counter | causal and eventual CRDT_SUM
-crdt, PN counter | causal and eventual CRDT_SUM
-crdt, observed-remove set | causal and eventual CRDT_SUM
-abd | linearizable ABD
-abd, no write-back | regular ABD_REGULAR
-write-all | linearizable ROWA
-mongodb | eventual MONGO_LOCAL | healthy: linearizable MONGO_STEADY
-mongodb w=1 | eventual! MONGO_ALONE | healthy: linearizable MONGO_STEADY
-mongodb linearizable | linearizable MONGO
-"""
-_TICK = {"tick_time": "500ms"}
-# MongoDB's times at a fifth, so that a failover fits into a fault
-_HASTY = {"election_timeout": "2s", "heartbeat_timeout": "2s", "heartbeat_interval": "400ms"}
-_HASTY |= {"heartbeat_frequency": "2s", "connect_timeout": "4s"}
-_IN_TOUCH = {"min_replicas_to_write": 2, "min_replicas_max_lag": "2s"}
-_STORES: dict[str, tuple[str, dict[str, Any]]] = {  # each line's policy and settings
-    **STORES,
-    "zookeeper": ("zookeeper", {"sessions": "shared", **_TICK}),
-    "zookeeper sync": ("zookeeper", {"read_mode": "sync", **_TICK}),
-    "cassandra ANY": ("cassandra", {"write_consistency": "ANY"}),
-    "cassandra QUORUM, no read repair": ("cassandra", {**QUORUM, "read_repair": "none"}),
-    "redis, min-replicas 2": ("redis", {**SENTINEL, **_IN_TOUCH}),
-    "redis, appendfsync always": ("redis", {**SENTINEL, "appendonly": "always"}),
-    "postgres": ("postgres", {}),
-    # where followers are cut off, these are nodes 1 and 2: the standby, 3, hears its primary, 0
-    "postgres, reads at the standby": ("postgres", {"standby": 3, "standby_reads": True}),
-    "crdt, last-write-wins register": ("crdt", {}),
-    "crdt, multi-value register": ("crdt", {"type": "mv-register"}),
-    "crdt, grow-only counter": ("crdt", {"type": "g-counter"}),
-    "crdt, PN counter": ("crdt", {"type": "pn-counter"}),
-    "crdt, observed-remove set": ("crdt", {"type": "or-set"}),
-    "abd, no write-back": ("abd", {"write_back": False}),
-    "mongodb": ("mongodb", _HASTY),
-    "mongodb w=1": ("mongodb", {**_HASTY, "w": 1}),
-    "mongodb linearizable": ("mongodb", {**_HASTY, "read_concern": "linearizable"}),
-}
 # Why each line looks as it does: what a reader who knows the system expects to see, and where it
 # drops. The page shows it with the line.
 _WHY = """
@@ -411,23 +213,8 @@ mongodb linearizable: After each read the primary writes a no-op and waits until
   One that was replaced gets no such majority: only answers are lost.
 """
 WHY = dict(parse_named_entries(_WHY))
-_ASKED = dict.fromkeys(("crdt, PN counter", "crdt, observed-remove set"), TAKES_AWAY)
 
 
-def _claims(promises: Iterable[str]) -> Iterator[tuple[str, Claim]]:
-    """The promises of a line, by the faults that they are for."""
-    for promise in promises:
-        faults, _, text = promise.rpartition(": ")
-        said, source = text.rsplit(" ", 1)
-        level, _, beside = said.removesuffix("!").partition(" and ")
-        claim = Claim(level, SOURCES[source], said.endswith("!"), beside or None)
-        yield from ((fault, claim) for fault in faults.split(", "))
-
-
-RUNGS = tuple(
-    LadderConfig(name, *_STORES[name], dict(_claims(promises)), _ASKED.get(name))
-    for name, *promises in table_lines(_PROMISES)
-)
 _NOT_IN_CI = {
     *("cassandra ANY", "dynamo, last write wins", "redis, min-replicas 2", "postgres"),
     *("redis, appendfsync always", "postgres, asynchronous standby"),

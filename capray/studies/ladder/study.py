@@ -1,13 +1,13 @@
 """Which consistency does each policy and setting reach, healthy and under every kind of fault; and
 is it what its documentation promises?
 
-Every policy with the settings that change its guarantees (capray/studies/ladder/claims.py) meets
+Every policy with the settings that change its guarantees (capray/guarantees/documented.py) meets
 every fault: cuts of all shapes, crashes, pauses, slow nodes, skewed and drifting clocks, and
 several at once. Five nodes, two keys, 10 operations a second and node on links of 0.5 ms + Exp(2
 ms), so that operations on a key contend.
 
 Each history is judged level by level: linearizable, sequential, causal, causal consistency, PRAM,
-the session guarantees, regular (capray/studies/ladder/trial.py). A cell of the table holds the
+the session guarantees, regular (capray/guarantees/trial_levels.py). A cell of the table holds the
 strongest level that held in EVERY trial. A violation is a proof, and its trial can be replayed;
 that a level held says only that so many trials did not break it.
 
@@ -33,6 +33,8 @@ from capray.checkers.linearizability import evidence
 from capray.checkers.linearizability.check import check_linearizable
 from capray.checkers.specs.builtin import model_named
 from capray.errors import InputError
+from capray.guarantees.documented import RUNGS, FaultColumn, LadderConfig
+from capray.guarantees.trial_levels import BUDGET, CHAIN, LEVELS, has_merge_versions
 from capray.plain_tables import table_lines
 from capray.report.figures.interactive.style import INK, LineStyle, apply_common_layout
 from capray.studies.framework.answers import Answer, group_by, render_html_table
@@ -47,21 +49,14 @@ from capray.studies.ladder.claims import (
     LINK,
     LOAD_US,
     NODES,
-    RUNGS,
     WHY,
     WORKLOAD,
-    FaultColumn,
-    LadderConfig,
 )
 from capray.studies.ladder.trial import (
-    BUDGET,
-    CHAIN,
-    LEVELS,
     NONE,
     LadderCell,
     Row,
     build_ladder_cells,
-    has_merge_versions,
     rank,
     row_of,
     violation_rate_bound,
@@ -434,7 +429,7 @@ ORDER = """
 <p>Linearizable implies all others. Sequential implies causal memory, which implies causal
 consistency and PRAM. A read that answered siblings is no register's: it breaks linearizable,
 sequential and regular, and counts as one read of each sibling for the causal levels
-(capray/studies/ladder/trial.py). A counter or a set has no overwritten value: there a level says
+(capray/guarantees/trial_levels.py). A counter or a set has no overwritten value: there a level says
 which updates a read must have seen (capray/checkers/weak/commuting.py); REG is that it saw all that were
 acknowledged before it began.</p><dl>{items}</dl>"""
 

@@ -23,7 +23,7 @@ from capray.play.site.incidents import incidents
 
 PACKAGE = Path(__file__).parents[3] / "capray"
 # No page reads foreign histories, draws in blocks, or runs on Ray.
-REACHED = "checkers clients measures play policies record replica scenario searching simulation"
+REACHED = "checkers clients guarantees measures play policies record replica scenario searching simulation"
 NOT_REACHED = ("record/importers/", "simulation/batched_random.py")
 FEW = ("redis-lock-on-both-sides", "dynamo-last-write-wins")
 

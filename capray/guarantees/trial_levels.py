@@ -1,0 +1,228 @@
+"""Check which consistency levels one trial reached.
+
+`check_trial_levels` returns a verdict for each of `LEVELS`.
+
+- The order is that of Viotti and Vukolic, "Consistency in non-transactional distributed storage
+  systems", ACM Computing Surveys 2016: linearizable > sequential > causal memory (causal) > PRAM, and
+  causal > causal consistency (CC).
+- `regular` stands beside it: no read returns what was overwritten before it began. It is Lamport's ("On
+  interprocess communication", 1986) for many writers, in the weak form of Shao, Welch, Pierce and Lee
+  (SIAM J. Comput. 2011, MWReg-weak).
+- The session guarantees (Terry 1994) are those of docs/measures.md. There one write overwrites another
+  by real time, which is stricter than the papers' store order. So they do not follow from the levels
+  between linearizable and them.
+- `eventual`: after the quiet period every node's last read of a key answers the same (Vogels,
+  "Eventually consistent", CACM 2009); of a counter or a set, all acknowledged updates and nothing that
+  was never asked (Shapiro et al., SSS 2011).
+- Counters and sets are judged as such (capray.checkers.weak.commuting): of them nothing is overwritten.
+
+A read that answers siblings, a list where a register has one value, breaks `linearizable`, `sequential`
+and `regular`. Elsewhere it counts so:
+
+- For the causal levels and PRAM as reads of each, there and back, by the same process. By CC concurrent
+  values may be read side by side, and a causally overwritten one may not; causal memory and PRAM, where a
+  process sees one order of the writes, refuse both.
+- For the sessions as a read of that sibling that was asked for last: they ask whether something was
+  missing.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Any
+
+import msgspec
+
+from capray.checkers.linearizability.check import check_linearizable
+from capray.checkers.linearizability.counters import is_update
+from capray.checkers.specs.builtin import model_named
+from capray.checkers.value_equality import canonical
+from capray.checkers.verdict import Evidence, Verdict, end_of
+from capray.checkers.weak.causal import check_causal_levels, check_pram
+from capray.checkers.weak.sequential import check_sequential, version_order
+from capray.checkers.weak.sessions import sessions_verdicts
+from capray.measures.consistency.commuting import check_commuting_trial, infer_set_or_counter
+from capray.measures.consistency.staleness import stale_reads
+from capray.record.record import Operation, Record
+
+# configurations a level and trial; past it the level is `unknown` there, and so shown
+BUDGET = 20_000
+SESSIONS = ("read-your-writes", "monotonic-reads", "monotonic-writes", "writes-follow-reads")
+CHAIN = ("linearizable", "sequential", "causal")  # each implies the next, and the last both BESIDE
+BESIDE = ("causal-consistency", "PRAM")
+LEVELS = (*CHAIN, "causal-convergence", *BESIDE, *SESSIONS, "regular", "eventual")
+IMPLIES = {"linearizable": LEVELS[:-1], "sequential": ("causal", *BESIDE), "causal": BESIDE}
+
+
+def check_trial_levels(record: Record) -> dict[str, Verdict]:
+    """The verdict on every level."""
+    history, register = record.history, model_named("register")
+    if has_merge_versions(record):
+        return {
+            **check_commuting_trial(record, BUDGET),
+            "eventual": check_eventual(history, infer_set_or_counter(history)),
+        }
+    plain = split_sibling_reads(history)
+    judged = dict(check_causal_levels(plain))
+    judged.update({v.consistency: v for v in sessions_verdicts(keep_newest_siblings(history))})
+    if siblings := [i for i, op in enumerate(history) if is_siblings(op)]:
+        for name in ("linearizable", "sequential", "regular"):
+            judged[name] = _siblings(name, history, siblings)
+    else:
+        order = version_order(history, store_write_order(record))
+        judged["linearizable"] = check_linearizable(history, register, None, BUDGET)
+        judged["sequential"] = check_sequential(history, register, None, BUDGET, order)
+        judged["regular"] = check_no_stale_reads(history)
+    judged["PRAM"], judged["eventual"] = (
+        check_pram(plain, None, judged["causal"]),
+        check_eventual(history),
+    )
+    for strong, weaker in IMPLIES.items():
+        for name in weaker:
+            if judged[strong].status == "valid" and judged[name].status == "unknown":
+                judged[name] = Verdict(
+                    status="valid", consistency=name, note=f"implied by {strong}"
+                )
+    return judged
+
+
+def has_merge_versions(record: Record) -> bool:
+    """Whether the updates are of a counter or a set."""
+    return any(version.kind == "merge" for version in record.versions or ())
+
+
+def is_siblings(op: Operation) -> bool:
+    """Whether a read answered several values."""
+    return op.f == "read" and op.type == "ok" and isinstance(op.result, (list, tuple))
+
+
+def split_sibling_reads(history: Sequence[Operation]) -> list[Operation]:
+    """The history with each read of siblings as reads of each, there and back, so that every one of
+    them is read after every other."""
+    out: list[Operation] = []
+    for op in history:
+        answers = (*op.result, *op.result[-2::-1]) if is_siblings(op) else (op.result,)
+        out += [msgspec.structs.replace(op, result=answer) for answer in answers]
+    return out
+
+
+def keep_newest_siblings(history: Sequence[Operation]) -> list[Operation]:
+    """The history with each read of siblings as a read of the one whose write was invoked last."""
+    asked = {(op.key, op.value): op.invoke for op in history if op.f == "write"}
+
+    def newest(op: Operation) -> Operation:
+        ranked = [(asked.get((op.key, value), -1), value) for value in op.result]
+        return msgspec.structs.replace(op, result=max(ranked, default=(0, None))[1])
+
+    return [newest(op) if is_siblings(op) else op for op in history]
+
+
+def _broken(history: Sequence[Operation], problem: str, positions: list[int]) -> Evidence:
+    """Reads that broke a level, the first of them shown."""
+    first = history[positions[0]]
+    return Evidence(
+        problem=problem,
+        key=first.key,
+        operations=positions[:20],
+        offending=positions[:1],
+        start_us=first.invoke,
+        end_us=first.complete,
+    )
+
+
+def _siblings(name: str, history: Sequence[Operation], positions: list[int]) -> Verdict:
+    first = history[positions[0]]
+    problem = f"{len(positions)} reads answered several values, the first {first.result!r} to process {first.process}: a register has one"
+    evidence = _broken(history, problem, positions)
+    return Verdict(status="invalid", consistency=name, ops=len(history), evidence=evidence)
+
+
+def check_no_stale_reads(history: Sequence[Operation]) -> Verdict:
+    """No read is stale."""
+    stale = stale_reads(history, None)
+    verdict = Verdict(
+        status="unknown" if stale is None else "invalid" if stale else "valid",
+        consistency="regular",
+        algorithm="real-time order",
+        ops=len(history),
+    )
+    if stale:
+        op = history[stale[0].position]
+        problem = f"{len(stale)} stale reads, the first: process {op.process} read {op.result!r}, overwritten {stale[0].age_us} us before it asked"
+        verdict.evidence = _broken(history, problem, [one.position for one in stale])
+    return verdict
+
+
+def check_eventual(history: Sequence[Operation], kind: str = "register") -> Verdict:
+    """The last reads of each key agree, at every node that answered; unknown where fewer than two
+    did."""
+    last: dict[str | None, list[int]] = {}
+    for i, op in enumerate(history):
+        if op.final and op.f == "read" and op.type == "ok":
+            last.setdefault(op.key, []).append(i)
+    enough = last and all(len(reads) > 1 for reads in last.values())
+    verdict = Verdict(
+        status="valid" if enough else "unknown",
+        consistency="eventual",
+        algorithm="last reads",
+        ops=len(history),
+        keys=len(last),
+    )
+    for key, reads in last.items():
+        if problem := _disagree([history[i] for i in reads], kind) or _lacks(
+            history, key, history[reads[0]].result, kind
+        ):
+            verdict.status = "invalid"
+            verdict.evidence = Evidence(
+                problem=f"last reads: {problem}"[:400],
+                key=key,
+                operations=reads,
+                offending=reads,
+                start_us=min(history[i].invoke for i in reads),
+                end_us=max(end_of(history[i]) for i in reads),
+            )
+            break
+    return verdict
+
+
+def _disagree(reads: Sequence[Operation], kind: str) -> str:
+    """What the last reads of a key answered, where that is not the same; of a set in any order."""
+    answers = [sorted(op.result) if kind == "set" and op.result else op.result for op in reads]
+    if len(set(map(canonical, answers))) == 1:
+        return ""
+    return "; ".join(f"node {op.node} answered {op.result!r}" for op in reads)
+
+
+def _lacks(history: Sequence[Operation], key: str | None, answer: Any, kind: str) -> str:
+    """What a counter's or a set's last answer lacks of what was acknowledged, or has of what was
+    never asked; a register's may be any."""
+    if kind == "register":
+        return ""
+    own = [op for op in history if op.key == key]
+    # may be gone, each element being added once
+    taken = {canonical(op.value) for op in own if op.f == "remove" and op.type != "fail"}
+    updates = [op for op in own if is_update(op) and op.f != "remove"]
+    sure = [op.value for op in updates if op.type == "ok" and canonical(op.value) not in taken]
+    perhaps = [op.value for op in updates if op.type == "info" or canonical(op.value) in taken]
+    if kind == "set":
+        there = {canonical(value) for value in answer or ()}
+        missing = [value for value in sure if canonical(value) not in there]
+        extra = there - {canonical(value) for value in (*sure, *perhaps)}
+        said = f"without {missing[:3]} of {len(sure)} acknowledged, with {len(extra)} that nobody added"
+        return said if missing or extra else ""
+    low = sum(sure) + sum(value for value in perhaps if value < 0)
+    high = sum(sure) + sum(value for value in perhaps if value > 0)
+    if low <= (answer or 0) <= high:
+        return ""
+    return (
+        f"{answer!r}, where what was acknowledged, with what may have been, gives {low} to {high}"
+    )
+
+
+def store_write_order(record: Record) -> dict[tuple[str | None, Any], Any]:
+    """What the store itself ordered each write by: a witness to be verified, not believed."""
+    places: dict[tuple[str | None, Any], Any] = {}
+    for version in record.versions or ():
+        if version.kind != "discard":
+            places.setdefault((version.key, version.value), version.order)
+    return places
