@@ -14,7 +14,7 @@ from capray.play.films.remote_clients import without_lock_notifications
 from capray.play.films.verdict import verdict_of
 from capray.record.record import Record
 from capray.scenario.stories.story import Story
-from capray.studies.framework.study import STUDIES
+from capray.sweep.study_registry import STUDIES
 
 __all__ = ["STUDIES"]
 CHECK_OPTIONS = (

@@ -77,6 +77,7 @@ GIVEN_AWAY: dict[str, tuple[str, ...]] = {
     "capray.searching.generate": ("capray.searching.workloads",),
     "capray.simulation.events": ("capray.replica.clocks",),
     "capray.simulation.net.lane": ("capray.simulation.events",),
+    "capray.studies.framework.study": ("capray.sweep.study_registry",),
     "capray.studies.ladder": ("capray.studies.ladder.trial",),
     "capray.studies.ladder.claims": ("capray._compat.claims", "capray.guarantees.documented"),
     "capray.studies.ladder.trial": ("capray.guarantees.trial_levels",),

@@ -20,15 +20,9 @@ from capray.commands.report import draw_study, store_custom_figures
 from capray.commands.support.script_runner import main, parser, run, run_script
 from capray.errors import invalid_value
 from capray.studies.framework.answers import print_answers
-from capray.studies.framework.study import (
-    STUDIES,
-    Study,
-    module_of,
-    read_study_results,
-    report_user_errors,
-    study_named,
-)
+from capray.studies.framework.study import Study, read_study_results, study_named
 from capray.sweep.grid import Sweep
+from capray.sweep.study_registry import STUDIES, module_of, report_user_errors
 
 PACKAGE = Path(__file__).parents[1]
 USUAL_SEEDS = Sweep(name="", variants=(), grids=()).seeds

@@ -1,2 +1,6 @@
-"""Questions that sweeps answer, beside what was published: a study is one file, and one line in
-study.py."""
+"""Built-in experiments. Each answers a question with a sweep, and many compare the answer with
+published results.
+
+A study is one module with a value `STUDY`, and one line in `capray/sweep/study_registry.py`. Start
+with `framework/study.py`.
+"""

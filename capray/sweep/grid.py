@@ -7,7 +7,6 @@ May not know: how trials are run or measured.
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping
-from importlib import import_module
 from itertools import product
 from typing import Any
 
@@ -35,6 +34,7 @@ from capray.sweep.axes import (
     validate_axis,
 )
 from capray.sweep.results import VERSION, Row
+from capray.sweep.study_registry import load_study
 from capray.sweep.user_measures import load_user_measure
 
 # Fields of a scenario that a sweep says in its own words: where.
@@ -122,7 +122,7 @@ class Sweep(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=Tru
     def validate(self) -> None:
         """Refuse what cannot be run.  Raises InputError."""
         if self.study:
-            study_named(self.study)
+            load_study(self.study)
         if not 1 <= self.seeds <= 1_000_000:
             raise invalid_value("seeds", self.seeds, "a whole number from 1 to 1000000")
         for name in self.measures:
@@ -153,12 +153,6 @@ class Sweep(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=Tru
                     duration_us(duration, "duration")
             for name, values in grid.over.items():
                 validate_axis(name, values, [variant.policy for variant in self.variants])
-
-
-def study_named(name: str) -> Any:
-    """The study that a sweep names. Raises InputError where there is none. (Studies stand above
-    sweeps, and are found when one is asked for.)"""
-    return import_module("capray.studies.framework.study").study_named(name)
 
 
 class Point(msgspec.Struct, frozen=True):

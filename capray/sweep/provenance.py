@@ -17,7 +17,6 @@ import sys
 import tokenize
 from collections.abc import Iterable, Mapping
 from functools import cache
-from importlib import import_module
 from pathlib import Path
 from typing import Any
 
@@ -26,6 +25,7 @@ from capray.measures.measure import downgrade_row
 from capray.replica.user_modules import MAIN
 from capray.scenario.faults import load_user_fault_kind
 from capray.scenario.scenario import Scenario
+from capray.sweep.study_registry import module_of
 from capray.sweep.user_measures import load_user_measure
 from capray.sweep.user_sources import MAIN_FILE, sources_from, sources_of_main
 
@@ -56,9 +56,7 @@ def build_provenance(policies: Iterable[str], spec: Any = None) -> dict[str, Any
     owners += map(load_user_fault_kind, sorted(_own_faults(spec)))
     sources = sources_of_main([one.__qualname__ for one in owners if one.__module__ == MAIN])
     study = str(asked.get("study", ""))
-    modules = (
-        [import_module("capray.studies.framework.study").module_of(study)] if ":" in study else []
-    )
+    modules = [module_of(study)] if ":" in study else []
     for module in (*modules, *(sys.modules[one.__module__] for one in owners)):
         sources.update(sources_from(module))
     said = {"sources": sources, "read as": "; ".join(NOTED)}

@@ -33,12 +33,12 @@ from capray.sweep.grid import (
     key_of,
     points,
     scenario_of,
-    study_named,
     sweep_to_dict,
 )
 from capray.sweep.provenance import build_provenance
 from capray.sweep.replay import replay_command
 from capray.sweep.results import LazyRows, Results, Row, new_manifest
+from capray.sweep.study_registry import load_study
 from capray.sweep.user_measures import (
     Function,
     RowBuilder,
@@ -55,7 +55,7 @@ def make_row_builder(sweep: Sweep) -> Callable[[Scenario, Record], Row]:
     own."""
     if not sweep.study:
         return add_user_measures(build_default_row, sweep.measures)
-    return RowBuilder(study_named(sweep.study).row_of, load_user_measures(sweep.measures))
+    return RowBuilder(load_study(sweep.study).row_of, load_user_measures(sweep.measures))
 
 
 def build_default_row(scenario: Scenario, record: Record) -> Row:

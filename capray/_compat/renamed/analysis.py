@@ -311,6 +311,10 @@ RENAMED: dict[str, dict[str, str]] = {
         "once_more": "rerun_row",
     },
     "capray.sweep.stats": {"t_point": "t_critical_value", "tidy": "round_significant"},
+    "capray.sweep.study_registry": {
+        "mistakes_named": "report_user_errors",
+        "study_named": "load_study",
+    },
     "capray.sweep.user_measures": {
         "Measured": "RowBuilder",
         "function_named": "load_user_measure",

@@ -162,7 +162,6 @@ RENAMED: dict[str, dict[str, str]] = {
         "draw_read": "write_study_report",
         "every_answer": "all_answers_section",
         "measured_again": "backfill_study_columns",
-        "mistakes_named": "report_user_errors",
         "one_of": "select_names",
         "read": "read_study_results",
         "what_differs": "build_mismatch_section",

@@ -1,9 +1,10 @@
 """A study: a question, the sweep that asks it, and what the trials answer.
 
-Decides: what a study is, and which there are.
+Decides: what a study is.
 May not know: any single study, how a command is typed.
 
-A new study is one file with a value `STUDY`, and one line in STUDIES. A user's own needs no line:
+A new study is one file with a value `STUDY`, and one line in `STUDIES`
+(capray/sweep/study_registry.py). A user's own needs no line:
 `capray experiment ./mine.py` runs it.
 """
 
@@ -11,16 +12,12 @@ from __future__ import annotations
 
 import html
 from argparse import ArgumentParser, Namespace
-from collections.abc import Callable, Iterator, Mapping, Sequence
-from contextlib import contextmanager
-from importlib import import_module
+from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
-from types import ModuleType
-from typing import Any, NamedTuple
+from typing import Any, NamedTuple, cast
 
-from capray._compat.manifests import RENAMED
 from capray._compat.variant_labels import with_coordinates
-from capray.errors import InputError, TrialsFailed, describe_user_exception, invalid_value
+from capray.errors import InputError, invalid_value
 from capray.record.record import Record
 from capray.scenario.scenario import Scenario
 from capray.studies.framework.answers import (
@@ -35,28 +32,7 @@ from capray.sweep.grid import Sweep, sweep_of
 from capray.sweep.replay import replay, scenario_of_row
 from capray.sweep.results import Results, Row
 from capray.sweep.run import build_default_row
-
-# name -> where its STUDY is
-STUDIES = {
-    "kafka": "capray.studies.kafka_unclean_election",
-    "kafka_cuts": "capray.studies.kafka_cuts.study",
-    "ladder": "capray.studies.ladder.study",
-    "members": "capray.studies.replace_member",
-    "mongodb": "capray.studies.mongodb.study",
-    "locks": "capray.studies.locks",
-    "pacelc": "capray.studies.pacelc.study",
-    "partial_partitions": "capray.studies.partial_partitions",
-    "partition_sweep": "capray.studies.partition_sweep",
-    "postgres_failover": "capray.studies.postgres_failover.study",
-    "production_latency": "capray.studies.production_latency",
-    "raft_elections": "capray.studies.raft_elections",
-    "real_servers": "capray.studies.real_servers",
-    "redis_failover": "capray.studies.redis_failover",
-    "repair_ablation": "capray.studies.repair_ablation",
-    "transactions": "capray.studies.transactions.study",
-    "two_nodes": "capray.studies.two_nodes",
-    "zookeeper_minority": "capray.studies.zookeeper_minority",
-}
+from capray.sweep.study_registry import load_study, report_user_errors
 
 
 def page_of_answers(sweep: Sweep, rows: Sequence[Row], answers: Sequence[Answer]) -> Page:
@@ -121,44 +97,7 @@ class Study(NamedTuple):
 def study_named(name: str) -> Study:
     """A study by its name, or one of the user's own as `module:STUDY`. Raises InputError where there
     is none."""
-    study = getattr(module_of(name), "STUDY", None)
-    if not isinstance(study, Study):
-        raise invalid_value("study", name, "a module with a value STUDY, which is a Study")
-    return study
-
-
-def module_of(name: str) -> ModuleType:
-    """The module of a study.  Raises InputError."""
-    place = STUDIES.get(RENAMED.get(name, name))
-    if place is None and name.endswith(":STUDY"):
-        place = name.removesuffix(":STUDY")
-    if place is None:
-        raise invalid_value(
-            "study", name, "one of " + ", ".join(STUDIES) + ", or module:STUDY of your own"
-        )
-    try:
-        with report_user_errors(name):
-            return import_module(place)
-    except ModuleNotFoundError:
-        raise invalid_value(
-            "study", name, f"a module that is found; is {place}.py on PYTHONPATH?"
-        ) from None
-
-
-@contextmanager
-def report_user_errors(name: str) -> Iterator[None]:
-    """Report an error in a user's own study in one line, with its place. Raises InputError."""
-    try:
-        yield
-    except (InputError, TrialsFailed):
-        raise
-    except Exception as error:
-        own = isinstance(error, ModuleNotFoundError) and error.name == name.partition(":")[0]
-        if own or ":" not in name:
-            raise
-        raise InputError(
-            f"study: {name!r} is not accepted; {describe_user_exception(error)}"
-        ) from None
+    return cast(Study, load_study(name))
 
 
 def backfill_study_columns(study: Study, manifest: dict[str, Any], row: Row) -> Row:

@@ -16,10 +16,11 @@ from capray.report.figures.interactive.style import apply_common_layout
 from capray.report.pages.html import extract_embedded_data
 from capray.studies.framework.answers import Answer, answer_from, as_csv, print_answers
 from capray.studies.framework.page import Page, split_off_title, write_study
-from capray.studies.framework.study import STUDIES, study_named
+from capray.studies.framework.study import study_named
 from capray.sweep.comparable_spec import deciding
 from capray.sweep.grid import Grid, Sweep, Variant, backward_compatible_spec, sweep_of
 from capray.sweep.run import manifest_of
+from capray.sweep.study_registry import STUDIES
 
 
 def test_a_figure_says_what_its_marks_are_above_them() -> None:

@@ -1,0 +1,96 @@
+"""Find a study by the name that a sweep specification gives.
+
+A study is a plug-in of a sweep, as a policy is a plug-in of a scenario. `STUDIES` maps the name of
+each built-in study to its module, and `module:STUDY` names a study of the user's own. A module is
+imported only when a sweep names it, and this table is the only place below `studies/` that refers
+to that package.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from importlib import import_module
+from types import ModuleType
+from typing import Any, Protocol, cast
+
+from capray._compat.manifests import RENAMED
+from capray.errors import InputError, TrialsFailed, describe_user_exception, invalid_value
+from capray.record.record import Record
+from capray.scenario.scenario import Scenario
+
+# name -> where its STUDY is
+STUDIES = {
+    "kafka": "capray.studies.kafka_unclean_election",
+    "kafka_cuts": "capray.studies.kafka_cuts.study",
+    "ladder": "capray.studies.ladder.study",
+    "members": "capray.studies.replace_member",
+    "mongodb": "capray.studies.mongodb.study",
+    "locks": "capray.studies.locks",
+    "pacelc": "capray.studies.pacelc.study",
+    "partial_partitions": "capray.studies.partial_partitions",
+    "partition_sweep": "capray.studies.partition_sweep",
+    "postgres_failover": "capray.studies.postgres_failover.study",
+    "production_latency": "capray.studies.production_latency",
+    "raft_elections": "capray.studies.raft_elections",
+    "real_servers": "capray.studies.real_servers",
+    "redis_failover": "capray.studies.redis_failover",
+    "repair_ablation": "capray.studies.repair_ablation",
+    "transactions": "capray.studies.transactions.study",
+    "two_nodes": "capray.studies.two_nodes",
+    "zookeeper_minority": "capray.studies.zookeeper_minority",
+}
+
+
+def module_of(name: str) -> ModuleType:
+    """The module of a study.  Raises InputError."""
+    place = STUDIES.get(RENAMED.get(name, name))
+    if place is None and name.endswith(":STUDY"):
+        place = name.removesuffix(":STUDY")
+    if place is None:
+        raise invalid_value(
+            "study", name, "one of " + ", ".join(STUDIES) + ", or module:STUDY of your own"
+        )
+    try:
+        with report_user_errors(name):
+            return import_module(place)
+    except ModuleNotFoundError:
+        raise invalid_value(
+            "study", name, f"a module that is found; is {place}.py on PYTHONPATH?"
+        ) from None
+
+
+@contextmanager
+def report_user_errors(name: str) -> Iterator[None]:
+    """Report an error in a user's own study in one line, with its place. Raises InputError."""
+    try:
+        yield
+    except (InputError, TrialsFailed):
+        raise
+    except Exception as error:
+        own = isinstance(error, ModuleNotFoundError) and error.name == name.partition(":")[0]
+        if own or ":" not in name:
+            raise
+        raise InputError(
+            f"study: {name!r} is not accepted; {describe_user_exception(error)}"
+        ) from None
+
+
+class SweepStudy(Protocol):
+    """The part of a `capray.Study` that a sweep needs."""
+
+    @property
+    def row_of(self) -> Callable[[Scenario, Record], dict[str, Any]]:
+        """The function that measures a trial."""
+
+    @property
+    def has_usual_rows(self) -> bool:
+        """Whether the study's rows have all of capray's metrics."""
+
+
+def load_study(name: str) -> SweepStudy:
+    """Return the study called `name`. Raise InputError if there is no such study."""
+    study = getattr(module_of(name), "STUDY", None)
+    if isinstance(study, type) or not hasattr(study, "has_usual_rows"):
+        raise invalid_value("study", name, "a module with a value STUDY, which is a Study")
+    return cast(SweepStudy, study)
