@@ -24,8 +24,6 @@ from capray._compat.imports import install as _install_old_names
 # for editors and type checkers; when a program runs, a name is fetched as it is asked for
 if TYPE_CHECKING:
     from capray.checkers.check import check as check
-    from capray.commands.report import draw as draw
-    from capray.commands.report import save_figures as save_figures
     from capray.engines.interactive_cluster import Cluster as Cluster
     from capray.errors import InputError as InputError
     from capray.measures.measure import measure as measure
@@ -33,6 +31,8 @@ if TYPE_CHECKING:
     from capray.record.history import write_history as write_history
     from capray.record.record import Operation as Operation
     from capray.record.record import Record as Record
+    from capray.rendering.results_directory import draw as draw
+    from capray.rendering.results_directory import save_figures as save_figures
     from capray.report.figures.interactive.spacetime import spacetime as spacetime
     from capray.report.figures.interactive.timeline import timeline as timeline
     from capray.scenario.scenario import Scenario as Scenario
@@ -66,12 +66,12 @@ _FACE = {
     "Variant": "sweep.grid",
     "answer_from": "studies.framework.answers",
     "check": "checkers.check",
-    "draw": "commands.report",
+    "draw": "rendering.results_directory",
     "measure": "measures.measure",
     "read_history": "record.history",
     "run_sweep": "sweep.run",
     "search": "searching.api",
-    "save_figures": "commands.report",
+    "save_figures": "rendering.results_directory",
     "simulate": "simulation.trial",
     "spacetime": "report.figures.interactive.spacetime",
     "timeline": "report.figures.interactive.timeline",

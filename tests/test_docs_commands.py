@@ -34,7 +34,6 @@ SAMPLES = {one.file: one.text for one in blocks(ROOT / "docs" / "scenarios.md") 
 # Where each command's work begins.
 WORK = (
     "run.run_one",
-    "report.draw",
     "search.search_and_print",
     "why.explain",
     "sweep.sweep_and_report",
@@ -101,7 +100,8 @@ def test_capray_takes_what_a_page_asks(page, folder, monkeypatch, capsys):
             Path(one.file).write_text(one.text)
     for work in WORK:
         monkeypatch.setattr(f"capray.commands.{work}", lambda *_, **__: 0)
-    monkeypatch.setattr("capray.commands.report.save_figures", lambda *_, **__: [])
+    monkeypatch.setattr("capray.rendering.results_directory.draw", lambda *_, **__: 0)
+    monkeypatch.setattr("capray.rendering.results_directory.save_figures", lambda *_, **__: [])
     monkeypatch.setattr("capray.benchmarks.bench.run_bench", lambda *_: None)
     monkeypatch.setattr("capray.commands.experiment.run_experiment", takes_options)
     for path, program, *arguments in calls(page, folder, "bash"):

@@ -32,9 +32,10 @@ MAY_IMPORT = {
     "why": "errors atomic_write theme record replica scenario simulation measures sweep report",
     "searching": "errors atomic_write record replica policies scenario simulation engines checkers measures guarantees sweep report",
     "play": "errors atomic_write theme record replica policies scenario simulation engines checkers measures",
+    "rendering": "errors atomic_write theme record scenario sweep report studies why play",
     "choose": "errors atomic_write theme record policies scenario engines measures sweep report play",
     "browser": "errors text_files atomic_write theme record replica policies scenario engines measures searching play",
-    "commands": "errors text_files atomic_write theme record replica policies scenario engines checkers measures sweep report studies benchmarks why searching play choose browser",
+    "commands": "errors text_files atomic_write theme record replica policies scenario engines checkers measures sweep report studies benchmarks why searching play rendering choose browser",
 }
 # They offer what the folders hold, whichever it is.
 FACES = {"__init__", "__main__", "_compat"}

@@ -16,9 +16,9 @@ from pathlib import Path
 
 import msgspec
 
-from capray.commands.report import draw_study, store_custom_figures
 from capray.commands.support.script_runner import main, parser, run, run_script
 from capray.errors import invalid_value
+from capray.rendering.results_directory import draw_study, store_custom_figures
 from capray.studies.framework.answers import print_answers
 from capray.studies.framework.study import Study, read_study_results, study_named
 from capray.sweep.grid import Sweep

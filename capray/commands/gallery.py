@@ -169,8 +169,8 @@ def write_lesson(out: Path, touch: bool = False) -> None:
 
 def write_sweep_report(out: Path, results: Path | None) -> HeadlineFigure:
     """Write the page of a sweep. Returns its main figure."""
-    from capray.commands.report import draw
     from capray.play.site.gallery import HeadlineFigure
+    from capray.rendering.results_directory import draw
     from capray.report.figures.static.canvas import PAGE
     from capray.report.figures.static.headline_dots import draw_headline_dots
     from capray.report.pages.sweep_page import summarize_default_partition

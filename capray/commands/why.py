@@ -72,13 +72,13 @@ def explain(
     trial: NamedTrial, end: str, figure: Path | None, out: Path | None, as_json: bool
 ) -> None:
     """Find it out, write what was asked for, and print the answer."""
-    from capray.commands.report import WHY
     from capray.commands.run import (
         RunRequest,
         manifest_of,
         simulate_single_trial,
         write_results_directory,
     )
+    from capray.rendering.results_directory import WHY
     from capray.sweep.results import Results
     from capray.why import why as why_of
     from capray.why.explain import explain_bad_outcome

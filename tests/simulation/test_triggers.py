@@ -6,9 +6,9 @@ from typing import Any
 
 import pytest
 
-from capray.commands.terminal.fault_notes import fault_notes
 from capray.errors import InputError
 from capray.record.record import Record
+from capray.rendering.fault_notes import fault_notes
 from capray.scenario.scenario import Scenario, from_dict
 from capray.simulation.trial import Trial, simulate
 from capray.simulation.windowed import simulate_in_windows

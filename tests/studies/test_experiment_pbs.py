@@ -13,10 +13,10 @@ import msgspec
 import pytest
 import scipy
 
-from capray.commands.report import draw as draw_any
 from capray.commands.reproduce import reproduce_directory
 from capray.commands.support.script_runner import parser
 from capray.errors import InputError
+from capray.rendering.results_directory import draw as draw_any
 from capray.simulation.trial import Trial
 from capray.studies.pbs import study as script
 from capray.studies.pbs.batch import (

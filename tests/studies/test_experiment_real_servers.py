@@ -328,7 +328,7 @@ def test_rows_as_json_and_a_directory_with_a_figure(
     options = "--system postgres --variant leader_cut --for 2s --seeds 1 --engine local --json"
     options = [*options.split(), "--out", str(tmp_path / "out")]
     # simulated again, to be drawn: tests of the page have that
-    monkeypatch.setattr("capray.commands.report.replay_featured_trials", lambda *_: [])
+    monkeypatch.setattr("capray.rendering.results_directory.replay_featured_trials", lambda *_: [])
     monkeypatch.setattr(sys, "argv", [str(ROOT / "experiments" / "real_servers.py"), *options])
     run_study("real_servers")
     rows = [json.loads(line) for line in capsys.readouterr().out.splitlines()]

@@ -10,11 +10,11 @@ from pathlib import Path
 import pytest
 
 from capray.commands.compare import compare_directories
-from capray.commands.report import draw
 from capray.commands.reproduce import reproduce_directory
 from capray.errors import InputError
 from capray.record.history import write_history
 from capray.record.record import Operation
+from capray.rendering.results_directory import draw
 from capray.report.pages.html import extract_embedded_data
 from capray.scenario.scenario import from_dict
 from capray.simulation.trial import simulate

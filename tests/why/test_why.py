@@ -229,7 +229,7 @@ def test_a_directory_has_the_line_on_its_page(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     monkeypatch.setattr("capray.why.why", lambda *_: answer())
-    monkeypatch.setattr("capray.commands.report.keep_lesson", lambda _: None)
+    monkeypatch.setattr("capray.rendering.results_directory.keep_lesson", lambda _: None)
     trial = NamedTrial(scenario=tossed(), seed=unlucky(tossed()))
     explain(trial, "", None, tmp_path / "new", False)
     assert capsys.readouterr().out.splitlines() == [

@@ -65,12 +65,6 @@ RENAMED: dict[str, dict[str, str]] = {
         "runs_of": "run_all_mitigations",
     },
     "capray.commands.policies": {"source": "policy_source_note", "typed": "format_default"},
-    "capray.commands.report": {
-        "chosen_trials": "replay_featured_trials",
-        "distance": "distance_from_featured",
-        "keep_figures": "store_custom_figures",
-        "kept_figures": "load_custom_figures",
-    },
     "capray.commands.run": {
         "how_far": "make_progress_callback",
         "keep": "write_results_directory",
@@ -109,10 +103,6 @@ RENAMED: dict[str, dict[str, str]] = {
         "spanned": "format_time_left",
     },
     "capray.commands.terminal.check_output": {"formal": "format_proof"},
-    "capray.commands.terminal.fault_notes": {
-        "asked_of": "extract_fault_details",
-        "never_begun": "describe_untriggered_faults",
-    },
     "capray.commands.terminal.stdout": {
         "Answers": "MainThreadStdout",
         "unread": "handle_closed_stdout",

@@ -1,6 +1,16 @@
 """Renamed definitions of reports and figures."""
 
 RENAMED: dict[str, dict[str, str]] = {
+    "capray.rendering.fault_notes": {
+        "asked_of": "extract_fault_details",
+        "never_begun": "describe_untriggered_faults",
+    },
+    "capray.rendering.results_directory": {
+        "chosen_trials": "replay_featured_trials",
+        "distance": "distance_from_featured",
+        "keep_figures": "store_custom_figures",
+        "kept_figures": "load_custom_figures",
+    },
     "capray.report.cap_points": {
         "Place": "CapPoint",
         "pair": "estimate_cap_pair",

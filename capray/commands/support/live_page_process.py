@@ -27,10 +27,15 @@ from pathlib import Path
 from select import select
 from typing import Any
 
-from capray.commands.report import distance_from_featured, draw, keep_lesson, replay_featured_trials
 from capray.commands.support.live_page import PAGE, show_page
 from capray.errors import duration_us
 from capray.measures.measure import upgrade_column_names
+from capray.rendering.results_directory import (
+    distance_from_featured,
+    draw,
+    keep_lesson,
+    replay_featured_trials,
+)
 from capray.report.pages.html import Status
 from capray.report.pages.sweep_page import DRAWN_FROM, write_early_report
 from capray.report.pages.trial_section import trial_section

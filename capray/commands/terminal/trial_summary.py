@@ -14,12 +14,6 @@ from typing import TYPE_CHECKING, Any
 
 import msgspec
 
-from capray.commands.terminal.fault_notes import (
-    describe_untriggered_faults,
-    extract_fault_details,
-    fault_notes,
-    note_of,
-)
 from capray.commands.terminal.trial_table import NO_PAGE, format_trial_table
 from capray.commands.terminal.wrap_and_progress import columns
 from capray.errors import show_us
@@ -28,6 +22,12 @@ from capray.measures.inputs.phases import metric_column_name
 from capray.measures.measure import DEFINED, DEFINITIONS
 from capray.play.prose.transaction_outcomes import summarize_transactions
 from capray.record.record import Record
+from capray.rendering.fault_notes import (
+    describe_untriggered_faults,
+    extract_fault_details,
+    fault_notes,
+    note_of,
+)
 from capray.report.prose.trial import describe_trial, summarize_trial
 from capray.report.prose.trial_faults import FaultDetails
 from capray.scenario.scenario import Scenario

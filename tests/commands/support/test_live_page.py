@@ -13,9 +13,9 @@ from pathlib import Path
 import pytest
 
 from capray.commands.compare import compare_directories
-from capray.commands.report import draw
 from capray.commands.support.live_page import LivePage
 from capray.commands.support.live_page_process import LivePageRenderer, status_words
+from capray.rendering.results_directory import draw
 from capray.sweep.grid import Grid, Sweep, Variant
 from capray.sweep.run import run_sweep
 

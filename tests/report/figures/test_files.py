@@ -11,8 +11,8 @@ from typing import Any
 import plotly.graph_objects as go
 import pytest
 
-from capray.commands.report import save_figures
 from capray.errors import InputError
+from capray.rendering.results_directory import save_figures
 from capray.report.figures.files import (
     PictureFormat,
     apply_picture_format,

@@ -4,9 +4,9 @@ from typing import Any
 
 import pytest
 
-from capray.commands.terminal.fault_notes import fault_notes
 from capray.commands.terminal.trial_summary import print_trial_summary
 from capray.measures.measure import measure
+from capray.rendering.fault_notes import fault_notes
 from capray.scenario.faults import placed_by_leader
 from capray.scenario.scenario import Scenario, from_dict
 from capray.simulation.trial import simulate

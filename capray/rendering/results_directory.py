@@ -1,7 +1,8 @@
-"""`capray report`: the figures and the page of a results directory, drawn from what is in it.
+"""Render the HTML report and the figures of a results directory from the files in it.
 
-Decides: which page a directory gets, which trials stand on it in full, which figures it keeps.
-May not know: how a figure is drawn.
+`capray report`, every command that writes results, and `capray.draw` use this module. It chooses the
+kind of page for the directory, replays the trials that the page shows in detail, and stores a
+script's own figures. The figures themselves are drawn in `capray.report`.
 """
 
 from __future__ import annotations
@@ -16,9 +17,9 @@ from typing import Any
 from msgspec.structs import asdict
 
 from capray.atomic_write import replace_file
-from capray.commands.terminal.fault_notes import extract_fault_details, fault_notes
 from capray.errors import InputError, invalid_value
 from capray.record.record import Record
+from capray.rendering.fault_notes import extract_fault_details, fault_notes
 from capray.report.pages.html import LESSON
 from capray.report.pages.run_page import StorySection, write_run
 from capray.report.partition_summary import default_size_and_duration
