@@ -218,7 +218,6 @@ MOVED = {
     "capray.policies.redis.paths": "capray.policies.redis.connections",
     "capray.policies.redis.visitors": "capray.policies.redis.remote_requests",
     "capray.policies.redis.watched": "capray.policies.redis.sentinel_instance",
-    "capray.policies.redlock": "capray.policies.common.redlock",
     "capray.policies.ring": "capray.policies.common.ring",
     "capray.policies.threads": "capray.policies.common.generator_threads",
     "capray.policies.transactions.database": "capray.policies.common.transactions.database",

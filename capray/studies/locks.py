@@ -74,7 +74,7 @@ STORES = (
     LockConfig("etcd", "etcd"),
     LockConfig("Cassandra, by lightweight transactions", "cassandra", QUORUM),
     LockConfig("Redis with Sentinel", "redis", {"down_after_us": 5 * SECOND}),
-    LockConfig("Redlock, on five independent Redis", "capray.policies.common.redlock:Servers"),
+    LockConfig("Redlock, on five independent Redis", "capray.policies.redlock:Servers"),
     LockConfig("PostgreSQL, an advisory lock", "postgres"),
     LockConfig("PostgreSQL, SELECT ... FOR UPDATE", "postgres", both={"locks": "row"}),
 )

@@ -207,7 +207,7 @@ def test_who_waits_for_a_redlock_waits_until_it_is_free():
     # the answers to what was given back are no votes for the next try
     steps = "2s ann locks seat\n3s bob locks seat\n4s cleo locks seat\n30s ann unlocks seat"
     clients = [{"name": who, "library": "redlock"} for who in ("ann", "bob", "cleo")]
-    setup = {"policy": "capray.policies.common.redlock:Servers", "nodes": 5, "clients": clients}
+    setup = {"policy": "capray.policies.redlock:Servers", "nodes": 5, "clients": clients}
     story = story_from_dict({"steps": steps, "duration": "40s", **setup})
     history = simulate(story.scenario(), 1).history
     waited = [op for op in history if op.f == "acquire" and op.session > 0]

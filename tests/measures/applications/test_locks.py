@@ -59,7 +59,7 @@ def test_servers_that_come_back_empty_give_a_redlock_again(on_disk, two):
     clients = [{"name": who, "library": "redlock"} for who in ("ann", "bob")]
     steps = "5s ann locks seat\n6s crash A for 1s\n6s crash B for 1s\n6s crash C for 1s\n8s bob locks seat"
     setup = {
-        "policy": "capray.policies.common.redlock:Servers",
+        "policy": "capray.policies.redlock:Servers",
         "settings": {"appendonly": on_disk},
     }
     story = story_from_dict({"steps": steps, "clients": clients, "duration": "12s", **setup})

@@ -5,7 +5,7 @@ Decides: what one server answers, by its own clock and its own memory.
 May not know: other servers; their clients (capray/clients/redlock.py).
 - What a crash takes depends on `appendonly`: without it a server comes back empty, and gives a lock
   again that somebody holds.
-- No store of its own, so it stands in no table: `policy = "capray.policies.common.redlock:Servers"`, with
+- No store of its own, so it stands in no table: `policy = "capray.policies.redlock:Servers"`, with
   clients whose library is `redlock`.
 """
 
