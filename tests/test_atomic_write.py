@@ -9,7 +9,7 @@ import sys
 from contextlib import contextmanager
 
 import pytest
-from test_layers import FILES, PACKAGE
+from support.layers import FILES, PACKAGE
 
 import capray
 from capray.atomic_write import replace_file, write_file

@@ -16,8 +16,8 @@ from io import StringIO
 from pathlib import Path
 
 import pytest
+from support.command_line import call
 from support.doc_pages import PAGES, ROOT, blocks
-from test_cli import call
 
 from capray.scenario.links import Link
 from capray.scenario.scenario import Scenario, from_dict

@@ -18,7 +18,7 @@ import pytest
 from support.doc_pages import PAGES, ROOT, rows
 from support.docs_measured import MEASURED, seal
 from support.docs_outputs import incidents, output
-from test_layers import MAY_IMPORT, PACKAGE
+from support.layers import MAY_IMPORT, PACKAGE
 
 from capray.commands.experiment import questions
 from capray.commands.maintenance.lesson_svg import draw_lesson

@@ -5,43 +5,11 @@ import ast
 from functools import cache
 from pathlib import Path
 
-PACKAGE = Path(__file__).parents[1] / "capray"
+from support.layers import FILES, MAY_IMPORT, PACKAGE
 
-# What each folder (or file beside the folders) may import. This is the whole law: it holds for
-# every import, in functions and under TYPE_CHECKING too.
-MAY_IMPORT = {
-    "errors": "",
-    "text_files": "errors",
-    "atomic_write": "errors",
-    "theme": "",
-    "plain_tables": "",
-    "record": "errors text_files atomic_write",
-    "replica": "errors record",
-    "policies": "errors replica",
-    "clients": "errors replica policies",
-    "scenario": "errors text_files atomic_write replica policies clients",
-    "simulation": "errors record replica clients scenario",
-    "engines": "errors record scenario simulation",
-    "checkers": "errors record",
-    "measures": "errors record checkers",
-    "guarantees": "plain_tables record scenario checkers measures",
-    "sweep": "errors text_files atomic_write record replica scenario simulation engines measures",
-    "report": "errors atomic_write theme record checkers measures sweep",
-    "studies": "errors plain_tables text_files atomic_write theme record replica scenario simulation engines checkers measures guarantees sweep report",
-    "benchmarks": "errors atomic_write record replica scenario simulation engines checkers sweep report studies",
-    "why": "errors atomic_write theme record replica scenario simulation measures sweep report",
-    "searching": "errors atomic_write record replica policies scenario simulation engines checkers measures guarantees sweep report",
-    "play": "errors atomic_write theme record replica policies scenario simulation engines checkers measures",
-    "rendering": "errors atomic_write theme record scenario sweep report studies why play",
-    "choose": "errors atomic_write theme record policies scenario engines measures sweep report play",
-    "browser": "errors text_files atomic_write theme record replica policies scenario engines measures searching play",
-    "commands": "errors text_files atomic_write theme record replica policies scenario engines checkers measures sweep report studies benchmarks why searching play rendering choose browser",
-}
 # They offer what the folders hold, whichever it is.
 FACES = {"__init__", "__main__", "_compat"}
 USE_RAY = ("engines/", "benchmarks/baselines.py", "studies/pbs/study.py")
-
-FILES = sorted(PACKAGE.rglob("*.py"))
 
 
 def folder(path: Path) -> str:

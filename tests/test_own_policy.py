@@ -41,7 +41,7 @@ def test_the_guide_shows_the_policy_that_is_tested():
 
 
 def test_every_block_of_the_guide_runs(policy, monkeypatch, capsys, tmp_path):
-    from test_cli import call
+    from support.command_line import call
 
     monkeypatch.chdir(tmp_path)
     # half of the time, and tested elsewhere: the page, and the one that is drawn meanwhile
@@ -110,7 +110,7 @@ def test_its_acknowledged_writes_survive_a_crash_of_the_primarys_host(policy):
 
 
 def test_the_command_line_names_it_and_its_settings(policy, monkeypatch, capsys):
-    from test_cli import call
+    from support.command_line import call
 
     assert (
         call(
@@ -157,7 +157,7 @@ def test_a_module_that_cannot_be_read_is_refused_in_one_line_that_names_the_plac
 
 
 def test_a_name_that_a_package_registers_is_listed_and_shown(policy, monkeypatch, capsys, tmp_path):
-    from test_cli import call
+    from support.command_line import call
 
     package = tmp_path / "mine-1.0.dist-info"
     package.mkdir()

@@ -5,10 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from capray.checkers.verdict import Evidence
-from capray.checkers.weak.set_reads import (
-    CommutingHistory,
-    LevelResult,
-)
+from capray.checkers.weak.set_reads import CommutingHistory, LevelResult
 from capray.checkers.weak.sets import check_set_levels
 from capray.record.record import Operation
 

@@ -35,15 +35,7 @@ from capray.scenario.parse_settings import parse_settings_struct
 from capray.scenario.partition_shapes import ResolvedPartition, parse_groups
 from capray.scenario.scenario import Scenario
 from capray.scenario.workload import Workload
-from capray.simulation.events import (
-    BEGUN,
-    CONNECTED,
-    DELIVERY,
-    FAULT,
-    REFUSED,
-    REQUEST,
-    Entry,
-)
+from capray.simulation.events import BEGUN, CONNECTED, DELIVERY, FAULT, REFUSED, REQUEST, Entry
 from capray.simulation.fake_link_parts import ScriptedClient, ScriptedNetwork
 from capray.simulation.trial import Trial
 

@@ -16,8 +16,8 @@ from http.server import SimpleHTTPRequestHandler, ThreadingHTTPServer
 
 import pytest
 from support import chromium
+from support.browser_samples import ASKED, MENDED, SAMPLE, line_of
 from support.chromium import CHROMIUM, driven
-from test_worker import ASKED, MENDED, SAMPLE, line_of
 
 from capray.browser.course.exercise import OURS, fill_in_answer
 from capray.browser.course.grading import read_submission

@@ -7,9 +7,9 @@ import os
 import shlex
 
 import pytest
+from support.command_line import call
 from support.doc_pages import ROOT
 from support.docs_outputs import with_output
-from test_cli import call
 
 from capray.choose.constraints import parse_constraint
 from capray.choose.criteria import LOST, NO_WRITE

@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any
 
+from support.candidate_rows import row
+
 from capray.choose.criteria import (
     ANSWERED,
     LOST,
@@ -16,12 +18,6 @@ from capray.choose.criteria import (
 from capray.choose.elimination_race import ROUNDS, Standing, beats, race, surely_beats
 
 COUNTS = (ANSWERED, OLD, LOST)
-
-
-def row(answered: float, old: float = 0.0, lost: int = 0, **more: Any) -> dict[str, Any]:
-    """A trial of 1,000 requests, half of them reads."""
-    found = {"availability": answered, "stale_share_ordered": old, "lost_writes": lost}
-    return {**found, "stale_reads_ordered": 500 * old, "operations": 1000, **more}
 
 
 def run_race(*settings: Any) -> tuple[list[Standing], list[tuple[int, int]]]:

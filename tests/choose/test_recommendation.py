@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from typing import Any
 
-from test_elimination_race import row
+from support.candidate_rows import row
 
 from capray.choose.elimination_race import Standing, race
 from capray.choose.jitter import describe_jitter_effect, jitter_us, with_jitter

@@ -11,7 +11,7 @@ from typing import Any
 
 import pytest
 from support.operations import operation
-from test_check_linearizable import cas, hostile, op, read, write
+from support.register_histories import cas, hostile, op, read, write
 
 from capray.benchmarks.checkers import bench
 from capray.benchmarks.history_generators import KINDS, random_history

@@ -9,6 +9,7 @@ from contextlib import redirect_stderr, redirect_stdout
 from pathlib import Path
 
 import pytest
+from support.command_line import call
 
 import capray
 from capray.commands import cli
@@ -16,15 +17,6 @@ from capray.commands.support import script_runner as experiment
 from capray.commands.terminal.stdout import MainThreadStdout
 from capray.errors import TrialFailure
 from capray.theme import percent
-
-
-def call(monkeypatch, capsys, *arguments):
-    monkeypatch.setattr(sys, "argv", ["capray", *map(str, arguments)])
-    with pytest.raises(SystemExit) as stop:
-        cli.main()
-    out, err = capsys.readouterr()
-    return stop.value.code or 0, out, err
-
 
 RUN = (
     "run",
@@ -325,8 +317,8 @@ def test_policies_lists_claims_and_settings_with_their_meaning(monkeypatch, caps
         (["check", "--modl", "kv", "h.edn"], "No such option: --modl"),
         (["check"], "Missing argument 'histories'; "),
         (
-            ["run", "--policy", "test_node:Probe", "--set", "x=1"],
-            "it takes nothing: probe has no settings",
+            ["run", "--policy", "support.connection_policy:Caller", "--set", "x=1"],
+            "it takes nothing: caller has no settings",
         ),
         (["run", "--policy", "abd", "--address", "auto"], "address"),
         (["run", "--seed", str(1 << 63)], "seed"),

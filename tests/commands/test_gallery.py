@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 from support.chromium import CHROMIUM, driven
-from test_cli import call
+from support.command_line import call
 
 from capray.commands import gallery as module
 from capray.commands.support.narrate_story import narrate_story

@@ -4,8 +4,8 @@ faults at once, the grace of what merges, foreign records."""
 from __future__ import annotations
 
 import pytest
-from test_availability_bound import CUT, EACH, RING, SPLIT, S
-from test_metrics_versions import applied, crash, cut, record, write
+from support.record_builders import applied, crash, cut, record, write
+from support.ring_placement import CUT, EACH, RING, SPLIT, S
 
 from capray.measures.consistency.divergence import GRACE_US
 from capray.measures.consistency.staleness import lost_writes_provable

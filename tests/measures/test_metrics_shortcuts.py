@@ -6,7 +6,7 @@ from __future__ import annotations
 import os
 
 import pytest
-from test_metrics_versions import record
+from support.record_builders import record
 
 from capray.checkers.linearizability.check import linearizable_register
 from capray.checkers.weak.sessions import session_violations

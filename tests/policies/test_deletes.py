@@ -8,9 +8,9 @@ from typing import Any
 
 import msgspec
 import pytest
-from test_check_linearizable import op as operation
-from test_metrics_versions import S, applied, cut, everywhere, record
-from test_metrics_versions import write as told
+from support.record_builders import S, applied, cut, everywhere, record
+from support.record_builders import write as told
+from support.register_histories import op as operation
 
 from capray.benchmarks.history_generators import random_history
 from capray.checkers import MODELS

@@ -10,7 +10,7 @@ from typing import Any, NamedTuple
 
 import pytest
 from support.policy_rules import always_available, one_order, replicas_agree
-from test_raft_figure_3 import figure_3
+from support.raft_invariants import figure_3
 
 from capray.guarantees.documented import RUNGS
 from capray.policies import POLICIES, load

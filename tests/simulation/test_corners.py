@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 import pytest
-from test_connections import Caller, Word, act
+from support.connection_policy import Caller, Word, act
 
 from capray.replica.testing import FakeLink
 from capray.scenario.scenario import from_dict

@@ -11,9 +11,6 @@ from hashlib import sha256
 from pathlib import Path
 from typing import Any, NamedTuple
 
-from test_etcd_members import gaps, trial
-from test_postgres_replay import reads_after_commits
-
 from capray.commands.experiment import parse_request
 from capray.errors import InputError
 from capray.measures.measure import measure
@@ -31,6 +28,8 @@ from capray.sweep.grid import Sweep, points, scenario_of
 from capray.sweep.results import Results
 from capray.sweep.run import run_sweep
 from support.doc_pages import ROOT, rows
+from support.etcd_membership import gaps, trial
+from support.postgres_replay import reads_after_commits
 
 # name -> the words of `capray experiment`, and the real numbers that it is held against
 EXPERIMENTS = {

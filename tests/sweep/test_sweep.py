@@ -6,6 +6,7 @@ from pathlib import Path
 
 import msgspec
 import pytest
+from support.tiny_sweep import TINY
 
 from capray.commands.support.sweep_options import resolve_name_and_directory
 from capray.errors import InputError, TrialsFailed, duration_us
@@ -29,18 +30,6 @@ from capray.sweep.results import Results
 from capray.sweep.run import run_sweep
 
 TESTS = str(Path(__file__).parents[1])
-TINY = Sweep(
-    name="tiny",
-    seeds=2,
-    at_us=1_000_000,
-    after_us=2_000_000,
-    base={"quiet_us": 500_000, "workload": {"rate": 5.0}},
-    variants=(
-        Variant(label="register", policy="abd"),
-        Variant(label="register, isolated", policy="abd", shape="isolate"),
-    ),
-    grids=(Grid(nodes=(3,), durations=("0s", "2s")),),
-)
 
 
 def test_results_stand_alone_without_the_files_that_were_measured(tmp_path):

@@ -4,7 +4,7 @@ import os
 
 import msgspec
 import pytest
-from test_sweep import TINY
+from support.tiny_sweep import TINY
 
 from capray.errors import InputError, TrialsFailed
 from capray.report.pages.labels_and_captions import select_measure_columns

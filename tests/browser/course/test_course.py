@@ -10,7 +10,7 @@ import zlib
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
-from test_cli import call
+from support.command_line import call
 
 from capray.browser.course.exercise import OURS, fill_in_answer, folders_in, read_exercise
 from capray.browser.course.grading import grade_in_process, read_submission

@@ -5,7 +5,7 @@ from __future__ import annotations
 import hashlib
 
 import pytest
-from test_cli import call
+from support.command_line import call
 
 from capray.browser.course.exercise import OURS
 from capray.browser.packaging import pinned_packages

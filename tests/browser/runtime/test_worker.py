@@ -10,8 +10,8 @@ from types import SimpleNamespace
 
 import msgspec
 import pytest
+from support.browser_samples import ASKED, MENDED, SAMPLE, line_of
 
-from capray.browser.course.exercise import OURS
 from capray.browser.runtime import loop_guard
 from capray.browser.runtime.user_policy import LOOPS
 from capray.browser.runtime.worker import Worker
@@ -21,14 +21,7 @@ from capray.play.site.incidents import file_of
 from capray.scenario.stories.story import read_story
 from capray.simulation.trial import simulate
 
-SAMPLE = (OURS / "sample.py").read_text(encoding="utf-8")
-ASKED = "self.waiting.add(request.id)"  # a line that every request passes
 GIVEN_UP = "self.waiting.remove(request.id)"  # and one that only a fault leads to
-MENDED = SAMPLE.replace('"ok", self.peek(request.key))', '"fail")')
-
-
-def line_of(text):
-    return SAMPLE[: SAMPLE.index(text)].count("\n") + 1
 
 
 @pytest.fixture

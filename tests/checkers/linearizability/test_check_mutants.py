@@ -12,8 +12,12 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from test_check_consistency import distinct_history
-from test_check_linearizable import START, by_definition, which_info_was_spent_matters
+from support.register_histories import (
+    START,
+    by_definition,
+    distinct_history,
+    which_info_was_spent_matters,
+)
 
 import capray.checkers
 from capray.benchmarks.history_generators import random_history

@@ -6,13 +6,12 @@ CAPRAY_FULL=1 runs 20,000 random histories for each instead of a few hundred.
 
 from __future__ import annotations
 
-import os
 from itertools import permutations
 from typing import Any
 
 import pytest
 from support.operations import operation
-from test_check_linearizable import START, outcomes
+from support.register_histories import HISTORIES, REGISTER, START, distinct_history, outcomes
 
 from capray.benchmarks.history_generators import KINDS, random_history
 from capray.checkers.check import check
@@ -22,9 +21,6 @@ from capray.checkers.weak.causal import check_causal_levels
 from capray.checkers.weak.sequential import check_sequential, verify_order, version_order
 from capray.checkers.weak.sessions import session_offences, session_violations
 from capray.record.record import Operation
-
-HISTORIES = 20_000 if os.environ.get("CAPRAY_FULL") == "1" else 250
-REGISTER = MODELS["register"]
 
 
 def story(*lines: str) -> list[Operation]:
@@ -92,24 +88,6 @@ def test_sequential_agrees_with_the_definition(model: str) -> None:
         )
         answers[truth] += 1
     assert answers["invalid"] > HISTORIES // 50
-
-
-def distinct_history(
-    seed: int, keys: int = 2, most_ops: int = 7, processes: int = 3
-) -> list[Operation] | None:
-    """A small history of distinct-value registers, its reads returning anything that was written to
-    their key, or nothing."""
-    ops = random_history(
-        REGISTER, seed, most_ops=most_ops, processes=processes, values=1000, keys=keys
-    )
-    for n, o in enumerate(o for o in ops if o.f == "read" and o.type == "ok"):
-        written = [
-            None,
-            *(w.value for w in ops if w.f == "write" and w.key == o.key and w.type != "fail"),
-        ]
-        o.result = written[(seed // 3 + n * 7 + o.invoke) % len(written)]
-    values = [(o.key, o.value) for o in ops if o.f == "write"]
-    return ops if len(set(values)) == len(values) else None
 
 
 def test_the_forced_order_and_the_guessed_one_agree_with_the_definition() -> None:

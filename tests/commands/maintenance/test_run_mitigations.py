@@ -6,7 +6,7 @@ import os
 from pathlib import Path
 
 import pytest
-from test_cli import call
+from support.command_line import call
 
 from capray.commands.maintenance import run_mitigations
 from capray.play.site.incidents import file_of, incidents

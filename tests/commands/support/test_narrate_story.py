@@ -8,8 +8,8 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from support.command_line import call
 from support.doc_pages import blocks
-from test_cli import call
 
 from capray.commands.support.narrate_story import narrate_story
 from capray.errors import InputError

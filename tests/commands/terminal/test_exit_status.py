@@ -8,7 +8,7 @@ import sys
 import time
 
 import pytest
-from test_cli import call
+from support.command_line import call
 from typer.main import get_command
 
 from capray.commands.cli import app, main

@@ -6,74 +6,16 @@ from __future__ import annotations
 from typing import Any
 
 import pytest
-from support.operations import operation
+from support.record_builders import S, applied, crash, cut, everywhere, read, record, write
 
 from capray.measures.consistency import divergence as divergence_module
 from capray.measures.consistency import lost_writes as acknowledged_module
 from capray.measures.consistency.divergence import GRACE_US, SAMPLE_US, sampling_times
 from capray.measures.inputs.version_intervals import build_key_versions
 from capray.measures.measure import divergence_curve, measure
-from capray.record.record import FaultWindow, Operation, Record, Version
+from capray.record.record import FaultWindow, Record, Version
 
-S = 1_000_000
 MS = 1_000
-
-
-def write(value: int, node: int, invoke: int, complete: int | None, key: str = "x") -> Operation:
-    return operation(value, "write", invoke, complete, node=node, key=key, value=value)
-
-
-def applied(
-    at: int,
-    node: int,
-    value: int,
-    order: int | tuple[int, ...],
-    *replaced: int,
-    kind: Any = "apply",
-    key: str = "x",
-) -> Version:
-    return Version(
-        at, node, key, value, (order,) if isinstance(order, int) else order, kind, replaced
-    )
-
-
-def everywhere(
-    at: int, value: int, order: int, *replaced: int, nodes: tuple[int, ...] = (0, 1, 2)
-) -> list[Version]:
-    return [applied(at, node, value, order, *replaced) for node in nodes]
-
-
-def record(
-    history: list[Operation],
-    versions: list[Version] | None,
-    faults: list[FaultWindow] | None = None,
-    nodes: int = 3,
-    end: int = 20 * S,
-    **more: Any,
-) -> Record:
-    keys = sorted({op.key for op in history if op.key})
-    placement = more.pop("placement", {key: tuple(range(nodes)) for key in keys})
-    ordered = None if versions is None else sorted(versions, key=lambda v: (v.at, v.node))
-    return Record(
-        policy="by-hand",
-        nodes=nodes,
-        seed=1,
-        scenario="",
-        history=history,
-        faults=faults or [],
-        versions=ordered,
-        placement=placement,
-        counters=more.pop("counters", {}),
-        end=end,
-    )
-
-
-def cut(at: int, until: int | None, *groups: tuple[int, ...], **touched: int) -> FaultWindow:
-    return FaultWindow(kind="partition", at=at, until=until, groups=groups, touched=touched)
-
-
-def crash(at: int, until: int | None, node: int) -> FaultWindow:
-    return FaultWindow(kind="crash-host", at=at, until=until, nodes=(node,))
 
 
 # ---- lost writes ---------------------------------------------------------------------------------
@@ -227,10 +169,6 @@ def test_a_silent_restart_makes_no_siblings() -> None:
 
 
 # ---- stale reads by the store's own order --------------------------------------------------------
-def read(value: int | None, node: int, invoke: int, final: bool = False) -> Operation:
-    return operation(
-        900 + node, "read", invoke, invoke + 5, node=node, result=value, type="ok", final=final
-    )
 
 
 def test_of_two_concurrent_writes_the_store_orders_one_later_and_then_a_read_of_the_other_is_stale() -> (

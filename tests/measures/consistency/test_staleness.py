@@ -8,8 +8,7 @@ from pathlib import Path
 
 import msgspec
 import pytest
-from test_check_consistency import HISTORIES, distinct_history
-from test_check_linearizable import by_definition, read, write
+from support.register_histories import HISTORIES, by_definition, distinct_history, read, write
 
 from capray.checkers.linearizability.zones import build_value_clusters, check_zones
 from capray.measures.consistency.staleness import (

@@ -7,7 +7,7 @@ from itertools import pairwise
 from typing import Any
 
 import pytest
-from test_metrics_versions import record, write
+from support.record_builders import record, write
 
 from capray.measures.inputs.history_columns import with_columns
 from capray.measures.inputs.leadership_spans import leadership_spans

@@ -6,7 +6,7 @@ from typing import Any
 
 import msgspec
 import pytest
-from test_metrics_versions import S, applied, everywhere, read, record, write
+from support.record_builders import S, applied, everywhere, read, record, write
 
 from capray.measures.measure import measure
 from capray.record.record import Operation, Version

@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
-from support.operations import operation
+from support.ring_placement import CUT, EACH, RING, SPLIT, S, unanswered_request
 
 from capray.errors import InputError
 from capray.measures.measure import measure
@@ -24,20 +24,6 @@ from capray.measures.service.availability_bound import (
 from capray.record.record import FaultWindow, Operation
 from capray.scenario.scenario import from_dict
 from capray.simulation.trial import simulate
-
-RING = {f"k{i}": (i, (i + 1) % 5, (i + 2) % 5) for i in range(5)}
-CUT = ((0, 1), (2, 3, 4))
-S = 1_000_000
-SPLIT = FaultWindow(kind="partition", at=S, until=9 * S, groups=CUT, blocked=blocked_links(CUT))
-
-
-def with_columns(node: int, key: str, f: str = "read", at: int = 2 * S, **more: Any) -> Operation:
-    """A request that nobody answered, with a second's time."""
-    return operation(node, f, at, None, node=node, key=key, type="info", deadline=at + S, **more)
-
-
-# every node asks for every key
-EACH = [with_columns(node, key, f) for node in range(5) for key in RING for f in ("read", "write")]
 
 
 def share(
@@ -83,7 +69,7 @@ def test_columns_are_means_over_requests_and_minima_over_nodes() -> None:
         "allowed_worst_node_write": 0.4,
     }
     # node 0 cannot reach k2's replicas: asked for more often, it weighs more
-    often = [*EACH, *[with_columns(0, "k2")] * 5]
+    often = [*EACH, *[unanswered_request(0, "k2")] * 5]
     assert (
         availability_bound_columns(often, RING, 5, [SPLIT], "ONE", "ONE")["allowed_worst_node_read"]
         == 0.4
@@ -106,12 +92,12 @@ def test_columns_are_means_over_requests_and_minima_over_nodes() -> None:
 @pytest.mark.parametrize(
     ("request_", "found"),
     [
-        (with_columns(0, "k2"), 0.0),
-        (with_columns(0, "k2", at=8 * S), 1.0),  # its deadline is the heal
-        (with_columns(0, "k2", at=8 * S - 1), 0.0),
-        (with_columns(0, "k2", at=S - 1), None),  # asked before the cut: not during it
-        (with_columns(0, "k2", final=True), None),
-        (with_columns(3, "k2"), 1.0),
+        (unanswered_request(0, "k2"), 0.0),
+        (unanswered_request(0, "k2", at=8 * S), 1.0),  # its deadline is the heal
+        (unanswered_request(0, "k2", at=8 * S - 1), 0.0),
+        (unanswered_request(0, "k2", at=S - 1), None),  # asked before the cut: not during it
+        (unanswered_request(0, "k2", final=True), None),
+        (unanswered_request(3, "k2"), 1.0),
     ],
 )
 def test_a_request_that_is_open_when_the_cut_heals_may_be_answered(

@@ -1,7 +1,7 @@
 """From heal to the first write that succeeded: worked out by hand."""
 
 import pytest
-from test_metrics_versions import cut, write
+from support.record_builders import cut, write
 
 from capray.measures.measure import measure_history
 

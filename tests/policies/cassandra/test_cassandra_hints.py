@@ -3,62 +3,11 @@ acknowledged."""
 
 from __future__ import annotations
 
-from typing import Any
+from support.cassandra_hint_node import Node, S
 
-from capray.policies.cassandra.hints import PAGE_BYTES, Hints
+from capray.policies.cassandra.hints import PAGE_BYTES
 from capray.policies.cassandra.messages import HintMessage
 from capray.policies.cassandra.settings import CassandraSettings
-
-S = 1_000_000
-
-
-class Node:
-    """A replica as far as its hints service sees it: effects are kept, time is set by hand."""
-
-    def __init__(self, **settings: Any) -> None:
-        self.now = 0
-        self.nodes = 3
-        self.settings = CassandraSettings(**settings)
-        self.sent: list[HintMessage] = []
-        self.timers: dict[Any, int] = {}
-        self.journal: list[Any] = []
-        self.alive = [True, True, True]
-        self.down = 0
-        self.hints = Hints(self, self.alive, lambda peer: self.down, 0, 5 * S)
-
-    def send(self, dst: int, message: Any) -> None:
-        self.sent.append(message)
-
-    @property
-    def elapsed(self) -> int:
-        return self.now
-
-    def later(self, delay_us: int, method: Any, *about: Any) -> None:
-        self.timers[method.__name__, *about] = self.now + delay_us
-
-    def never(self, method: Any, *about: Any) -> None:
-        self.timers.pop((method.__name__, *about), None)
-
-    def persist(self, record: Any, sync: bool = True) -> None:
-        self.journal.append(record)
-
-    def until(self, at: int) -> None:
-        """Fire what is due, in order."""
-        while self.timers and min(self.timers.values()) <= at:
-            name = min(self.timers, key=lambda n: (self.timers[n], n))
-            self.now = self.timers.pop(name)
-            getattr(self.hints, name[0])(*name[1:])
-        self.now = at
-
-    def acknowledge(self, count: int | None = None) -> None:
-        messages = self.sent[:count]
-        del self.sent[:count]
-        for message in messages:
-            self.hints.acknowledged(1, message.page, message.index)
-
-    def write(self, count: int = 1) -> None:
-        for i in range(count):
-            self.hints.write(1, f"k{i}", (self.now + i, "v", 0))
 
 
 def test_a_hint_waits_for_the_flush_then_for_the_trigger_that_closes_its_file_then_for_the_one_that_sends_it() -> (

@@ -7,23 +7,13 @@ from typing import Any
 
 import pytest
 from msgspec.structs import replace
+from support.cassandra_serial_cluster import S, cluster
 
 from capray.policies.cassandra.paxos import PROPOSE, Commit, Paxos, Prepare, Propose
 from capray.policies.cassandra.replica import Cassandra
 from capray.policies.cassandra.settings import CassandraSettings
 from capray.replica.random_streams import Stream
 from capray.replica.testing import FakeLink
-
-S = 1_000_000
-SERIAL = {"read_consistency": "SERIAL", "write_consistency": "SERIAL"}
-
-
-def cluster(policy: type[Cassandra] = Cassandra, seed: int = 0, **given: Any) -> FakeLink:
-    link = FakeLink(
-        policy, 5, CassandraSettings(**{"partitioner": "key_number", **SERIAL, **given}), seed=seed
-    )
-    link.run_for(2 * S)
-    return link
 
 
 def test_a_lightweight_transaction_takes_four_round_trips_and_a_serial_read_three() -> None:

@@ -6,8 +6,8 @@ from __future__ import annotations
 from typing import Any
 
 import pytest
-from test_cassandra_hints import Node
-from test_cassandra_paxos import S, cluster
+from support.cassandra_hint_node import Node
+from support.cassandra_serial_cluster import S, cluster
 
 from capray.policies.cassandra.messages import ReadRepair
 from capray.policies.cassandra.paxos import NONE, NOTHING, Ballot, Promise, Propose, Register

@@ -4,7 +4,7 @@ what the record of versions is told, dots are never reused."""
 from __future__ import annotations
 
 import pytest
-from test_policy_crdt import S, by_replication, by_type, cluster
+from support.crdt_cluster import S, by_replication, by_type, cluster
 
 from capray.policies.crdt import types
 from capray.policies.crdt.replica import Crdt, CrdtSettings

@@ -6,8 +6,9 @@ from itertools import cycle
 from typing import Any
 
 import pytest
+from support.crdt_cluster import S, by_replication, by_type, cluster
+from support.engine_scenarios import everything_at_once
 from support.policy_rules import always_available
-from test_engines import everything_at_once
 
 from capray.measures.consistency.commuting import build_visibility_witness
 from capray.measures.measure import measure
@@ -19,14 +20,7 @@ from capray.scenario.workload import Workload
 from capray.simulation.trial import Trial, simulate
 from capray.simulation.windowed import simulate_in_windows
 
-S = 1_000_000
 CRDT = "capray.policies.crdt.replica:Crdt"
-by_type = pytest.mark.parametrize("type", list(LATTICES))
-by_replication = pytest.mark.parametrize("replication", ["delta", "state"])
-
-
-def cluster(nodes: int = 3, **settings: Any) -> FakeLink:
-    return FakeLink(Crdt, nodes, CrdtSettings(**settings))
 
 
 @by_type

@@ -6,7 +6,7 @@ from __future__ import annotations
 from itertools import permutations
 from typing import Any
 
-from test_policy_dynamo import MINORITY, S, ask, cluster
+from support.dynamo_cluster import MINORITY, S, ask, cluster
 
 from capray.policies.common import vector_clock
 from capray.policies.common.vector_clock import Clock, Version

@@ -11,8 +11,9 @@ from itertools import combinations
 from typing import Any
 
 import pytest
+from support.dynamo_cluster import MINORITY, S, ask, cluster
+from support.engine_scenarios import everything_at_once
 from support.policy_rules import replicas_agree
-from test_engines import everything_at_once
 
 from capray.measures.consistency.divergence import sample_divergence, sampling_times
 from capray.measures.inputs.phases import FaultTimeline
@@ -27,22 +28,8 @@ from capray.scenario.workload import Workload
 from capray.simulation.trial import Trial, simulate
 from capray.simulation.windowed import simulate_in_windows
 
-S = 1_000_000
-MINORITY = [[0, 1], [2, 3, 4]]
 DYNAMO = "capray.policies.dynamo.replica:Dynamo"
 clients = pytest.mark.parametrize("client", ["merging", "last-write-wins"])
-
-
-def cluster(nodes: int = 5, **settings: Any) -> FakeLink:
-    """A cluster two seconds old."""
-    link = FakeLink(Dynamo, nodes, DynamoSettings(partitioner="key_number", **settings))
-    link.run_for(2 * S)
-    return link
-
-
-def ask(link: FakeLink, node: int, f: str, key: str, value: Any = None) -> tuple[str, Any]:
-    reply = link.wait(link.request(node, f, key, value))
-    return reply.outcome, reply.result
 
 
 @clients

@@ -3,10 +3,10 @@
 
 from __future__ import annotations
 
-from itertools import pairwise
 from typing import Any
 
 import pytest
+from support.etcd_membership import S, gaps, trial
 
 from capray import Cluster
 from capray.checkers.linearizability.check import linearizable_register
@@ -22,16 +22,6 @@ from capray.scenario.stories.story import story_from_dict
 from capray.simulation.trial import simulate
 from capray.simulation.windowed import simulate_in_windows
 
-S = 1_000_000
-
-
-def trial(*steps: str, nodes: int = 4, seed: int = 0, rate: int = 5, **settings: Any) -> Record:
-    """Clients at every member, and an administrator's steps; C does not lead with these seeds."""
-    load = {"rate": rate, "keys": 3}
-    plain = {"duration": "30s", "quiet": "1s", "workload": load, "settings": settings}
-    story = story_from_dict({"policy": "etcd", "nodes": nodes, "steps": list(steps), **plain})
-    return simulate(story.scenario(), seed)
-
 
 def events(record: Record, what: str, node: int | None = None) -> list[tuple[float, Any]]:
     return [
@@ -39,12 +29,6 @@ def events(record: Record, what: str, node: int | None = None) -> list[tuple[flo
         for one in record.members
         if one.what == what and node in (None, one.node)
     ]
-
-
-def gaps(record: Record, least: float = 1.8) -> list[tuple[float, float]]:
-    """When nobody's write was answered for longer than an election takes: from, until."""
-    ends = sorted(op.complete / S for op in record.history if op.f == "write" and op.type == "ok")  # type: ignore[operator]
-    return [(a, b) for a, b in pairwise(ends) if b - a > least]
 
 
 # ---- what a real etcd did ------------------------------------------------------------------------

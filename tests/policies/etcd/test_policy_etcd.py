@@ -6,6 +6,18 @@ from __future__ import annotations
 from typing import Any
 
 import pytest
+from support.etcd_cluster import (
+    EMPTY,
+    SPLIT,
+    CommitsOnTwo,
+    S,
+    alone,
+    cluster,
+    leader,
+    others,
+    scenario,
+    sent,
+)
 
 from capray.checkers.linearizability.check import linearizable_register
 from capray.errors import InputError
@@ -24,66 +36,12 @@ from capray.policies.etcd.raft_messages import (
     VoteResponse,
 )
 from capray.policies.etcd.raft_streams import LINK_HEARTBEAT
-from capray.policies.etcd.replica import (
-    LEADER_CHANGED,
-    NOT_PROPOSED,
-    TIMED_OUT,
-    Etcd,
-)
+from capray.policies.etcd.replica import LEADER_CHANGED, NOT_PROPOSED, TIMED_OUT, Etcd
 from capray.policies.etcd.settings import EtcdSettings
 from capray.replica import PERSIST, SEND, SEND_ON, SET_TIMER
-from capray.replica.random_streams import Stream
 from capray.replica.testing import FakeLink
-from capray.scenario.scenario import Scenario, from_dict
 from capray.simulation.trial import Trial, simulate
 from capray.simulation.windowed import simulate_in_windows
-
-S = 1_000_000
-EMPTY = Entry(1, NONE, 0, "", None)
-
-
-def cluster(nodes: int = 3, policy: type[Etcd] = Etcd, seed: int = 0, **given: Any) -> FakeLink:
-    """A cluster that has a leader and has settled."""
-    link = FakeLink(policy, nodes=nodes, settings=EtcdSettings(**given), seed=seed)
-    link.run_for(3 * S)
-    return link
-
-
-def leader(link: FakeLink, among: list[int] | None = None) -> int:
-    """The node that leads the highest term."""
-    return max(
-        (
-            n
-            for n in among or range(link.nodes)
-            if link.is_up(n) and link.replica(n).raft.state == "leader"
-        ),
-        key=lambda n: link.replica(n).raft.term,
-    )
-
-
-def others(link: FakeLink, *nodes: int) -> list[int]:
-    return [n for n in range(link.nodes) if n not in nodes]
-
-
-def alone(nodes: int = 3, policy: type[Etcd] = Etcd, **given: Any) -> Etcd:
-    """One member, driven by hand."""
-    member = policy(0, nodes, EtcdSettings(**given), Stream(0, "replica", 0))
-    member.on_start()
-    sent(member)
-    return member
-
-
-def sent(member: Etcd) -> list[tuple[int, Any]]:
-    """What it has sent to others since it was last asked; its disk is quick."""
-    said = []
-    while member.effects:
-        effects, member.effects = member.effects, []
-        for _, to, message, *_ in (effect for effect in effects if effect[0] in (SEND, SEND_ON)):
-            if isinstance(message, Persisted):
-                member.on_message(to, message)
-            else:
-                said.append((to, message))
-    return said
 
 
 # ---- elections (ATC 2014, 5.1, 5.2, 5.4.1) -------------------------------------------------------
@@ -607,22 +565,6 @@ def test_an_idle_cluster_keeps_its_streams() -> None:
 
 
 # ---- whole trials --------------------------------------------------------------------------------
-def scenario(
-    policy: str = "capray.policies.etcd.replica:Etcd",
-    faults: tuple[dict[str, Any], ...] = (),
-    **given: Any,
-) -> Scenario:
-    return from_dict(
-        {
-            "policy": policy,
-            "nodes": 5,
-            "duration": "22s",
-            "workload": {"rate": 8, "keys": 2},
-            "faults": list(faults),
-            "disk": "fsync-2ms",
-            **given,
-        }
-    )
 
 
 TROUBLE: tuple[dict[str, Any], ...] = (
@@ -671,23 +613,6 @@ class ForgetsItsVote(Etcd):
             self.saved_term, self.saved_vote = self.term, self.vote
 
 
-class CommitsOnTwo(Etcd):
-    """Two of five commit, and keep a leader in office; three elect: these quorums need not
-    intersect."""
-
-    class RAFT(Raft):
-        def __init__(self, *given: Any) -> None:
-            super().__init__(*given)
-            self.quorum = 2
-
-        def maybe_commit(self, index: int) -> bool:
-            agreed = sorted(self.matches.values())[-2]
-            if agreed <= self.commit or self.log.term(agreed) != self.term:
-                return False
-            self.commit_to(agreed)
-            return True
-
-
 class ReadsOnItsWord(Etcd):
     """A leader answers reads without asking whether it still is one, and no quorum check deposes
     it."""
@@ -717,9 +642,6 @@ class AppliesBeforeCommit(Etcd):
         def lead_append(self, entry: Entry) -> None:
             super().lead_append(entry)
             self.commit_to(self.log.last)
-
-
-SPLIT: tuple[dict[str, Any], ...] = ({"shape": "leader-minority", "at": "4s", "for": "8s"},)
 
 
 @pytest.mark.parametrize("mutant", [CommitsOnTwo, ReadsOnItsWord, AppliesBeforeCommit])

@@ -5,7 +5,7 @@ each sentence quoted."""
 from __future__ import annotations
 
 import pytest
-from test_policy_etcd import EMPTY, S, alone, cluster, leader, others, sent
+from support.etcd_cluster import EMPTY, S, alone, cluster, leader, others, sent
 
 from capray.policies.etcd.raft_messages import (
     NONE,

@@ -6,8 +6,7 @@ from __future__ import annotations
 from typing import Any
 
 import pytest
-from test_policy_etcd import S, alone, cluster, leader, others, sent
-from test_raft_rules import entries, leading, standing
+from support.etcd_cluster import S, alone, cluster, entries, leader, leading, others, sent, standing
 
 from capray.policies.etcd.raft_messages import (
     NONE,

@@ -6,7 +6,7 @@ from __future__ import annotations
 from typing import Any
 
 import pytest
-from test_policy_etcd import S, alone, cluster, leader, others, sent
+from support.etcd_cluster import S, alone, cluster, entries, leader, leading, others, sent, standing
 
 from capray.policies.etcd.raft_log import Log
 from capray.policies.etcd.raft_messages import (
@@ -31,32 +31,6 @@ from capray.policies.etcd.raft_progress import PROBE, REPLICATE, Progress
 from capray.policies.etcd.replica import Etcd
 from capray.replica import PERSIST, SEND, VERSION
 from capray.replica.testing import FakeLink
-
-
-def entries(*terms: int) -> tuple[Entry, ...]:
-    return tuple(Entry(term, 1, i, "x", f"{term}.{i}") for i, term in enumerate(terms))
-
-
-def standing(nodes: int, **given: Any) -> Etcd:
-    """Node 0, whose time has passed; what its disk says it hears at once."""
-    member = alone(nodes, **given)
-    member.raft.elapsed = member.raft.timeout
-    member.on_timer((member.ready.on_ticker,))
-    sent(member)
-    return member
-
-
-def leading(nodes: int, **given: Any) -> Etcd:
-    """Node 0, elected by a majority, with its first entry on all disks and committed."""
-    member = standing(nodes, **given)
-    for node in range(nodes):
-        member.on_message(node, VoteResponse(1, False))
-    sent(member)
-    for node in range(1, nodes):
-        member.on_message(node, AppendResponse(1, 1))
-    sent(member)
-    assert member.raft.state == "leader" and member.raft.commit == 1
-    return member
 
 
 def appends(member: Etcd) -> list[tuple[int, int, int, int]]:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 import pytest
-from test_postgres_members import ONE_GB, S, is_up_to_date, said
+from support.postgres_membership import ONE_GB, S, is_up_to_date, said
 
 from capray.measures.measure import measure
 from capray.record.record import Record

@@ -8,7 +8,7 @@ from itertools import pairwise
 from typing import Any
 
 import pytest
-from test_policy_postgres import S, ask, lines
+from support.postgres_cluster import S, ask, lines
 
 from capray.policies.common.sql_driver import READ_ONLY, Update
 from capray.policies.postgres.replica import Postgres, PostgresSettings

@@ -9,6 +9,7 @@ from typing import Any
 
 import pytest
 from broken.postgres import AnswersBeforeTheStandby, ForgetsItsPromotion, ForgetsToTruncate
+from support.postgres_cluster import S, ask, cluster, lines
 
 from capray import Cluster
 from capray.checkers.linearizability.check import linearizable_register
@@ -22,22 +23,7 @@ from capray.scenario.faults import Fault
 from capray.scenario.scenario import Scenario
 from capray.simulation.trial import simulate
 
-S = 1_000_000
 FULL = bool(os.environ.get("CAPRAY_FULL"))
-
-
-def cluster(nodes: int = 3, policy: type[Postgres] = Postgres, **settings: Any) -> FakeLink:
-    """Primary on node 0, standby on node 1, clients on all."""
-    return FakeLink(policy, nodes, PostgresSettings(**{"standby": 1, **settings}))
-
-
-def lines(link: FakeLink, *words: str) -> list[str]:
-    return [line for line in link.log if all(word in line for word in words)]
-
-
-def ask(link: FakeLink, node: int, f: str, key: str = "x", value: Any = None) -> tuple[str, Any]:
-    reply = link.wait(link.request(node, f, key, value))
-    return reply.outcome, reply.result
 
 
 def test_without_a_standby_it_is_one_server() -> None:

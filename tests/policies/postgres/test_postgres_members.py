@@ -6,16 +6,13 @@ from __future__ import annotations
 from typing import Any
 
 import pytest
+from support.postgres_membership import ONE_GB, S, is_up_to_date, said
 
 from capray.errors import InputError
-from capray.measures.inputs.replica_values import replica_values_at
 from capray.measures.measure import measure
 from capray.record.record import Record
 from capray.scenario.stories.story import story_from_dict
 from capray.simulation.trial import simulate
-
-S = 1_000_000
-ONE_GB = {"database_size": 1_000_000_000, "backup_rate": 100_000_000}  # 10 s
 
 
 def trial(*steps: str, nodes: int = 3, policy: str = "postgres", **settings: Any) -> Record:
@@ -25,16 +22,6 @@ def trial(*steps: str, nodes: int = 3, policy: str = "postgres", **settings: Any
     plain = {"duration": "60s", "quiet": "1s", "workload": load, "settings": given}
     story = story_from_dict({"policy": policy, "nodes": nodes, "steps": list(steps), **plain})
     return simulate(story.scenario(), 1)
-
-
-def said(record: Record, what: str) -> list[tuple[int, float]]:
-    return [(one.node, one.at / S) for one in record.members if one.what == what]
-
-
-def is_up_to_date(record: Record, node: int) -> bool:
-    """Whether it has in the end what the primary has."""
-    held = [replica_values_at(record, key, record.end) or {} for key in ("k0", "k1", "k2")]
-    return all(rows[node] == rows[0] != [] for rows in held)
 
 
 @pytest.mark.parametrize(("checkpoint", "takes"), [("0s", 10), ("15s", 25)])

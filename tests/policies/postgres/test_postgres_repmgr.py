@@ -5,7 +5,7 @@ xlogrecovery.c). Measured: repmgr 5.3.3 with PostgreSQL 15.20."""
 from __future__ import annotations
 
 import pytest
-from test_policy_postgres import S, ask, cluster
+from support.postgres_cluster import S, ask, cluster
 
 from capray.policies.postgres.receiver import DIALS, STREAMS
 from capray.replica.tcp import connect_retry_at

@@ -7,7 +7,7 @@ from __future__ import annotations
 from typing import Any
 
 import pytest
-from test_policy_postgres import S, ask
+from support.postgres_cluster import S, ask
 
 from capray.policies.common.sql_driver import Update
 from capray.policies.postgres.receiver import STREAMS

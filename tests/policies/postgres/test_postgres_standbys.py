@@ -6,7 +6,7 @@ from __future__ import annotations
 from typing import Any
 
 import pytest
-from test_policy_postgres import S, ask
+from support.postgres_cluster import S, ask
 
 from capray.errors import InputError
 from capray.policies.postgres.replica import Postgres, PostgresSettings

@@ -7,7 +7,7 @@ from __future__ import annotations
 from typing import Any
 
 import pytest
-from test_policy_redis import S, ask, became, cluster, leaders, lines
+from support.redis_cluster import S, ask, became, cluster, leaders, lines
 
 from capray.policies.redis.failover import RECONF, WAIT_PROMOTION
 from capray.policies.redis.messages import NOBODY, Hello, IsMasterDown, ReplicaOf

@@ -6,7 +6,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from test_policy_redis import S, became, cluster, leaders, lines
+from support.redis_cluster import S, became, cluster, leaders, lines
 
 from capray.measures.inputs.replica_values import replica_values_at
 from capray.policies.common.sql_driver import Result

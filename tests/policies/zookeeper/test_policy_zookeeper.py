@@ -13,95 +13,42 @@ import pytest
 from broken.zookeeper import AckBeforeDisk, HalfIsEnough, HistoryIgnored, TruncationForgotten
 from hypothesis import given
 from hypothesis import strategies as st
+from support.zookeeper_cluster import (
+    SECOND,
+    alone,
+    database,
+    ensemble,
+    history,
+    looking,
+    taken,
+    vote,
+)
 
 from capray.errors import InputError
 from capray.measures.inputs.phases import is_ok
 from capray.policies.zookeeper.replica import ZooKeeper
 from capray.policies.zookeeper.settings import ZooKeeperSettings
 from capray.policies.zookeeper.zab_election import VOTES
-from capray.policies.zookeeper.zab_log import Database
 from capray.policies.zookeeper.zab_messages import (
     FOLLOWING,
     LEADING,
     LOOKING,
-    SET,
     AckEpoch,
     Diff,
     FollowerInfo,
-    Notification,
-    Proposal,
     Snap,
     Trunc,
     is_majority_mask,
     make_zxid,
 )
 from capray.record.record import Record
-from capray.replica import CLOSE, CONNECT, SEND, SEND_ALL, SEND_ON, SET_TIMER
-from capray.replica.random_streams import Stream
+from capray.replica import CLOSE, CONNECT, SEND, SET_TIMER
 from capray.replica.testing import FakeLink
 from capray.scenario.faults import Fault
 from capray.scenario.scenario import Scenario, from_dict
 from capray.simulation.trial import simulate
 
-SECOND = 1_000_000
 SHARED = Path(__file__).parents[4] / "shared" / "reference" / "real_servers"
-
-
-def ensemble(
-    nodes: int = 3, policy: type[ZooKeeper] = ZooKeeper, sync_us: int = 100, **given_settings: Any
-) -> FakeLink:
-    """An ensemble that has elected its leader (the last node) and whose clients are connected; 1 s
-    old, its ticks counted from 0.2 s on."""
-    given_settings.setdefault("tick_phase_us", 0)
-    given_settings.setdefault("leader_port_us", 0)
-    link = FakeLink(policy, nodes, ZooKeeperSettings(**given_settings), sync_us=sync_us)
-    link.run(SECOND)
-    return link
-
-
-def alone(nodes: int = 3, node: int = 0, **settings: Any) -> ZooKeeper:
-    """One server without a network: its handlers are called by hand."""
-    return ZooKeeper(
-        node,
-        nodes,
-        ZooKeeperSettings(**{"leader_port_us": 0, **settings}),
-        Stream(0, "replica", node),
-    )
-
-
-def taken(server: ZooKeeper) -> list[tuple[Any, ...]]:
-    """What it has recorded since it was last asked; a message to several as one to each, and one on
-    a connection with a name as any other."""
-    effects, server.effects = server.effects, []
-    plain = [(SEND, *effect[1:3]) if effect[0] == SEND_ON else effect for effect in effects]
-    return [
-        each
-        for effect in plain
-        for each in (
-            [(SEND, dst, effect[2]) for dst in effect[1]] if effect[0] == SEND_ALL else [effect]
-        )
-    ]
-
-
-def looking(nodes: int = 3) -> ZooKeeper:
-    """Server 0, which looks for a leader, and reaches all others."""
-    server = alone(nodes)
-    server.on_start()
-    for peer in range(1, nodes):
-        server.on_connected(peer, VOTES)
-    return server
-
-
-def vote(
-    server: ZooKeeper,
-    src: int,
-    leader: int,
-    zxid: int = 0,
-    epoch: int = 0,
-    round_: int = 1,
-    state: int = LOOKING,
-) -> None:
-    server.on_message(src, Notification(leader, zxid, epoch, round_, state))
 
 
 # ---- election ------------------------------------------------------------------------------------
@@ -294,16 +241,6 @@ def test_an_epoch_is_accepted_once_even_across_a_crash() -> None:
     assert [link.replica(node).accepted for node in (0, 1)] == [2, 2]
     link.run_for(2 * SECOND)
     assert [link.replica(node).current for node in (0, 1)] == [3, 3]
-
-
-def history(*zxids: tuple[int, int]) -> list[Proposal]:
-    return [Proposal(make_zxid(e, c), 0, 0, SET, "k", f"{e}.{c}", 1) for e, c in zxids]
-
-
-def database(log: list[Proposal], keep: int = 500, on_disk: bool = False) -> Database:
-    db = Database(keep, lambda *_: None, lambda *_: None, on_disk)
-    db.log = log
-    return db
 
 
 @pytest.mark.parametrize(

@@ -7,12 +7,20 @@ from __future__ import annotations
 from typing import Any
 
 import pytest
-from test_policy_zookeeper import SECOND, alone, ensemble, history, taken
+from support.zookeeper_cluster import (
+    SECOND,
+    alone,
+    broadcasting,
+    ensemble,
+    history,
+    leading,
+    said,
+    taken,
+)
 
 from capray.policies.zookeeper.replica import ZooKeeper
 from capray.policies.zookeeper.settings import ZooKeeperSettings
 from capray.policies.zookeeper.zab_messages import (
-    CREATE_SESSION,
     FOLLOWING,
     LEADING,
     LOOKING,
@@ -32,41 +40,6 @@ from capray.policies.zookeeper.zab_messages import (
     make_zxid,
 )
 from capray.replica import SEND, SET_TIMER
-
-
-def said(server: ZooKeeper, kind: type[Any] | tuple[type[Any], ...]) -> list[tuple[int, Any]]:
-    """The messages of one kind, or of several, that it has sent since it was last asked, and to
-    whom."""
-    return [
-        (effect[1], effect[2])
-        for effect in taken(server)
-        if effect[0] == SEND and isinstance(effect[2], kind)
-    ]
-
-
-def leading(nodes: int = 5) -> ZooKeeper:
-    """Node 0, elected, whose followers 1 and 2 have acknowledged epoch 1; nobody has acknowledged
-    NEWLEADER."""
-    server = alone(nodes)
-    server.on_start()
-    server.elected(0)
-    for src in (1, 2):
-        server.on_message(src, FollowerInfo(0))
-    for src in (1, 2):
-        server.on_message(src, AckEpoch(1, 0, 0))
-    return server
-
-
-def broadcasting(nodes: int = 5) -> ZooKeeper:
-    """The same, when a quorum is in step; the tests' client has session 1."""
-    server = leading(nodes)
-    for src in (0, 1, 2):
-        server.on_message(src, Ack(make_zxid(1)))
-    server.on_message(1, Forward(1, CREATE_SESSION, "", None, 0))
-    for src in (0, 1, 2):
-        server.on_message(src, Ack(make_zxid(1, 1)))
-    taken(server)
-    return server
 
 
 def following() -> ZooKeeper:

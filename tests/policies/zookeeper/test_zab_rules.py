@@ -6,8 +6,19 @@ from __future__ import annotations
 from typing import Any
 
 import pytest
-from test_policy_zookeeper import SECOND, alone, database, ensemble, history, looking, taken, vote
-from test_zab_paper import broadcasting, leading, said
+from support.zookeeper_cluster import (
+    SECOND,
+    alone,
+    broadcasting,
+    database,
+    ensemble,
+    history,
+    leading,
+    looking,
+    said,
+    taken,
+    vote,
+)
 
 from capray.policies.zookeeper.replica import ZooKeeper
 from capray.policies.zookeeper.zab_election import VOTES

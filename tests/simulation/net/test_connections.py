@@ -6,48 +6,11 @@ import os
 from typing import Any
 
 import pytest
+from support.connection_policy import Caller, Word, act
 
-from capray import simulate
-from capray.policies.rdbms.replica import Rdbms
-from capray.replica import Message, Replica, Request
 from capray.replica.testing import FakeLink
-from capray.scenario.scenario import from_dict
-from capray.simulation.trial import Trial
-from capray.simulation.windowed import simulate_in_windows
 
 MS, S = 1_000, 1_000_000
-
-
-class Word(Message, frozen=True):
-    text: str
-
-
-class Caller(Replica):
-    """Does what requests say: key = the peer, value = an effect and what it takes."""
-
-    name = "caller"
-    MESSAGES = (Word,)
-
-    def __init__(self, *given: Any) -> None:
-        super().__init__(*given)
-        self.heard: list[tuple[Any, ...]] = []
-
-    def on_request(self, request: Request) -> None:
-        effect, *about = request.value
-        getattr(self, effect)(int(request.key), *about)
-
-    def on_message(self, src: int, message: Any) -> None:
-        self.heard.append((self.now, message.text))
-
-    def on_connected(self, peer: int, name: str = "") -> None:
-        self.heard.append((self.now, "connected", peer, name))
-
-    def on_disconnected(self, peer: int, name: str = "") -> None:
-        self.heard.append((self.now, "disconnected", peer, name))
-
-
-def act(link: FakeLink, node: int, peer: int, *effect: Any) -> None:
-    link.request(node, "do", str(peer), effect)
 
 
 @pytest.fixture
@@ -61,6 +24,14 @@ def link() -> FakeLink:
     for node in (0, 1):
         link.replica(node).heard.clear()
     return link
+
+
+from capray import simulate
+from capray.policies.rdbms.replica import Rdbms
+from capray.replica import Replica, Request
+from capray.scenario.scenario import from_dict
+from capray.simulation.trial import Trial
+from capray.simulation.windowed import simulate_in_windows
 
 
 def test_it_is_closed_until_somebody_sends_on_it() -> None:

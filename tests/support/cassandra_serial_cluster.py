@@ -1,0 +1,20 @@
+"""Build a small Cassandra cluster at consistency level SERIAL over a fake link."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from capray.policies.cassandra.replica import Cassandra
+from capray.policies.cassandra.settings import CassandraSettings
+from capray.replica.testing import FakeLink
+
+S = 1_000_000
+SERIAL = {"read_consistency": "SERIAL", "write_consistency": "SERIAL"}
+
+
+def cluster(policy: type[Cassandra] = Cassandra, seed: int = 0, **given: Any) -> FakeLink:
+    link = FakeLink(
+        policy, 5, CassandraSettings(**{"partitioner": "key_number", **SERIAL, **given}), seed=seed
+    )
+    link.run_for(2 * S)
+    return link

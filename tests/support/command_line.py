@@ -1,0 +1,15 @@
+"""Run capray's command line inside the test's own process."""
+
+import sys
+
+import pytest
+
+from capray.commands import cli
+
+
+def call(monkeypatch, capsys, *arguments):
+    monkeypatch.setattr(sys, "argv", ["capray", *map(str, arguments)])
+    with pytest.raises(SystemExit) as stop:
+        cli.main()
+    out, err = capsys.readouterr()
+    return stop.value.code or 0, out, err

@@ -1,0 +1,24 @@
+"""Build small PostgreSQL clusters over a fake link, and send requests to them."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from capray.policies.postgres.replica import Postgres, PostgresSettings
+from capray.replica.testing import FakeLink
+
+S = 1_000_000
+
+
+def cluster(nodes: int = 3, policy: type[Postgres] = Postgres, **settings: Any) -> FakeLink:
+    """Primary on node 0, standby on node 1, clients on all."""
+    return FakeLink(policy, nodes, PostgresSettings(**{"standby": 1, **settings}))
+
+
+def lines(link: FakeLink, *words: str) -> list[str]:
+    return [line for line in link.log if all(word in line for word in words)]
+
+
+def ask(link: FakeLink, node: int, f: str, key: str = "x", value: Any = None) -> tuple[str, Any]:
+    reply = link.wait(link.request(node, f, key, value))
+    return reply.outcome, reply.result

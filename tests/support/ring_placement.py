@@ -1,0 +1,27 @@
+"""A token ring and a network partition that are small enough to check by hand."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from capray.measures.service.availability_bound import blocked_links
+from capray.record.record import FaultWindow, Operation
+from support.operations import operation
+
+RING = {f"k{i}": (i, (i + 1) % 5, (i + 2) % 5) for i in range(5)}
+CUT = ((0, 1), (2, 3, 4))
+S = 1_000_000
+SPLIT = FaultWindow(kind="partition", at=S, until=9 * S, groups=CUT, blocked=blocked_links(CUT))
+
+
+def unanswered_request(
+    node: int, key: str, f: str = "read", at: int = 2 * S, **more: Any
+) -> Operation:
+    """A request that nobody answered, with a second's time."""
+    return operation(node, f, at, None, node=node, key=key, type="info", deadline=at + S, **more)
+
+
+# every node asks for every key
+EACH = [
+    unanswered_request(node, key, f) for node in range(5) for key in RING for f in ("read", "write")
+]
