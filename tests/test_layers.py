@@ -1,69 +1,169 @@
-"""The folders stand in the order of the data's way, and each imports only from those that its line
-names; Ray is imported where trials are spread."""
+"""The structure of the package: the order of its layers, no import cycles, and sizes."""
 
 import ast
+import graphlib
+import re
+from collections import Counter
 from functools import cache
 from pathlib import Path
+from typing import NamedTuple
 
+import pytest
 from support.layers import FILES, MAY_IMPORT, PACKAGE
 
-# They offer what the folders hold, whichever it is.
-FACES = {"__init__", "__main__", "_compat"}
+# These modules and folders re-export names from every layer, so they may import any layer.
+FACADES = {"__init__", "__main__", "_compat"}
+# The only imports that go against the order of the layers, by file. Each is made by name, when a
+# user asks for it, and never while the importing module loads.
+MAY_LOAD_BY_NAME = {
+    "replica/testing.py": {"simulation", "searching"},  # It re-exports tools that run whole trials.
+    "sweep/study_registry.py": {"studies"},  # A sweep names its study as a plug-in.
+    "benchmarks/baselines.py": {"policies"},  # A scenario names its policy as a plug-in.
+    "studies/locks.py": {"policies"},
+    "studies/raft_elections.py": {"policies"},
+}
+# These files pass `import_module` a name that is computed, so this test cannot read the name.
+COMPUTED_IMPORTS = {
+    "browser/packaging/bytecode_archives.py",  # It loads modules from outside capray.
+    "checkers/specs/builtin.py",  # It loads a user's model.
+    "replica/user_modules.py",  # It loads a user's module, or a policy from the table POLICIES.
+    "replica/testing.py",
+    "sweep/study_registry.py",
+}
+# Live code needs these modules of `_compat`, because they read results that a release stored.
+RESULT_READERS = {"capray._compat.manifests", "capray._compat.variant_labels"}
 USE_RAY = ("engines/", "benchmarks/baselines.py", "studies/pbs/study.py")
 
 
-def folder(path: Path) -> str:
-    """`capray/policies/common/ring.py` -> `policies`, `capray/errors.py` -> `errors`."""
+class Import(NamedTuple):
+    """One module that a file refers to. `kind` is `statement`, `typing`, `name` or `computed`."""
+
+    module: str
+    kind: str
+
+
+def place(path: Path) -> str:
+    return path.relative_to(PACKAGE).as_posix()
+
+
+def layer(path: Path) -> str:
+    """Return `policies` for `capray/policies/common/ring.py`, and `errors` for `capray/errors.py`."""
     return path.relative_to(PACKAGE).parts[0].removesuffix(".py")
 
 
-@cache
-def statements(path: Path) -> list[ast.AST]:
-    """Every statement of a file, wherever in it it stands. No expression has one within it."""
-    found: list[ast.AST] = [ast.parse(path.read_text())]
-    for one in found:  # grows meanwhile
-        for part in ("body", "orelse", "handlers", "finalbody", "cases"):
-            found += getattr(one, part, ())
-    return found
+MODULES = {
+    f"capray/{place(path)[:-3]}".removesuffix("/__init__").replace("/", "."): path for path in FILES
+}
+LAYERED = [path for path in FILES if layer(path) not in FACADES]
 
 
 @cache
-def imports(path: Path) -> list[str]:
-    """The module of every import of a file, wherever in it the import stands."""
-    found = []
-    for node in statements(path):
-        if isinstance(node, ast.Import):
-            found += [alias.name for alias in node.names]
-        elif isinstance(node, ast.ImportFrom) and node.module:
-            found += (
-                [f"capray.{alias.name}" for alias in node.names]
-                if node.module == "capray"
-                else [node.module]
-            )
-    return found
+def syntax_tree(path: Path) -> ast.Module:
+    return ast.parse(path.read_text())
 
 
-def test_every_folder_has_its_line():
-    assert {folder(path) for path in FILES} == MAY_IMPORT.keys() | FACES
+def find_imports(node: ast.AST, kind: str = "statement") -> list[Import]:
+    """Return every import under `node`, including imports in functions and imports by name.
+
+    Any string that holds the path of one of capray's modules counts as an import by name, because
+    such a string ends up in `import_module`, either directly or through a table.
+    """
+    if isinstance(node, ast.Import):
+        return [Import(alias.name, kind) for alias in node.names]
+    if isinstance(node, ast.ImportFrom):
+        paths = (f"{node.module}.{alias.name}" for alias in node.names)
+        return [Import(path if path in MODULES else node.module, kind) for path in paths]
+    if isinstance(node, ast.Constant) and str(node.value).startswith("capray."):
+        path = node.value.partition(":")[0].rstrip(".")
+        return [Import(path, "name")] if path in MODULES and path != "capray" else []
+    if isinstance(node, ast.If) and ast.unparse(node.test) == "TYPE_CHECKING":
+        typing = [found for child in node.body for found in find_imports(child, "typing")]
+        return typing + [found for child in node.orelse for found in find_imports(child, kind)]
+    imports = [found for child in ast.iter_child_nodes(node) for found in find_imports(child, kind)]
+    called = getattr(node, "func", None)
+    if getattr(called, "id", getattr(called, "attr", "")) in ("import_module", "__import__"):
+        argument = node.args[0]
+        prefix = argument.values[0] if isinstance(argument, ast.JoinedStr) else argument
+        if not isinstance(prefix, ast.Constant) or prefix.value == "capray.":
+            imports.append(Import("", "computed"))
+        elif not prefix.value.startswith("capray."):
+            imports.append(Import(prefix.value, "name"))
+    return imports
 
 
-def test_a_file_imports_only_what_its_folder_may():
-    wrong = []
-    for path in FILES:
-        mine = folder(path)
-        may = {"_compat", mine, *MAY_IMPORT.get(mine, "").split()}
-        for module in imports(path) if mine not in FACES else ():
-            parts = module.split(".")
-            if parts[0] == "capray" and parts[1] not in may:
-                wrong.append(f"{path.relative_to(PACKAGE)} imports {module}; it may {sorted(may)}")
-    assert not wrong, "\n".join(wrong)
+@cache
+def imports_of(path: Path) -> list[Import]:
+    return find_imports(syntax_tree(path))
+
+
+@pytest.mark.parametrize(
+    ("source", "expected"),
+    [
+        ("from capray import theme", ("capray.theme", "statement")),
+        ("def f():\n from capray.theme import percent", ("capray.theme", "statement")),
+        ("if TYPE_CHECKING:\n import capray.theme", ("capray.theme", "typing")),
+        ("import_module('capray.studies.locks')", ("capray.studies.locks", "name")),
+        ("importlib.import_module(f'capray.studies.{name}')", ("capray.studies", "name")),
+        ("TABLE = {'x': 'capray.studies.locks:STUDY'}", ("capray.studies.locks", "name")),
+        ("import_module('ray')", ("ray", "name")),
+        ("import_module(name)", ("", "computed")),
+        ("__import__('capray.' + name)", ("", "computed")),
+    ],
+)
+def test_every_way_to_import_is_seen(source, expected):
+    assert expected in find_imports(ast.parse(source))
+
+
+def test_every_layer_is_listed_and_may_import_only_earlier_layers():
+    assert {layer(path) for path in FILES} == MAY_IMPORT.keys() | FACADES
+    order = list(MAY_IMPORT)
+    for name, allowed in MAY_IMPORT.items():
+        assert set(allowed.split()) <= set(order[: order.index(name)]), name
+
+
+def test_a_file_imports_only_what_its_layer_may():
+    violations = []
+    for path in LAYERED:
+        for module, kind in imports_of(path):
+            allowed = {layer(path), *MAY_IMPORT[layer(path)].split()}
+            if kind == "name":
+                allowed |= MAY_LOAD_BY_NAME.get(place(path), set())
+            top, _, rest = module.partition(".")
+            if (
+                top == "capray"
+                and module not in RESULT_READERS
+                and rest.split(".")[0] not in allowed
+            ):
+                violations.append(f"{place(path)} imports {module}")
+    assert not violations, "\n".join(violations)
+
+
+def test_only_the_listed_files_import_a_computed_name():
+    computing = {place(path) for path in LAYERED if Import("", "computed") in imports_of(path)}
+    assert computing == COMPUTED_IMPORTS
+
+
+def test_modules_import_each_other_in_a_cycle_only_for_type_annotations():
+    graph = {
+        name: {module for module, kind in imports_of(path) if kind == "statement"} - {name}
+        for name, path in MODULES.items()
+    }
+    assert list(graphlib.TopologicalSorter(graph).static_order())  # CycleError names the cycle.
+
+
+def test_no_test_imports_another_test():
+    for path in (PACKAGE.parent / "tests").rglob("*.py"):
+        imported = re.findall(
+            r"^ *(?:from|import) [\w.]*?\b(test_\w+)", path.read_text(), re.MULTILINE
+        )
+        assert set(imported) <= {path.stem}, path  # A test may start itself in a new process.
 
 
 def test_ray_is_imported_only_where_trials_are_spread():
     users = {
-        str(path.relative_to(PACKAGE))
+        place(path)
         for path in FILES
-        if any(module.split(".")[0] == "ray" for module in imports(path))
+        if any(module.split(".")[0] == "ray" for module, _ in imports_of(path))
     }
     assert users and all(user.startswith(USE_RAY) for user in users)
 
@@ -81,16 +181,20 @@ def test_replicas_see_no_clock_no_randomness_and_no_network():
         "asyncio",
     }
     for path in FILES:
-        if folder(path) == "policies" and path != PACKAGE / "policies/__init__.py":
-            assert not forbidden & {module.split(".")[0] for module in imports(path)}, path.name
+        if layer(path) == "policies" and path != PACKAGE / "policies/__init__.py":
+            assert not forbidden & {module.split(".")[0] for module, _ in imports_of(path)}, path
+
+
+def test_no_folder_holds_more_than_twenty_modules():
+    [(folder, modules)] = Counter(path.parent for path in FILES).most_common(1)
+    assert modules <= 20, folder
 
 
 def test_files_and_functions_keep_their_size():
     for path in FILES:
-        text = path.read_text()
-        assert text.count("\n") <= 600, f"{path.name} has {text.count(chr(10))} lines"
-        for node in statements(path):
+        lines = path.read_text().count("\n")
+        assert lines <= 600, f"{place(path)} has {lines} lines"
+        for node in ast.walk(syntax_tree(path)):
             if isinstance(node, (ast.FunctionDef, ast.AsyncFunctionDef)):
-                assert node.end_lineno - node.lineno + 1 <= 60, (
-                    f"{path.name}: {node.name} is too long"
-                )
+                length = node.end_lineno - node.lineno + 1
+                assert length <= 60, f"{place(path)}: {node.name} has {length} lines"
