@@ -24,7 +24,7 @@ class FakeRay:
         self.given: list[list[int]] = []
         self.now = 0.0
         monkeypatch.setattr(tasks, "_whole_trials", self)
-        monkeypatch.setattr(tasks, "attempt", self.attempt)
+        monkeypatch.setattr(tasks, "attempt_trial", self.attempt)
         monkeypatch.setattr(tasks.time, "monotonic", lambda: self.now)
         monkeypatch.setattr(ray, "cluster_resources", lambda: {"CPU": 2})
         monkeypatch.setattr(ray, "wait", lambda calls, num_returns: (calls[:1], calls[1:]))

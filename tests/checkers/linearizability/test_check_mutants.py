@@ -49,12 +49,12 @@ def searched(module: Any, ops: list[Operation], model: str, initial: Any) -> str
 
 
 def zoned(module: Any, ops: list[Operation], model: str, initial: Any) -> str | None:
-    found = module.clusters(ops, initial)
-    return None if found is None else str(module.verdict_of(ops, found).status)
+    found = module.build_value_clusters(ops, initial)
+    return None if found is None else str(module.check_zones(ops, found).status)
 
 
 def whole(module: Any, ops: list[Operation], model: str, initial: Any) -> str:
-    return str(module.linearizable(ops, MODELS[model], initial).status)
+    return str(module.check_linearizable(ops, MODELS[model], initial).status)
 
 
 def _history(model: str, seed: int) -> list[Operation]:
