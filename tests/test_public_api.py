@@ -4,8 +4,10 @@ import doctest
 import inspect
 import subprocess
 import sys
+import tomllib
 
 import pytest
+from support.doc_pages import ROOT
 
 import capray
 
@@ -58,3 +60,8 @@ def test_the_face_costs_nothing_until_a_name_is_asked_for():
 def test_a_name_that_is_not_there_is_an_attribute_error():
     with pytest.raises(AttributeError, match="no attribute 'Clutser'"):
         _ = capray.Clutser
+
+
+def test_the_package_and_pyproject_have_the_same_version():
+    project = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]
+    assert capray.__version__ == project["version"]

@@ -100,7 +100,8 @@ def import_runs(
     spec = {"runs": [_plain(run) for run in runs]}
     manifest = new_manifest("recorded", out.name, "recorded", command, spec)
     results = Results(out)
-    with results.writing(manifest, fresh=fresh) as there:
+    by_key = {row["key"]: row for row in rows}
+    with results.writing(manifest, lambda stored: by_key[stored["key"]], fresh) as there:
         for old, new in zip(there, rows):
             results.refuse_changed(old, new)
         (out / FOLDER).mkdir(exist_ok=True)

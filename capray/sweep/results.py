@@ -57,7 +57,7 @@ if TYPE_CHECKING:
     import polars
 
 FORMAT = 1
-VERSION = "0.1.0"  # what writes it
+VERSION = "0.2.0"  # The version of capray, as in pyproject.toml. Each manifest records it.
 SYNC_EVERY_S = 1.0
 FIRST = 500  # trials whose labels are looked at
 # What a data frame begins with: where a trial stands, and what is looked at first.

@@ -84,6 +84,14 @@ def test_histories_and_their_faults_become_a_directory(
     assert compare_directories(out, out, [], [], [], False, None, False) == 0
 
 
+def test_runs_can_be_imported_again_into_a_directory_of_an_earlier_version(folder: Path) -> None:
+    out = folder / "real"
+    first = import_runs([folder / "runs.toml"], out, "capray import")
+    manifest = json.loads((out / "manifest.json").read_text())
+    (out / "manifest.json").write_text(json.dumps({**manifest, "version": "0.1.0"}))
+    assert import_runs([folder / "runs.toml"], out, "capray import") == first
+
+
 def test_a_changed_history_is_found_out(folder: Path, capsys: pytest.CaptureFixture[str]) -> None:
     import_runs([folder / "runs.toml"], folder / "out", "")
     file = folder / "out" / "histories" / "0000-one.jsonl.gz"
