@@ -20,6 +20,7 @@ from support.docs_measured import MEASURED, seal
 from support.docs_outputs import incidents, output
 from support.layers import MAY_IMPORT, PACKAGE
 
+import capray
 from capray.commands.experiment import questions
 from capray.commands.maintenance.lesson_svg import draw_lesson
 from capray.errors import show_us
@@ -99,6 +100,12 @@ def folders() -> str:
         first = " ".join(words.split("\n\n")[0].split())
         found.append((f"`{name}.py`" if is_file else f"`{name}/`", first))
     return rows(("folder", "what it holds"), found)
+
+
+def public_names() -> str:
+    """Return the names of `capray.__all__` as a paragraph."""
+    names = ", ".join(f"`{name}`" for name in sorted(capray.__all__, key=str.casefold))
+    return textwrap.fill(names, 100) + "\n"
 
 
 def policies() -> str:
@@ -209,6 +216,7 @@ MARKS = {
     "add or remove first": order_of_members,
     "incidents": incidents,
     "folders": folders,
+    "public names": public_names,
     "policies": policies,
     "link presets": links,
     "disk presets": disks,
