@@ -23,9 +23,10 @@ from pathlib import Path
 
 import msgspec
 
+from capray.commands.support.options import command_line
 from capray.commands.support.script_runner import main, parser
 from capray.commands.support.sweep_options import name_for
-from capray.commands.sweep import Progress, command_line
+from capray.commands.sweep import Progress
 from capray.studies.framework.answers import print_answers
 from capray.studies.pbs.page import draw
 from capray.studies.pbs.study import all_answers, options, published_values, run_study, study_of

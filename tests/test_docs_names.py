@@ -16,6 +16,8 @@ PAPERS = re.compile(r"(?:DESIGN|METRICS|published|real_servers)\.md|\breference[
 FILE = re.compile(r"(?<![\w/.-])((?:capray|docs|tests|experiments)/[\w/.-]+\.\w+)")
 LINK = re.compile(r"\]\((?!https?:)([^)#\s]*)(?:#([^)\s]+))?\)")
 MODULE = re.compile(r"(?<![\w/.-])capray((?:\.[A-Za-z_]\w*)+)")
+# The page on compatibility gives an old module path as an example.
+OLD_PATHS_SHOWN = {"public-api.md": {".look"}}
 
 
 @cache
@@ -55,7 +57,8 @@ def missing_in(path: Path) -> list[object]:
     text = path.read_text()
     missing: list[object] = PAPERS.findall(text)
     missing += [name for name in FILE.findall(text) if not (ROOT / name).exists()]
-    missing += [name for name in MODULE.findall(text) if not is_there(name[1:].split("."))]
+    modules = set(MODULE.findall(text)) - OLD_PATHS_SHOWN.get(path.name, set())
+    missing += [name for name in modules if not is_there(name[1:].split("."))]
     if path.suffix == ".md":
         missing += [link for link in LINK.findall(text) if leads_nowhere(path, *link)]
     return missing

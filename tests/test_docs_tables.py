@@ -38,7 +38,8 @@ from capray.simulation.trial import simulate
 from capray.studies import replace_member
 from capray.studies.framework.answers import group_by
 from capray.studies.framework.study import read_study_results
-from capray.studies.real_servers import RUNS, measured_servers
+from capray.studies.real_servers import measured_servers
+from capray.studies.real_servers_data import RUNS
 from capray.sweep.run import build_default_row
 
 DOCS = ROOT / "docs"

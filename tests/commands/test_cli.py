@@ -443,7 +443,7 @@ def test_help_starts_without_the_heavy_libraries():
     import subprocess
 
     code = (
-        "import sys; sys.argv = ['capray', '--help']\nfrom capray import cli\ntry: cli.main()\nexcept SystemExit: pass\n"
+        "import sys; sys.argv = ['capray', '--help']\nfrom capray.commands import cli\ntry: cli.main()\nexcept SystemExit: pass\n"
         "print([m for m in ('ray', 'plotly', 'scipy', 'polars', 'numpy') if m in sys.modules])"
     )
     out = subprocess.run(

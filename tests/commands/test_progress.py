@@ -55,7 +55,7 @@ def test_a_plain_line_comes_once_in_a_while_and_at_the_end(monkeypatch, capsys):
 
 def test_in_a_terminal_it_is_a_bar_that_is_gone_when_it_is_closed():
     program = (
-        "from capray.sweeping import Progress\np = Progress()\n"
+        "from capray.commands.sweep import Progress\np = Progress()\n"
         + "".join(f"p(*{row!r})\n" for row in ROWS)
         + "p.close()\n"
     )

@@ -124,7 +124,7 @@ def test_workers_import_this_capray_and_not_one_that_lies_in_the_working_directo
 ) -> None:
     (tmp_path / "capray").mkdir()
     for folder, wanted in ((tmp_path, [str(tmp_path), ray_cluster.HERE]), (Path("/"), ["/"])):
-        job = ray_cluster.OwnFirst()
+        job = ray_cluster.SameCaprayJobConfig()
         job._py_driver_sys_path = [str(folder)]  # as Ray adds it
         job._serialize()
         assert job._py_driver_sys_path == wanted

@@ -6,24 +6,15 @@ from __future__ import annotations
 import pytest
 
 from capray.errors import InputError
-from capray.scenario.faults import (
-    FIELD_DURATIONS,
-    SHAPES,
-    Cut,
-    Fault,
-    describe,
-    draw_duration,
-    parse_groups,
-    resolve,
-)
-from capray.scenario.partition_shapes import NAMED
+from capray.scenario.faults import FIELD_DURATIONS, SHAPES, Fault, describe, draw_duration
+from capray.scenario.partition_shapes import NAMED, ResolvedPartition, parse_groups, resolve
 
 CUTTING = [shape for shape in SHAPES if shape != "none"]
 SYMMETRIC = [shape for shape in CUTTING if shape != "one-way"]
 SIZES = [2, 3, 4, 5, 6, 7, 8, 9, 25]
 
 
-def reach(cut: Cut, nodes: int, node: int) -> set[int]:
+def reach(cut: ResolvedPartition, nodes: int, node: int) -> set[int]:
     """Whom a node speaks with in both directions, itself included."""
     return {
         peer
@@ -98,7 +89,7 @@ def test_over_a_bridge_the_halves_meet_in_one_node_only(nodes: int) -> None:
 
 
 def test_none_cuts_nothing() -> None:
-    assert resolve("none", 5, 2) == Cut((), ())
+    assert resolve("none", 5, 2) == ResolvedPartition((), ())
 
 
 def test_groups_written_out_and_the_nodes_they_leave_out() -> None:

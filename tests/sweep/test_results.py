@@ -107,7 +107,7 @@ def test_another_format_is_refused(tmp_path):
 
 HOLD = """
 import sys, time
-from capray.store import Results
+from capray.sweep.results import Results
 with Results(sys.argv[1]).writing({manifest!r}):
     print("held", flush=True)
     time.sleep(60)
@@ -235,7 +235,7 @@ def test_rows_are_read_when_asked_for_in_the_order_of_their_keys(tmp_path):
 def test_the_table_gives_each_column_the_type_of_all_its_values(tmp_path, monkeypatch):
     import polars
 
-    monkeypatch.setattr(store, "BATCH", 2)
+    monkeypatch.setattr("capray.sweep.export_tables.BATCH", 2)
     rows = [
         {
             "key": f"k{i}",

@@ -90,7 +90,7 @@ def test_three_engines_one_result_on_every_policy(fleet: object) -> None:
     ]
     wanted = expected(jobs)
     assert digests(fleet.run(jobs)) == wanted  # type: ignore[attr-defined]
-    assert digests(fleets.run_tasks(jobs)) == wanted
+    assert digests(tasks.run_tasks(jobs)) == wanted
     assert digests(run_local(jobs)) == wanted
 
 
@@ -233,7 +233,7 @@ def test_an_answer_may_name_its_call_by_an_equal_reference(monkeypatch: pytest.M
         return [tuple(iter(calls[0]))], []  # another object
 
     monkeypatch.setattr(ray, "wait", wait)
-    assert list(tasks.endings(Calls())) == [(0, "ended", 1)]
+    assert list(tasks.iter_finished_jobs(Calls())) == [(0, "ended", 1)]
 
 
 def test_what_ray_announces_is_said_too(monkeypatch: pytest.MonkeyPatch) -> None:

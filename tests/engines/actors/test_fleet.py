@@ -58,7 +58,7 @@ def test_fleets_stand_where_most_processors_are_left_for_them(
     machines: dict[str, int], asked: int, places: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     processors(monkeypatch, **machines)
-    found = [machine[0] for machine in fleet.plan(asked)]
+    found = [machine[0] for machine in fleet.place_fleets(asked)]
     assert sorted(found) == sorted(places) and found[0] == "a"
 
 

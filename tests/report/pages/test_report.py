@@ -736,7 +736,7 @@ def test_the_page_of_a_thousand_trials_opens_in_little_more_time_than_plotly_tak
 
 
 def test_a_trial_that_is_not_linearizable_says_why_with_the_smallest_window() -> None:
-    from capray.report.figures.interactive.timeline import evidence_of
+    from capray.report.figures.violation import plot_record_violation
     from capray.scenario.scenario import from_dict
     from capray.simulation.trial import simulate
 
@@ -745,8 +745,10 @@ def test_a_trial_that_is_not_linearizable_says_why_with_the_smallest_window() ->
     stale = simulate(
         from_dict({**cut, "policy": "cassandra", "settings": {"replication_factor": 5}}), 1
     )
-    found = evidence_of(stale, "a title")
+    found = plot_record_violation(stale, "a title")
     assert (
         found is not None and len(found[0].data) >= 1 and "key k" in found[1] and "> " in found[1]
     )
-    assert evidence_of(simulate(from_dict({**cut, "policy": "abd"}), 1), "a title") is None
+    assert (
+        plot_record_violation(simulate(from_dict({**cut, "policy": "abd"}), 1), "a title") is None
+    )

@@ -25,7 +25,6 @@ from capray.scenario.latency import distributions
 from capray.scenario.latency.distributions import (
     BINS,
     CEILING_US,
-    LEVELS,
     MOST_TIMES,
     AnyDistribution,
     Constant,
@@ -41,7 +40,7 @@ from capray.scenario.latency.distributions import (
     read_quantiles,
     read_samples,
 )
-from capray.scenario.latency.inverse_cdf import TAIL_BIN, InverseCdf
+from capray.scenario.latency.inverse_cdf import LEVELS, TAIL_BIN, InverseCdf
 from capray.scenario.links import DISKS, LINKS
 
 MEASURED = Empirical(
