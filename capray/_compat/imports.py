@@ -17,6 +17,7 @@ from __future__ import annotations
 import sys
 from importlib import import_module
 from importlib.machinery import ExtensionFileLoader, ModuleSpec
+from types import ModuleType
 
 from capray._compat.constants import VALUES
 from capray._compat.moved_definitions import GIVEN_AWAY
@@ -27,7 +28,7 @@ from capray._compat.renamed import RENAMED
 TYPE_CHECKING = False  # `import capray` is faster if it does not load the typing module.
 if TYPE_CHECKING:
     from collections.abc import Sequence
-    from types import CodeType, ModuleType
+    from types import CodeType
     from typing import Any
 
 OLD_PATHS = MOVED.keys() | SPLIT.keys()
@@ -36,6 +37,8 @@ PARENTS = {path.rpartition(".")[0] for path in OLD_PATHS}
 # The modules that need a `__getattr__`, because they offer names that they do not hold.
 FORWARDING = PARENTS | SPLIT.keys() | GIVEN_AWAY.keys() | VALUES.keys()
 CURRENT_NAMES = {name for renamed in RENAMED.values() for name in renamed.values()}
+# The old names that each loaded module was given, with their current names.
+ALIASES: dict[str, dict[str, str]] = {}
 
 
 def install() -> None:
@@ -124,18 +127,41 @@ def add_old_names_to_compiled_modules() -> None:
 def add_old_names(module: ModuleType) -> None:
     """Give `module` the names that it had in released versions. A second call does no harm."""
     namespace = vars(module)
-    for old, current in RENAMED.get(module.__name__, {}).items():
-        if current in namespace:  # A compiled module may still be loading.
-            namespace.setdefault(old, namespace[current])
+    aliases = dict(RENAMED.get(module.__name__, {}))
     # A program may also have imported a definition from a module that only imports it.
     for name in sorted(CURRENT_NAMES.intersection(namespace)):
         home = getattr(namespace[name], "__module__", "")
         for old, current in RENAMED.get(home, {}).items():
             if current == name:
-                namespace.setdefault(old, namespace[name])
+                aliases.setdefault(old, current)
+    for old, current in aliases.items():
+        # A compiled module may still be loading, and then it lacks the current name.
+        if current in namespace and old not in namespace:
+            namespace[old] = namespace[current]
+            ALIASES.setdefault(module.__name__, {})[old] = current
+            module.__class__ = ModuleWithAliases
     own_getattr = namespace.get("__getattr__")
     if module.__name__ in FORWARDING and not isinstance(own_getattr, NameForwarder):
         namespace["__getattr__"] = NameForwarder(module.__name__, own_getattr)
+
+
+class ModuleWithAliases(ModuleType):
+    """A module that holds some of its definitions under an old name as well as the current name."""
+
+    def __setattr__(self, name: str, value: Any) -> None:
+        """Set an attribute. Setting an old name, as `mock.patch` does, also sets the current name."""
+        current = ALIASES.get(self.__name__, {}).get(name)
+        if current is not None:
+            if isinstance(value, ModuleType) and f"{self.__name__}.{name}" in OLD_PATHS:
+                # Python is binding an old submodule to its package. In the release a function of
+                # the same name hid the submodule, as with `capray.checkers.linearizable`.
+                return
+            super().__setattr__(current, value)
+        super().__setattr__(name, value)
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        """Pickle the module by its name, as Ray's pickler does for an ordinary module."""
+        return import_module, (self.__name__,)
 
 
 class NameForwarder:

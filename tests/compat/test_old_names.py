@@ -5,10 +5,12 @@ import pickle
 import subprocess
 import sys
 from importlib import import_module
+from unittest import mock
 
 import pytest
 from support.doc_pages import PAGES, ROOT, blocks
 
+import capray
 from capray._compat import imports
 from capray._compat.constants import VALUES
 from capray._compat.moved_definitions import GIVEN_AWAY
@@ -90,6 +92,26 @@ def test_a_compiled_module_that_bypassed_the_finder_gets_its_old_names(monkeypat
 )
 def test_each_style_of_import_works_in_a_new_process(program, current_name):
     assert run_python("-c", f"{program}; print(found.__name__)") == current_name
+
+
+def test_importing_an_old_submodule_does_not_hide_the_function_of_the_same_name():
+    program = "import capray.checkers.causal; from capray.checkers import causal as found"
+    assert run_python("-c", f"{program}; print(found.__name__)") == "check_causal"
+
+
+def test_a_patch_under_an_old_name_reaches_the_code_that_calls_the_current_name():
+    from capray.errors import duration_us
+
+    with mock.patch("capray.errors.wrong", return_value=KeyError()), pytest.raises(KeyError):
+        duration_us("soon", "deadline")
+    with pytest.raises(capray.InputError):
+        duration_us("soon", "deadline")
+
+
+def test_a_function_that_uses_a_module_with_old_names_can_be_sent_to_ray():
+    cloudpickle = pytest.importorskip("ray.cloudpickle")
+    theme = import_module("capray.look")
+    assert pickle.loads(cloudpickle.dumps(lambda: theme.took(2_000_000)))() == theme.took(2_000_000)
 
 
 def test_a_script_runs_under_its_old_path():
