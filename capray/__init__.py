@@ -26,8 +26,8 @@ if TYPE_CHECKING:
     from capray.engines.interactive_cluster import Cluster as Cluster
     from capray.errors import InputError as InputError
     from capray.measures.measure import measure as measure
-    from capray.record.history import read_history as read_history
-    from capray.record.history import write_history as write_history
+    from capray.record.history_files import read_history as read_history
+    from capray.record.history_files import write_history as write_history
     from capray.record.record import Operation as Operation
     from capray.record.record import Record as Record
     from capray.rendering.results_directory import draw as draw
@@ -37,8 +37,8 @@ if TYPE_CHECKING:
     from capray.scenario.scenario import Scenario as Scenario
     from capray.searching.api import search as search
     from capray.simulation.trial import simulate as simulate
-    from capray.studies.framework.answers import Answer as Answer
-    from capray.studies.framework.answers import answer_from as answer_from
+    from capray.studies.framework.measured_vs_published import Answer as Answer
+    from capray.studies.framework.measured_vs_published import answer_from as answer_from
     from capray.studies.framework.page import Page as Page
     from capray.studies.framework.page import Part as Part
     from capray.studies.framework.study import Study as Study
@@ -50,7 +50,7 @@ if TYPE_CHECKING:
     from capray.sweep.run import run_sweep as run_sweep
 
 _FACE = {
-    "Answer": "studies.framework.answers",
+    "Answer": "studies.framework.measured_vs_published",
     "Cluster": "engines.interactive_cluster",
     "Grid": "sweep.grid",
     "InputError": "errors",
@@ -63,18 +63,18 @@ _FACE = {
     "Study": "studies.framework.study",
     "Sweep": "sweep.grid",
     "Variant": "sweep.grid",
-    "answer_from": "studies.framework.answers",
+    "answer_from": "studies.framework.measured_vs_published",
     "check": "checkers.check",
     "draw": "rendering.results_directory",
     "measure": "measures.measure",
-    "read_history": "record.history",
+    "read_history": "record.history_files",
     "run_sweep": "sweep.run",
     "search": "searching.api",
     "save_figures": "rendering.results_directory",
     "simulate": "simulation.trial",
     "spacetime": "report.figures.interactive.spacetime",
     "timeline": "report.figures.interactive.timeline",
-    "write_history": "record.history",
+    "write_history": "record.history_files",
     "__version__": "sweep.results:VERSION",
 }
 __all__ = [name for name in _FACE if name[0] != "_"]

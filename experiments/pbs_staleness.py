@@ -23,11 +23,11 @@ from pathlib import Path
 
 import msgspec
 
+from capray.commands.support.experiment_script_cli import main, parser
 from capray.commands.support.options import command_line
-from capray.commands.support.script_runner import main, parser
 from capray.commands.support.sweep_options import name_for
-from capray.commands.sweep import Progress
-from capray.studies.framework.answers import print_answers
+from capray.commands.sweep_progress_and_report import Progress
+from capray.studies.framework.measured_vs_published import print_answers
 from capray.studies.pbs.page import draw
 from capray.studies.pbs.study import all_answers, options, published_values, run_study, study_of
 

@@ -1,4 +1,4 @@
-"""capray/studies/real_servers.py says what this asks, and takes its options."""
+"""capray/studies/real_server_validation.py says what this asks, and takes its options."""
 
 from capray.commands.experiment import start
 

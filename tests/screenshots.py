@@ -7,7 +7,7 @@ from support.chromium import driven
 from support.doc_pages import ROOT, blocks
 
 from capray.commands.experiment import parse_request
-from capray.play.films.build_stage import build_stage_from_file
+from capray.play.films.select_compared_policies import build_stage_from_file
 from capray.play.player_page import render_player_page
 from capray.play.site.story_page import story_page
 from capray.play.site.story_presentation import load_presentation

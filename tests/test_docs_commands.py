@@ -36,7 +36,7 @@ WORK = (
     "run.run_one",
     "search.search_and_print",
     "why.explain",
-    "sweep.sweep_and_report",
+    "sweep_progress_and_report.sweep_and_report",
     "check.check",
     "compare.compare_directories",
     "reproduce.reproduce_directory",

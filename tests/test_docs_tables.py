@@ -22,10 +22,10 @@ from support.layers import MAY_IMPORT, PACKAGE
 
 import capray
 from capray.commands.experiment import questions
-from capray.commands.maintenance.lesson_svg import draw_lesson
+from capray.commands.maintenance.lesson_animation_svg import draw_lesson
 from capray.errors import show_us
 from capray.measures.measure import DEFINED, definition_of
-from capray.play.films.build_stage import build_stage_from_file
+from capray.play.films.select_compared_policies import build_stage_from_file
 from capray.policies import POLICIES, load
 from capray.report.figures.static.canvas import render_svg_versions
 from capray.scenario.fault_kinds import KINDS
@@ -36,9 +36,9 @@ from capray.scenario.partition_shapes import NAMED, complete_partition, resolve
 from capray.scenario.scenario import from_dict
 from capray.simulation.trial import simulate
 from capray.studies import replace_member
-from capray.studies.framework.answers import group_by
+from capray.studies.framework.measured_vs_published import group_by
 from capray.studies.framework.study import read_study_results
-from capray.studies.real_servers import measured_servers
+from capray.studies.real_server_validation import measured_servers
 from capray.studies.real_servers_data import RUNS
 from capray.sweep.run import build_default_row
 

@@ -18,7 +18,7 @@ FACADES = {"__init__", "__main__", "_compat"}
 MAY_LOAD_BY_NAME = {
     "replica/testing.py": {"simulation", "searching"},  # It re-exports tools that run whole trials.
     "sweep/study_registry.py": {"studies"},  # A sweep names its study as a plug-in.
-    "benchmarks/baselines.py": {"policies"},  # A scenario names its policy as a plug-in.
+    "benchmarks/simpy_ray_baselines.py": {"policies"},  # A scenario names its policy as a plug-in.
     "studies/locks.py": {"policies"},
     "studies/raft_elections.py": {"policies"},
 }
@@ -32,7 +32,7 @@ COMPUTED_IMPORTS = {
 }
 # Live code needs these modules of `_compat`, because they read results that a release stored.
 RESULT_READERS = {"capray._compat.manifests", "capray._compat.variant_labels"}
-USE_RAY = ("engines/", "benchmarks/baselines.py", "studies/pbs/study.py")
+USE_RAY = ("engines/", "benchmarks/simpy_ray_baselines.py", "studies/pbs/study.py")
 
 
 class Import(NamedTuple):

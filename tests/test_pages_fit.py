@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 from support.chromium import CHROMIUM, Browser, driven
 
-from capray.play.films.build_stage import build_stage_from_file
+from capray.play.films.select_compared_policies import build_stage_from_file
 from capray.play.player_page import render_player_page
 from capray.play.site.front_demo import load_demo_story, render_front_demo
 from capray.play.site.gallery import HeadlineFigure, incident_card, index_page

@@ -18,8 +18,8 @@ from support.doc_pages import ROOT, blocks
 from capray.report.figures.static.canvas import render_svg_versions
 from capray.report.figures.static.headline_dots import draw_headline_dots
 from capray.report.pages.sweep_page import summarize_default_partition
-from capray.report.partition_summary import BOTH, NONE_DID, PartitionSummary
 from capray.report.prose.headline import headline
+from capray.report.summary_by_database import BOTH, NONE_DID, PartitionSummary
 from capray.studies.partition_sweep import ENOUGH, build_partition_sweep
 from capray.sweep.grid import points, scenario_of
 from capray.sweep.results import Results

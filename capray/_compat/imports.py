@@ -7,7 +7,7 @@ finder ignores every module outside capray, and it does two things:
   (`moved_modules.py`).
 - For a current module, it lets Python load the module as usual and then adds the old names of
   renamed definitions (`renamed/`), moved definitions (`moved_definitions.py`) and removed constants
-  (`constants.py`). It also applies the patches in `patches.py`.
+  (`removed_constants.py`). It also applies the patches in `patches.py`.
 
 The rest of capray therefore never has to mention an old name.
 """
@@ -19,10 +19,10 @@ from importlib import import_module
 from importlib.machinery import ExtensionFileLoader, ModuleSpec
 from types import ModuleType
 
-from capray._compat.constants import VALUES
 from capray._compat.moved_definitions import GIVEN_AWAY
 from capray._compat.moved_modules import MOVED, SPLIT
 from capray._compat.patches import PATCHES
+from capray._compat.removed_constants import VALUES
 from capray._compat.renamed import RENAMED
 
 TYPE_CHECKING = False  # `import capray` is faster if it does not load the typing module.

@@ -21,7 +21,7 @@ def draw_removed_figures_on_demand(module: ModuleType) -> None:
     def draw_missing(figures: Any, name: str) -> Any:
         if name not in REMOVED_FIGURES:
             raise KeyError(name)
-        draw = getattr(import_module("capray._compat.figures"), name)
+        draw = getattr(import_module("capray._compat.legacy_figures"), name)
         return draw(figures.rows, figures.deadline_us)
 
     module.SweepFigures.__missing__ = draw_missing

@@ -3,7 +3,7 @@ one machine.
 
 Decides: what is measured and how often. What is compared takes turns, so that ratios hold on a busy
 machine too. Two workloads: the majority register of capray.policies.abd on 5 nodes, in memory,
-without faults, asked without pause; and the main job's own (partition_sweep.py).
+without faults, asked without pause; and the main job's own (sweep_cpu_time.py).
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ from importlib import import_module
 from itertools import chain
 from pathlib import Path
 
-from capray.benchmarks.baselines import (
+from capray.benchmarks.simpy_ray_baselines import (
     RATE,
     Figure,
     SimpyCallbacks,
@@ -116,9 +116,9 @@ def ray_figures() -> Iterator[Figure]:
 
 # group -> where its figures come from
 GROUPS = {
-    "main": "partition_sweep:main_job_figures",
+    "main": "sweep_cpu_time:main_job_figures",
     "local": "bench:speed_figures",
-    "scaling": "scaling:scaling_figures",
+    "scaling": "time_memory_growth:scaling_figures",
     "memory": "bench:memory_figures",
     "ray": "bench:ray_figures",
     "check": "checkers:bench",
@@ -141,7 +141,7 @@ def run_bench(
         draw_curves(drawn, as_json)
         return
     if nodes is not None or trials is not None:
-        from capray.benchmarks.partition_sweep import node_figures, trial_figures
+        from capray.benchmarks.sweep_cpu_time import node_figures, trial_figures
 
         wanted = parse_sizes("nodes", nodes, 100), parse_sizes("trials", trials, 10_000_000)
         for one in chain(node_figures(wanted[0]), trial_figures(wanted[1])):
@@ -166,7 +166,11 @@ def parse_sizes(name: str, text: str | None, most: int) -> tuple[int, ...]:
 def draw_curves(drawn: str, as_json: bool) -> None:
     """The curves as numbers and as a page. Raises InputError for a file that cannot be written,
     before anything is measured."""
-    from capray.benchmarks.scaling import curves_to_bench_results, draw, measure_scaling_curves
+    from capray.benchmarks.time_memory_growth import (
+        curves_to_bench_results,
+        draw,
+        measure_scaling_curves,
+    )
 
     try:
         Path(drawn).touch()

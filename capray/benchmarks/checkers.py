@@ -13,8 +13,8 @@ from collections.abc import Callable
 from functools import partial
 from typing import Any
 
-from capray.benchmarks.baselines import Figure, make_growth_results
 from capray.benchmarks.history_generators import register_history
+from capray.benchmarks.simpy_ray_baselines import Figure, make_growth_results
 from capray.checkers.linearizability.check import check_linearizable, linearizable_register
 from capray.checkers.specs.builtin import MODELS
 from capray.record.record import Operation

@@ -18,7 +18,11 @@ import msgspec
 from capray import theme
 from capray.browser.course.exercise import OURS, Exercise, folders_in, read_exercise
 from capray.browser.packaging.engine_bundle import LICENCES
-from capray.play.films.build_stage import MOST_NODES, build_stage_from_dict, build_stage_from_file
+from capray.play.films.select_compared_policies import (
+    MOST_NODES,
+    build_stage_from_dict,
+    build_stage_from_file,
+)
 from capray.play.player_page import render_player_page
 from capray.play.site.incidents import chapters
 from capray.policies import POLICIES

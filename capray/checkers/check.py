@@ -17,7 +17,10 @@ from capray.checkers.linearizability.evidence import explain
 from capray.checkers.specs.base import REGISTERS, Model, reject_every_call
 from capray.checkers.specs.builtin import model_named
 from capray.checkers.specs.infer import infer_model
-from capray.checkers.specs.update_results import interpret_update_results, model_with_totals
+from capray.checkers.specs.interpret_update_results import (
+    interpret_update_results,
+    model_with_totals,
+)
 from capray.checkers.transactions import LEVELS, isolation
 from capray.checkers.value_equality import canonical
 from capray.checkers.verdict import PROGRAM_ORDER, Verdict

@@ -18,7 +18,7 @@ DISTINCT_ANSWERS = "distinct answers"
 PROGRAM_ORDER = "program order"
 PAIRS = "pairs of values"
 OFFSETS = "offsets"
-# the ends of time, as in capray/replica/clocks.py; what is pending ends at the later one
+# the ends of time, as in capray/replica/monotonic_clock.py; what is pending ends at the later one
 LONG_AGO_US, NEVER_US = -(1 << 62), 1 << 62
 EXPLAINED = (DISTINCT_ANSWERS, PROGRAM_ORDER, PAIRS)  # algorithms whose evidence needs no window
 

@@ -19,7 +19,12 @@ from itertools import pairwise
 from math import comb, fsum
 from typing import NamedTuple
 
-from capray.choose.criteria import Criterion, Row, correct_answer_share, wrong_answer_share
+from capray.choose.comparison_metrics import (
+    Criterion,
+    Row,
+    correct_answer_share,
+    wrong_answer_share,
+)
 from capray.sweep.stats import paired_difference
 
 ROUNDS = (1, 5, 7, 10)  # runs of each setting at each look: five can win a sign test

@@ -9,14 +9,18 @@ from __future__ import annotations
 
 from html import escape
 
-from capray.choose.criteria import LOST, OLD, OLD_WHILE_CUT, Row, is_single_partition
-from capray.choose.recommendation import ConfigSnippet, Recommendation
+from capray.choose.comparison_metrics import LOST, OLD, OLD_WHILE_CUT, Row, is_single_partition
+from capray.choose.recommended_settings import ConfigSnippet, Recommendation
 from capray.choose.trials import CandidateTrials
 from capray.errors import show_us
 from capray.play.site.story_page import static_page
 from capray.report.figures.static.canvas import PAGE, render_responsive
-from capray.report.figures.static.settings_grid import MeasureBars, SettingsGrid, draw_settings_grid
-from capray.report.partition_summary import DatabaseSummary, PartitionSummary, summarize_partition
+from capray.report.figures.static.settings_side_by_side import (
+    MeasureBars,
+    SettingsGrid,
+    draw_settings_grid,
+)
+from capray.report.summary_by_database import DatabaseSummary, PartitionSummary, summarize_partition
 from capray.theme import make_units_nonbreaking
 
 WRONG = {count.head for count in (LOST, OLD, OLD_WHILE_CUT)}

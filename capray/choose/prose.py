@@ -8,11 +8,11 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+from capray.choose.comparison_metrics import CUT_OFF, LEADERS, LOST, NO_WRITE, Criterion
 from capray.choose.constraints import is_cap_tradeoff
-from capray.choose.criteria import CUT_OFF, LEADERS, LOST, NO_WRITE, Criterion
 from capray.choose.question import Candidate, differing_setting_names
 from capray.choose.ranking import Findings
-from capray.choose.safe_settings import is_safer, phrase_advice
+from capray.choose.setting_advice_and_safety import is_safer, phrase_advice
 from capray.errors import UNITS_US, duration_us
 from capray.theme import join_names, policy_name
 

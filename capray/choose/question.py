@@ -16,13 +16,17 @@ from types import MappingProxyType
 from typing import Any, NamedTuple
 
 from capray.choose.constraints import Constraint
-from capray.choose.fault_profiles import FaultProfile, apply_fault_profiles, default_fault_profiles
-from capray.choose.transaction_criteria import default_transaction_settings
+from capray.choose.named_fault_templates import (
+    FaultProfile,
+    apply_fault_profiles,
+    default_fault_profiles,
+)
+from capray.choose.transaction_comparison_metrics import default_transaction_settings
 from capray.choose.yearly_cost import validate_frequencies
 from capray.errors import InputError, InputWarning, invalid_value
 from capray.policies import load
 from capray.scenario.scenario import Scenario, from_dict
-from capray.scenario.transactions import apply_setting_overrides
+from capray.scenario.transaction_clients import apply_setting_overrides
 from capray.theme import policy_name
 
 Raw = dict[str, Any]  # a scenario as plain data

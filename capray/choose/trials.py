@@ -15,11 +15,14 @@ from functools import cached_property
 from itertools import combinations
 from typing import Any
 
-from capray.choose.criteria import MACHINES, Criterion, Row, select_criteria
+from capray.choose.comparison_metrics import MACHINES, Criterion, Row, select_criteria
 from capray.choose.elimination_race import Standing, race
 from capray.choose.question import Candidate, TuningQuestion, format_run_command
-from capray.choose.safe_settings import safest_first
-from capray.choose.transaction_criteria import add_money_wrong_column, select_transaction_criteria
+from capray.choose.setting_advice_and_safety import safest_first
+from capray.choose.transaction_comparison_metrics import (
+    add_money_wrong_column,
+    select_transaction_criteria,
+)
 from capray.choose.yearly_cost import add_yearly_cost
 from capray.engines.engine import Engine
 from capray.engines.trial_jobs import Ending, Job, attempt_trial, relax_gc

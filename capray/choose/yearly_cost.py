@@ -11,8 +11,8 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from capray.choose.criteria import A_YEAR, WEIGHED, Row
-from capray.choose.fault_profiles import FaultProfile
+from capray.choose.comparison_metrics import A_YEAR, WEIGHED, Row
+from capray.choose.named_fault_templates import FaultProfile
 from capray.errors import invalid_value
 
 

@@ -18,8 +18,8 @@ from msgspec import Meta
 
 from capray.clients.base import Time
 from capray.clients.libpq import Libpq
-from capray.replica.clocks import LONG_AGO_US
 from capray.replica.messages import Request, Settings
+from capray.replica.monotonic_clock import LONG_AGO_US
 
 Pause = Annotated[int, Meta(ge=0)]  # microseconds
 

@@ -10,7 +10,7 @@ from __future__ import annotations
 from typing import Any
 
 from capray.clients.base import Library
-from capray.policies.kafka.java_client import JavaClient
+from capray.policies.kafka.client_dispatch import JavaClient
 from capray.policies.kafka.settings import ClientSettings
 from capray.replica.messages import Request
 

@@ -35,24 +35,24 @@ from capray.checkers.check import (
     validate_consistency_level,
 )
 from capray.checkers.consistency_levels import Ladder
-from capray.checkers.diagnose_history import suggest_history_fixes, without_nil
 from capray.checkers.linearizability.check import DEFAULT_BUDGET
 from capray.checkers.linearizability.evidence import explain
 from capray.checkers.specs.base import Call, Model
 from capray.checkers.specs.builtin import model_named
 from capray.checkers.specs.infer import infer_model
-from capray.checkers.specs.update_results import (
+from capray.checkers.specs.interpret_update_results import (
     interpret_update_results,
     model_with_totals,
     updates_with_ignored_results,
 )
+from capray.checkers.suggest_history_fixes import suggest_history_fixes, without_nil
 from capray.checkers.transactions import isolation
 from capray.checkers.transactions.micro_ops import BadStep
 from capray.checkers.value_equality import canonical
 from capray.checkers.verdict import Evidence, Verdict
 from capray.commands.terminal.check_output import as_json, format_proof, print_answer
 from capray.errors import InputError, invalid_value
-from capray.record.history import HistoryFile, read_file, read_merged_history
+from capray.record.history_files import HistoryFile, read_file, read_merged_history
 from capray.record.importers.column_roles import parse_columns
 from capray.record.importers.operation_aliases import normalize_operation_names, rename_for_model
 from capray.record.memory_guard import IN_PARTS

@@ -25,7 +25,7 @@ if TYPE_CHECKING:
 
     from capray.choose.elimination_race import Standing
     from capray.choose.question import TuningQuestion
-    from capray.choose.recommendation import Recommendation, SettingRow
+    from capray.choose.recommended_settings import Recommendation, SettingRow
     from capray.choose.trials import CandidateTrials
     from capray.engines.engine import Engine, EngineConfig
 
@@ -98,7 +98,7 @@ def run_and_print_choice(
     from capray.choose.jitter import describe_jitter_effect, jitter_us, with_jitter
     from capray.choose.question import fill_question_defaults
     from capray.choose.ranking import Findings
-    from capray.choose.recommendation import build_recommendation
+    from capray.choose.recommended_settings import build_recommendation
     from capray.engines.engine import Engine
 
     question, jitter = fill_question_defaults(question), ""
@@ -152,11 +152,11 @@ def _question(
 ) -> TuningQuestion:
     """The question of one cluster, with its file or without."""
     from capray.choose.constraints import parse_constraint
-    from capray.choose.fault_profiles import parse_fault_profile
+    from capray.choose.named_fault_templates import parse_fault_profile
     from capray.choose.question import TuningQuestion, parse_settings_to_vary
     from capray.commands.support.trial_options import parse_settings
     from capray.scenario.toml_format import read_toml
-    from capray.scenario.transactions import apply_setting_overrides
+    from capray.scenario.transaction_clients import apply_setting_overrides
 
     raw = read_toml(file) if file else {}
     said = _said_in(raw.pop("choose", {}), own)
@@ -214,7 +214,7 @@ class _Told:
     """What is told on standard error: trials done, and who leads after each look."""
 
     def __init__(self, what: str) -> None:
-        from capray.commands.sweep import Progress
+        from capray.commands.sweep_progress_and_report import Progress
 
         self.bar, self.began, self.what = Progress(), time.monotonic(), what
 
@@ -236,7 +236,7 @@ def print_answer(answer: Recommendation, page: Path | None = None) -> None:
     from rich.console import Console
     from rich.text import Text
 
-    from capray.choose.recommendation import DASH
+    from capray.choose.recommended_settings import DASH
     from capray.theme import TERMINAL, can_encode
 
     console = Console(file=sys.stdout, highlight=False, soft_wrap=True, markup=False)

@@ -16,10 +16,10 @@ from pathlib import Path
 
 import msgspec
 
-from capray.commands.support.script_runner import main, parser, run, run_script
+from capray.commands.support.experiment_script_cli import main, parser, run, run_script
 from capray.errors import invalid_value
 from capray.rendering.results_directory import draw_study, store_custom_figures
-from capray.studies.framework.answers import print_answers
+from capray.studies.framework.measured_vs_published import print_answers
 from capray.studies.framework.study import Study, read_study_results, study_named
 from capray.sweep.grid import Sweep
 from capray.sweep.study_registry import STUDIES, module_of, report_user_errors

@@ -1,7 +1,7 @@
 """Histories and traces out of runs and results directories: JSON Lines, EDN, ShiViz's log.
 
 Decides: which trial is exported, and what is said where it cannot be.
-May not know: the formats themselves (capray.record.history, capray.record.shiviz). A sweep keeps
+May not know: the formats themselves (capray.record.history_files, capray.record.shiviz). A sweep keeps
 measurements, not histories: a trial's history is made again, and its digest compared with the
 row's.
 """
@@ -13,12 +13,12 @@ from pathlib import Path
 
 from capray import atomic_write
 from capray.errors import InputError, duration_us, invalid_value
-from capray.record.history import write_history
+from capray.record.history_files import write_history
 from capray.record.record import Record
 from capray.record.shiviz import format_shiviz_log
 from capray.scenario.scenario import Scenario
 from capray.sweep.import_runs import FOLDER, record_of, runs_of
-from capray.sweep.replay import replay, scenario_of_row
+from capray.sweep.replay_command import replay, scenario_of_row
 from capray.sweep.results import Results, Row
 
 MOST_KEYS = 5

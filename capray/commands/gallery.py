@@ -157,7 +157,7 @@ def write_previews(out: Path, names: list[str]) -> None:
 
 def write_lesson(out: Path, touch: bool = False) -> None:
     """Write the lesson's page."""
-    from capray.play.films.build_stage import build_stage_from_file
+    from capray.play.films.select_compared_policies import build_stage_from_file
     from capray.play.player_page import render_player_page
 
     after = AFTER_LESSON | ({"play.html": "Now break it your own way"} if touch else {})

@@ -16,7 +16,7 @@ from capray.atomic_write import replace_file
 from capray.errors import require_writable
 
 if TYPE_CHECKING:
-    from capray.play.films.side_by_side_stage import Stage
+    from capray.play.films.side_by_side_state import Stage
 
 
 def play(
@@ -52,7 +52,7 @@ def play(
 ) -> None:
     """Touch a cluster: write, read, cut and heal on a page of this machine, and see why it answers
     as it does."""
-    from capray.play.films.build_stage import build_stage_from_file
+    from capray.play.films.select_compared_policies import build_stage_from_file
     from capray.play.player_page import render_player_page
     from capray.play.site.incidents import incidents, story_file
 

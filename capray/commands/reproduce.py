@@ -109,7 +109,7 @@ def rerun(
     manifest: Manifest, directory: Path, engine: str, address: str | None
 ) -> Iterator[Sequence[Row]]:
     """The rows of a directory's manifest, computed anew, in the order of their keys."""
-    from capray.commands.sweep import Progress
+    from capray.commands.sweep_progress_and_report import Progress
     from capray.studies.pbs.study import rerun as rerun_batches
 
     if manifest["kind"] == "run":
@@ -128,7 +128,7 @@ def rerun(
 
 def _one_again(manifest: dict[str, Any], engine: str, address: str | None) -> Row:
     from capray.commands.run import row_of, simulate_single_trial
-    from capray.sweep.replay import scenario_of_row
+    from capray.sweep.replay_command import scenario_of_row
 
     scenario, seed = scenario_of_row(manifest, {}), manifest["spec"]["seed"]
     where = EngineConfig(engine=engine, address=address, in_flight=1)

@@ -1,7 +1,7 @@
 """`capray sweep`: declare the command's options and start the sweep.
 
 The scripts under experiments/ build their own options from this signature
-(`support/script_runner.py`). `sweep.py` runs the sweep and shows its progress. The command imports
+(`commands/support/experiment_script_cli.py`). `sweep_progress_and_report.py` runs the sweep and shows its progress. The command imports
 that module only when it runs, so that `capray --help` starts quickly.
 """
 
@@ -38,7 +38,7 @@ def sweep(
         resolve_name_and_directory,
     )
     from capray.commands.support.trial_options import drop_unset_options
-    from capray.commands.sweep import sweep_and_report
+    from capray.commands.sweep_progress_and_report import sweep_and_report
     from capray.scenario.toml_format import read_toml
     from capray.studies.partition_sweep import build_partition_sweep
     from capray.sweep.axes import parse_over

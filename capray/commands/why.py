@@ -19,7 +19,7 @@ from capray.commands.terminal.wrap_and_progress import show_progress_line
 
 if TYPE_CHECKING:
     from capray.commands.support.trial_options import NamedTrial
-    from capray.play.films.side_by_side_stage import DecisiveMoment, Stage
+    from capray.play.films.side_by_side_state import DecisiveMoment, Stage
     from capray.record.record import Record
     from capray.scenario.scenario import Scenario
     from capray.why import Why
@@ -81,7 +81,7 @@ def explain(
     from capray.rendering.results_directory import WHY
     from capray.sweep.results import Results
     from capray.why import why as why_of
-    from capray.why.explain import explain_bad_outcome
+    from capray.why.describe_findings import explain_bad_outcome
 
     request = RunRequest(
         scenario=trial.scenario,
@@ -115,7 +115,7 @@ def _draw(scenario: Scenario, record: Record, found: Why, file: Path) -> None:
     from capray.report.figures.files import PICTURES, write_svg_or_html
     from capray.report.prose.trial import summarize_trial
     from capray.theme import database_name
-    from capray.why.figure import draw_why, why_page
+    from capray.why.failure_probability_plot import draw_why, why_page
 
     name = database_name(scenario.policy, scenario.settings, scenario.nodes)
     is_picture = file.suffix.lower().removeprefix(".") in PICTURES
@@ -126,9 +126,9 @@ def _draw(scenario: Scenario, record: Record, found: Why, file: Path) -> None:
 
 def find_decisive_moments(stage: Stage) -> list[DecisiveMoment]:
     """When it was decided how each store's story ends, where it ends badly."""
-    from capray.play.films.side_by_side_stage import DecisiveMoment, parse_scenes, with_steps
+    from capray.play.films.side_by_side_state import DecisiveMoment, parse_scenes, with_steps
     from capray.why import why as why_of
-    from capray.why.explain import explain_bad_outcome
+    from capray.why.describe_findings import explain_bad_outcome
 
     turns = []
     for store in stage.stores:
@@ -143,7 +143,7 @@ def find_decisive_moments(stage: Stage) -> list[DecisiveMoment]:
 
 def _show_progress(at: int, runs: int) -> None:
     """One line that is written over in a terminal; elsewhere one for each moment."""
-    from capray.why.explain import format_moment
+    from capray.why.describe_findings import format_moment
 
     line = f"{runs} repetitions, the newest from {format_moment(at)}"
     if not show_progress_line(line):

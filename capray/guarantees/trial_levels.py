@@ -34,7 +34,7 @@ from typing import Any
 import msgspec
 
 from capray.checkers.linearizability.check import check_linearizable
-from capray.checkers.linearizability.counters import is_update
+from capray.checkers.linearizability.counter_total_bounds import is_update
 from capray.checkers.specs.builtin import model_named
 from capray.checkers.value_equality import canonical
 from capray.checkers.verdict import Evidence, Verdict, end_of

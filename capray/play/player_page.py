@@ -17,7 +17,7 @@ from string import Template
 import msgspec
 
 from capray import theme
-from capray.play.films.side_by_side_stage import PlayerData
+from capray.play.films.side_by_side_state import PlayerData
 
 # each after those that it imports
 MODULES = (

@@ -13,7 +13,7 @@ from typing import NamedTuple
 import msgspec
 
 from capray.errors import InputError, TrialsFailed
-from capray.play.films.side_by_side_stage import Stage
+from capray.play.films.side_by_side_state import Stage
 from capray.play.player_page import render_player_page
 
 

@@ -17,7 +17,7 @@ from typing import Any
 import msgspec
 
 from capray.errors import invalid_value
-from capray.play.films.side_by_side_stage import Stage
+from capray.play.films.side_by_side_state import Stage
 from capray.play.player_page import render_player_page
 from capray.play.player_requests import handle_page_request
 

@@ -19,16 +19,16 @@ from msgspec.structs import asdict
 from capray.atomic_write import replace_file
 from capray.errors import InputError, invalid_value
 from capray.record.record import Record
-from capray.rendering.fault_notes import extract_fault_details, fault_notes
+from capray.rendering.fault_caveats import extract_fault_details, fault_notes
 from capray.report.pages.html import LESSON
 from capray.report.pages.run_page import StorySection, write_run
-from capray.report.partition_summary import default_size_and_duration
-from capray.studies.framework.answers import as_csv
+from capray.report.summary_by_database import default_size_and_duration
+from capray.studies.framework.measured_vs_published import as_csv
 from capray.studies.framework.study import StudyResults, read_study_results, write_study_report
 from capray.studies.pbs import page as pbs
 from capray.sweep.grid import variant_display_names
 from capray.sweep.import_runs import first_run_per_label
-from capray.sweep.replay import replay, scenario_of_row
+from capray.sweep.replay_command import replay, scenario_of_row
 from capray.sweep.results import Results, Row, require_coordinates
 from capray.sweep.run import traced_window
 from capray.theme import database_name
@@ -155,7 +155,7 @@ def keep_lesson(directory: Path) -> None:
 
 @cache
 def _lesson() -> str:
-    from capray.play.films.build_stage import build_stage_from_file
+    from capray.play.films.select_compared_policies import build_stage_from_file
     from capray.play.player_page import render_player_page
 
     return render_player_page(
@@ -264,7 +264,7 @@ def _why_section(directory: Path, row: Row, record: Record) -> str:
 
     from capray.report.prose.trial import summarize_trial
     from capray.why import Why
-    from capray.why.figure import why_section
+    from capray.why.failure_probability_plot import why_section
 
     found = msgspec.json.decode((directory / WHY).read_bytes(), type=Why)
     # else it is another trial's, which stood here

@@ -1,7 +1,5 @@
 """The contract of a store: what its replicas see and do."""
 
-from capray.replica.clocks import LONG_AGO_US as LONG_AGO_US
-from capray.replica.clocks import NEVER_US as NEVER_US
 from capray.replica.membership import Change as Change
 from capray.replica.messages import ACK as ACK
 from capray.replica.messages import CONTROL as CONTROL
@@ -14,6 +12,8 @@ from capray.replica.messages import Notice as Notice
 from capray.replica.messages import Request as Request
 from capray.replica.messages import Settings as Settings
 from capray.replica.messages import messages_in as messages_in
+from capray.replica.monotonic_clock import LONG_AGO_US as LONG_AGO_US
+from capray.replica.monotonic_clock import NEVER_US as NEVER_US
 from capray.replica.random_streams import Stream as Stream
 from capray.replica.replica import CANCEL_TIMER as CANCEL_TIMER
 from capray.replica.replica import CLOSE as CLOSE

@@ -42,7 +42,7 @@ from capray.scenario.membership_changes import initial_non_members, unsupported_
 from capray.scenario.parse_settings import fields_of, settings_of
 from capray.scenario.remote_clients import ClientGroup, ClientHost, build_client_hosts
 from capray.scenario.toml_format import convert_units
-from capray.scenario.transactions import (
+from capray.scenario.transaction_clients import (
     application_settings_by_host,
     resolve_client_groups,
     transaction_problems,

@@ -33,7 +33,7 @@ from capray.searching.generate import (
 )
 from capray.searching.guided_search import BATCH, Search
 from capray.searching.story_conversion import humanize_durations
-from capray.sweep.replay import format_toml
+from capray.sweep.replay_command import format_toml
 
 MEASURED_BY = 2 * BATCH  # a measure that so many trials have not is none
 ABOUT = {  # a load -> how the claims begin that need it

@@ -42,8 +42,8 @@ from capray.measures import story_expectations
 from capray.measures.applications.logs import lost_records
 from capray.measures.consistency.staleness import stale_reads
 from capray.measures.inputs.phases import FaultTimeline, is_unanswered
+from capray.measures.inputs.replica_version_intervals import KeyVersions, Tombstone
 from capray.measures.inputs.trial_data import TrialData
-from capray.measures.inputs.version_intervals import KeyVersions, Tombstone
 from capray.measures.measure import measure
 from capray.record.record import Operation, Record
 from capray.replica.replica import Replica

@@ -39,7 +39,7 @@ from capray.searching.story_conversion import (
     name_nodes_by_letter,
     story_of,
 )
-from capray.sweep.replay import format_toml
+from capray.sweep.replay_command import format_toml
 
 ENOUGH = 8  # messages in the figure
 WINDOWS_US = (20 * MS, 100 * MS, 500 * MS, 5_000 * MS)  # of time that it may show

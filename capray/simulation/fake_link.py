@@ -25,8 +25,8 @@ import msgspec
 
 from capray.errors import InputError, invalid_value
 from capray.record.record import Operation, Outcome, Version
-from capray.replica.clocks import NEVER_US
 from capray.replica.messages import Message, Request, Settings
+from capray.replica.monotonic_clock import NEVER_US
 from capray.replica.random_streams import Stream
 from capray.replica.replica import Replica
 from capray.scenario.latency.distributions import Constant
@@ -36,7 +36,7 @@ from capray.scenario.partition_shapes import ResolvedPartition, parse_groups
 from capray.scenario.scenario import Scenario
 from capray.scenario.workload import Workload
 from capray.simulation.events import BEGUN, CONNECTED, DELIVERY, FAULT, REFUSED, REQUEST, Entry
-from capray.simulation.fake_link_parts import ScriptedClient, ScriptedNetwork
+from capray.simulation.fake_link_network_and_clients import ScriptedClient, ScriptedNetwork
 from capray.simulation.trial import Trial
 
 Mode = Literal["drop", "hold"]

@@ -27,8 +27,8 @@ from mypy_extensions import mypyc_attr
 
 from capray.errors import error_text
 from capray.record.record import NodeRecord, Operation, Record
-from capray.replica.clocks import NEVER_US
 from capray.replica.messages import Message, Notice
+from capray.replica.monotonic_clock import NEVER_US
 from capray.scenario.scenario import Scenario
 from capray.simulation.events import FAULT, TIMER, Entry, pop, push
 from capray.simulation.net.network import Network

@@ -23,13 +23,13 @@ from collections.abc import Mapping, Sequence
 from statistics import fmean
 from typing import Any, NamedTuple
 
-from capray.measures.consistency.wrong_answers import wrong_answers
+from capray.measures.consistency.list_anomalous_operations import wrong_answers
 from capray.measures.inputs.phases import intended_start_us, is_ok
 from capray.record.record import Record
 from capray.report.figures.static.canvas import PAGE, render_responsive
-from capray.report.figures.static.message_outcomes import MessageOutcomes, draw_messages
+from capray.report.figures.static.message_outcomes_by_config import MessageOutcomes, draw_messages
 from capray.scenario.scenario import Scenario
-from capray.studies.framework.answers import Answer, answer_from, group_by
+from capray.studies.framework.measured_vs_published import Answer, answer_from, group_by
 from capray.studies.framework.page import Page
 from capray.studies.framework.study import Study, all_answers_section
 from capray.sweep.grid import Grid, Sweep, Variant

@@ -29,8 +29,8 @@ from capray.measures.applications.locks import find_lock_holds, overlapping_hold
 from capray.record.record import Record
 from capray.report.figures.interactive.style import INK, SHADE, apply_common_layout
 from capray.scenario.scenario import Scenario
-from capray.studies.framework.answers import Answer, answer_from
 from capray.studies.framework.drawing import make_panels
+from capray.studies.framework.measured_vs_published import Answer, answer_from
 from capray.studies.framework.page import Page
 from capray.studies.framework.study import Study, all_answers_section
 from capray.sweep.grid import Grid, Sweep, Variant

@@ -30,8 +30,8 @@ from capray.record.record import Record
 from capray.report.figures.interactive.style import INK
 from capray.scenario.partition_shapes import resolve
 from capray.scenario.scenario import Scenario
-from capray.studies.framework.answers import Answer, group_by, render_html_table
 from capray.studies.framework.drawing import ColouredCell, describe_trial_count, plot_cell_table
+from capray.studies.framework.measured_vs_published import Answer, group_by, render_html_table
 from capray.studies.framework.page import Page, Part
 from capray.studies.framework.study import Study, select_names
 from capray.sweep.grid import Grid, Sweep, Variant

@@ -52,8 +52,12 @@ from capray.report.figures.interactive.style import (
     assign_line_styles,
 )
 from capray.scenario.scenario import Scenario
-from capray.studies.framework.answers import Answer, describe_agreement, intervals_overlap
 from capray.studies.framework.drawing import make_scatter, plot_against_setting
+from capray.studies.framework.measured_vs_published import (
+    Answer,
+    describe_agreement,
+    intervals_overlap,
+)
 from capray.studies.framework.page import Page
 from capray.studies.framework.study import Study, all_answers_section
 from capray.sweep.adaptive_seeds import SeedStoppingRule

@@ -34,7 +34,6 @@ from capray.report.figures.interactive.style import (
     legend_room,
 )
 from capray.report.plot_series import SymlogScale
-from capray.studies.framework.answers import FIRST, Answer, answer_from
 from capray.studies.framework.drawing import (
     ColouredCell,
     describe_trial_count,
@@ -42,6 +41,7 @@ from capray.studies.framework.drawing import (
     make_scatter,
     plot_cell_table,
 )
+from capray.studies.framework.measured_vs_published import FIRST, Answer, answer_from
 from capray.studies.framework.page import Page
 from capray.studies.framework.study import Study, all_answers_section
 from capray.sweep.grid import Grid, Sweep, Variant

@@ -41,8 +41,8 @@ from capray.measures.inputs.phases import is_ok, kind_of
 from capray.record.record import Record
 from capray.report.figures.interactive.style import FAINT, INK, LineStyle, apply_common_layout
 from capray.scenario.scenario import Scenario
-from capray.studies.framework.answers import Answer, answer_from, group_by
 from capray.studies.framework.drawing import describe_trial_count, plot_against_setting
+from capray.studies.framework.measured_vs_published import Answer, answer_from, group_by
 from capray.studies.framework.page import Page
 from capray.studies.framework.study import Study, all_answers_section
 from capray.sweep.grid import Grid, Sweep, Variant

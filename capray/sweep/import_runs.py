@@ -45,7 +45,7 @@ from capray.measures.inputs.phases import Groups
 from capray.measures.inputs.register_view import as_registers, initial_of
 from capray.measures.measure import count_nodes, measure
 from capray.measures.service.availability_bound import Placement
-from capray.record.history import HistoryFile, read_file, read_history
+from capray.record.history_files import HistoryFile, read_file, read_history
 from capray.record.importers.timestamps import DAY_NS, is_time_of_day, parse_times_ns
 from capray.record.record import FaultWindow, Operation, Record
 from capray.scenario.faults import Fault

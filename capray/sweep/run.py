@@ -36,7 +36,7 @@ from capray.sweep.grid import (
     sweep_to_dict,
 )
 from capray.sweep.provenance import build_provenance
-from capray.sweep.replay import replay_command
+from capray.sweep.replay_command import replay_command
 from capray.sweep.results import LazyRows, Results, Row, new_manifest
 from capray.sweep.study_registry import load_study
 from capray.sweep.user_measures import (

@@ -33,7 +33,7 @@ STUDIES = {
     "postgres_failover": "capray.studies.postgres_failover.study",
     "production_latency": "capray.studies.production_latency",
     "raft_elections": "capray.studies.raft_elections",
-    "real_servers": "capray.studies.real_servers",
+    "real_servers": "capray.studies.real_server_validation",
     "redis_failover": "capray.studies.redis_failover",
     "repair_ablation": "capray.studies.repair_ablation",
     "transactions": "capray.studies.transactions.study",

@@ -11,8 +11,11 @@ from typing import NamedTuple
 
 from capray.measures.applications.locks import find_lock_holds, overlapping_holds
 from capray.measures.applications.logs import lost_records
+from capray.measures.consistency.list_anomalous_operations import (
+    is_trial_consistent,
+    stale_read_ages,
+)
 from capray.measures.consistency.lost_writes import lost_operations
-from capray.measures.consistency.wrong_answers import is_trial_consistent, stale_read_ages
 from capray.measures.inputs.phases import FAILED_KINDS, FaultTimeline, intended_start_us, is_ok
 from capray.measures.inputs.trial_data import LOCKS, TrialData
 from capray.record.record import Record

@@ -1,7 +1,7 @@
 """Where a trial's bad end was decided: by its schedule of faults, or by luck, and at which event.
 
 Decides: from which moments runs go on, how many, and what counts as a turn.
-May not know: how a run goes on (branches.py), the words of the answer (explain.py).
+May not know: how a run goes on (reseeded_trial_forks.py), the words of the answer (describe_findings.py).
 
 First the whole schedule is run under other seeds. Where most of these end so too, the schedule
 decides, and the question is which of its faults: runs leave just before and just after one, and meet
@@ -32,7 +32,6 @@ from capray.scenario.scenario import Scenario
 from capray.simulation.trial import Trial, resolve_scenario
 from capray.sweep.stats import wilson_interval
 from capray.why.bad_outcomes import ENDS, count_bad_outcomes
-from capray.why.branches import START, Branches
 from capray.why.narrate_events import (
     FAULT,
     NarratedEvent,
@@ -40,6 +39,7 @@ from capray.why.narrate_events import (
     describe_fault_at_index,
     narrate_events_until,
 )
+from capray.why.reseeded_trial_forks import START, Branches
 
 S = 1_000_000
 WORK = 1_000_000  # messages of all runs: some 20 s of a slow processor

@@ -14,7 +14,7 @@ from typing import Any, NamedTuple
 import msgspec
 
 from capray.record.record import Record
-from capray.report.prose.story import format_partition
+from capray.report.prose.story_formatting import format_partition
 from capray.report.prose.trial_faults import describe_trial_faults
 from capray.simulation.events import (
     CONNECTED,

@@ -10,7 +10,7 @@ from capray.policies.redis.messages import NOBODY, FullSync, Psync
 from capray.policies.redis.replica import Redis
 from capray.policies.redis.replication import Server
 from capray.policies.redis.sentinel import Sentinel
-from capray.policies.redis.sentinel_instance import Watched
+from capray.policies.redis.sentinel_watched_process import Watched
 from capray.replica import Request
 
 

@@ -6,7 +6,13 @@ from __future__ import annotations
 from typing import Any
 
 from capray.policies.write_all.replica import WriteAll
-from capray.policies.write_all.two_phase import PREPARING, Abort, Prepare, Transaction, Vote
+from capray.policies.write_all.two_phase_messages import (
+    PREPARING,
+    Abort,
+    Prepare,
+    Transaction,
+    Vote,
+)
 from capray.replica import ACK, WRITE, Message, Replica, Request
 
 

@@ -13,7 +13,7 @@ from support.operations import operation
 
 from capray.checkers.append_only_logs import FAULTS, judge_log, partitions
 from capray.checkers.check import check
-from capray.record.history import read_history, write_history
+from capray.record.history_files import read_history, write_history
 from capray.record.record import Operation
 from capray.replica.random_streams import Stream
 

@@ -11,11 +11,11 @@ from support.command_line import call
 from support.doc_pages import ROOT
 from support.docs_outputs import with_output
 
+from capray.choose.comparison_metrics import LOST, NO_WRITE
 from capray.choose.constraints import parse_constraint
-from capray.choose.criteria import LOST, NO_WRITE
 from capray.choose.page import choice_page
 from capray.choose.question import enumerate_candidates, parse_settings_to_vary
-from capray.choose.recommendation import Findings, Recommendation, build_recommendation
+from capray.choose.recommended_settings import Findings, Recommendation, build_recommendation
 from capray.choose.trials import CandidateTrials
 from capray.commands.choose import print_answer, question_of
 from capray.engines.engine import Engine, EngineConfig

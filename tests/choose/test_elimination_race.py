@@ -7,7 +7,7 @@ from typing import Any
 
 from support.candidate_rows import row
 
-from capray.choose.criteria import (
+from capray.choose.comparison_metrics import (
     ANSWERED,
     LOST,
     OLD,

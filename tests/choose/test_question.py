@@ -13,7 +13,7 @@ from capray.choose.constraints import (
     is_cap_tradeoff,
     parse_constraint,
 )
-from capray.choose.fault_profiles import KINDS, apply_fault_profiles, parse_fault_profile
+from capray.choose.named_fault_templates import KINDS, apply_fault_profiles, parse_fault_profile
 from capray.choose.question import (
     TuningQuestion,
     default_settings_to_vary,

@@ -22,7 +22,7 @@ from capray.checkers.linearizability.wing_gong import Search
 from capray.checkers.specs.builtin import MODELS, Call, Model
 from capray.commands.check import check, check_file
 from capray.errors import InputError
-from capray.record.history import write_history
+from capray.record.history_files import write_history
 from capray.record.record import Operation
 from capray.report.figures.violation import timeline
 

@@ -13,7 +13,7 @@ from support.command_line import call
 
 import capray
 from capray.commands import cli
-from capray.commands.support import script_runner as experiment
+from capray.commands.support import experiment_script_cli as experiment
 from capray.commands.terminal.stdout import MainThreadStdout
 from capray.errors import TrialFailure
 from capray.theme import percent
@@ -117,7 +117,7 @@ def test_run_reads_a_scenario_and_options_override_it(monkeypatch, capsys, tmp_p
 
 
 def test_run_writes_a_history_that_reads_back(monkeypatch, capsys, tmp_path):
-    from capray.record.history import read_history
+    from capray.record.history_files import read_history
 
     answer = json.loads(
         call(monkeypatch, capsys, *RUN, "--json", "--history", tmp_path / "h.jsonl.gz")[1]

@@ -11,10 +11,10 @@ import msgspec
 import pytest
 
 from capray.commands.export import export_trial, trace_window
-from capray.commands.sweep import run_sweep_with_progress
+from capray.commands.sweep_progress_and_report import run_sweep_with_progress
 from capray.engines.engine import EngineConfig
 from capray.errors import InputError
-from capray.record.history import read_history
+from capray.record.history_files import read_history
 from capray.record.record import Record
 from capray.record.shiviz import REGEX, format_shiviz_log
 from capray.scenario.scenario import Scenario, from_dict

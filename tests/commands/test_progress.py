@@ -6,7 +6,7 @@ import pty
 import subprocess
 import sys
 
-from capray.commands.sweep import Progress, format_time_left, point_table
+from capray.commands.sweep_progress_and_report import Progress, format_time_left, point_table
 from capray.commands.terminal.wrap_and_progress import WIPE
 
 ROWS = [
@@ -19,7 +19,9 @@ ROWS = [
 
 def test_plain_lines_say_how_far_how_fast_how_long_and_what_failed(monkeypatch, capsys):
     clock = iter(range(0, 1000, 5))
-    monkeypatch.setattr("capray.commands.sweep.time.monotonic", lambda: float(next(clock)))
+    monkeypatch.setattr(
+        "capray.commands.sweep_progress_and_report.time.monotonic", lambda: float(next(clock))
+    )
     progress = Progress()
     for row in ROWS:
         progress(*row)
@@ -42,7 +44,7 @@ def test_plain_lines_say_how_far_how_fast_how_long_and_what_failed(monkeypatch, 
 
 
 def test_a_plain_line_comes_once_in_a_while_and_at_the_end(monkeypatch, capsys):
-    monkeypatch.setattr("capray.commands.sweep.time.monotonic", lambda: 100.0)
+    monkeypatch.setattr("capray.commands.sweep_progress_and_report.time.monotonic", lambda: 100.0)
     progress = Progress()
     for done in range(100):
         progress(done, 100, done, {} if done else None)
@@ -55,7 +57,7 @@ def test_a_plain_line_comes_once_in_a_while_and_at_the_end(monkeypatch, capsys):
 
 def test_in_a_terminal_it_is_a_bar_that_is_gone_when_it_is_closed():
     program = (
-        "from capray.commands.sweep import Progress\np = Progress()\n"
+        "from capray.commands.sweep_progress_and_report import Progress\np = Progress()\n"
         + "".join(f"p(*{row!r})\n" for row in ROWS)
         + "p.close()\n"
     )

@@ -12,9 +12,9 @@ from support.doc_pages import PAGES, ROOT, blocks
 
 import capray
 from capray._compat import imports
-from capray._compat.constants import VALUES
 from capray._compat.moved_definitions import GIVEN_AWAY
 from capray._compat.moved_modules import MOVED, SPLIT
+from capray._compat.removed_constants import VALUES
 from capray._compat.renamed import RENAMED
 from capray.measures.definition import Definition
 

@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 
 from capray.errors import InputError
-from capray.measures.consistency.stale_by_version import stale_by_order
+from capray.measures.consistency.stale_by_write_order import stale_by_order
 from capray.measures.measure import Measurement, measure
 from capray.record.record import Record
 from capray.sweep.import_runs import real_server_index, real_server_record

@@ -10,7 +10,7 @@ from support.ring_placement import CUT, EACH, RING, SPLIT, S
 from capray.measures.consistency.divergence import GRACE_US
 from capray.measures.consistency.staleness import lost_writes_provable
 from capray.measures.inputs.phases import FaultTimeline
-from capray.measures.inputs.version_intervals import restarts_of
+from capray.measures.inputs.replica_version_intervals import restarts_of
 from capray.measures.measure import count_nodes, divergence_curve
 from capray.measures.service.availability_bound import availability_bound_columns, needed_replicas
 from capray.record.record import FaultWindow, Operation

@@ -13,7 +13,7 @@ from capray.checkers.weak.sessions import session_violations
 from capray.measures.consistency import inconsistency, lost_writes
 from capray.measures.consistency.staleness import gamma_us, lost_writes_provable, stale_reads
 from capray.measures.inputs.phases import FaultTimeline
-from capray.measures.inputs.version_intervals import KeyVersions, build_key_versions
+from capray.measures.inputs.replica_version_intervals import KeyVersions, build_key_versions
 from capray.measures.measure import measure
 from capray.record.record import FaultWindow, Operation, Version
 from capray.replica.random_streams import Stream

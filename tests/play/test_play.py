@@ -18,11 +18,11 @@ from support.operations import operation
 from capray.errors import InputError
 from capray.play import player_page as page_module
 from capray.play.films.anomalies import linearizable_read_values
-from capray.play.films.build_stage import build_stage_from_file
 from capray.play.films.film import CUTTING, FilmRecorder
-from capray.play.films.side_by_side_stage import Stage
+from capray.play.films.select_compared_policies import build_stage_from_file
+from capray.play.films.side_by_side_state import Stage
 from capray.play.player_page import render_player_page
-from capray.play.prose.node_status import (
+from capray.play.prose.explain_response import (
     explain_failure,
     explain_missing_quorum,
     explain_success,

@@ -10,7 +10,7 @@ from threading import Thread
 import pytest
 from support.chromium import CHROMIUM, Browser, driven
 
-from capray.play.films.build_stage import build_stage_from_file
+from capray.play.films.select_compared_policies import build_stage_from_file
 from capray.play.player_page import render_player_page
 from capray.play.server import Server
 

@@ -13,7 +13,7 @@ import pytest
 from support.chromium import CHROMIUM, Browser, driven
 
 from capray.commands.support.narrate_story import operations_of
-from capray.play.films.build_stage import build_stage_from_file
+from capray.play.films.select_compared_policies import build_stage_from_file
 from capray.play.player_page import render_player_page
 from capray.play.server import Server
 from capray.scenario.stories.story import read_story

@@ -18,10 +18,10 @@ from capray.checkers.linearizability.check import check_linearizable
 from capray.engines.interactive_cluster import Cluster
 from capray.errors import InputError
 from capray.measures.consistency.staleness import lost_writes_provable, stale_reads
-from capray.measures.inputs.version_intervals import build_key_versions
+from capray.measures.inputs.replica_version_intervals import build_key_versions
 from capray.measures.measure import measure
 from capray.policies import POLICIES
-from capray.record.history import read_history, write_history
+from capray.record.history_files import read_history, write_history
 from capray.record.record import Operation, Version
 from capray.replica.random_streams import Stream
 from capray.scenario.scenario import from_dict

@@ -14,7 +14,7 @@ import pytest
 import scipy
 
 from capray.commands.reproduce import reproduce_directory
-from capray.commands.support.script_runner import parser
+from capray.commands.support.experiment_script_cli import parser
 from capray.errors import InputError
 from capray.rendering.results_directory import draw as draw_any
 from capray.simulation.trial import Trial

@@ -22,8 +22,8 @@ from capray.replica.tcp import retransmission_at
 from capray.scenario.scenario import from_dict
 from capray.simulation.nodes.client import NEVER_US, Client
 from capray.simulation.trial import simulate
-from capray.studies import real_servers as script
-from capray.studies.framework.answers import Answer
+from capray.studies import real_server_validation as script
+from capray.studies.framework.measured_vs_published import Answer
 from capray.sweep.grid import points, scenario_of
 from capray.sweep.import_runs import real_server_index, real_server_record
 

@@ -15,7 +15,7 @@ from capray.commands.experiment import parse_request
 from capray.errors import InputError
 from capray.simulation.trial import simulate
 from capray.studies import zookeeper_minority as script
-from capray.studies.framework.answers import Answer
+from capray.studies.framework.measured_vs_published import Answer
 from capray.sweep.grid import points, scenario_of
 from capray.sweep.import_runs import real_server_record
 

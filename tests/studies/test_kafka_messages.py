@@ -8,7 +8,11 @@ from typing import Any
 import pytest
 
 from capray.commands.experiment import parse_request
-from capray.report.figures.static.message_outcomes import COUNT, MessageOutcomes, draw_messages
+from capray.report.figures.static.message_outcomes_by_config import (
+    COUNT,
+    MessageOutcomes,
+    draw_messages,
+)
 from capray.simulation.trial import simulate
 from capray.studies.kafka_unclean_election import FATES, draw_outcomes_svg
 from capray.sweep.grid import points, scenario_of

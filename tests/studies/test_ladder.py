@@ -15,10 +15,10 @@ from capray.guarantees.trial_levels import LEVELS, check_trial_levels
 from capray.record.record import Record, Version
 from capray.studies.framework.study import draw
 from capray.studies.ladder import study as ladder_study
-from capray.studies.ladder import trial as ladder
-from capray.studies.ladder.claims import FAULTS, WHY
+from capray.studies.ladder import verdict_table as ladder
+from capray.studies.ladder.faults_and_explanations import FAULTS, WHY
 from capray.studies.ladder.study import cell_label
-from capray.studies.ladder.trial import build_ladder_cells
+from capray.studies.ladder.verdict_table import build_ladder_cells
 from capray.sweep.run import run_sweep
 
 

@@ -10,7 +10,7 @@ import pytest
 
 from capray.commands.experiment import parse_request
 from capray.simulation.trial import simulate
-from capray.studies.framework.answers import Answer
+from capray.studies.framework.measured_vs_published import Answer
 from capray.studies.replace_member import (
     ADD,
     CASES,

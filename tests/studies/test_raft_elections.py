@@ -251,7 +251,7 @@ def test_as_a_real_etcd_did(run: str) -> None:
     within 3 points, 20 % or 0.5 s of their median. Recovery is a second election with the
     minority's high terms in play, won by whom the others' timers let: 1.0 to 8.4 s in 100 simulated
     trials, median 2.9; two to four in the eight real runs of the index; 1.2 to 7.7 s, median 3.1,
-    in 20 more (capray/studies/real_servers.py): it is held to 1 s."""
+    in 20 more (capray/studies/real_server_validation.py): it is held to 1 s."""
     shape, consistency = RUNS[run]
     real = json.loads(INDEX.read_text())[run]
     link = {"floor_us": 60, "latency": {"shape": "exponential", "mean_us": 40}}

@@ -11,7 +11,7 @@ import pytest
 
 from capray.commands.experiment import parse_request, run_study
 from capray.errors import InputError
-from capray.studies.framework.answers import Answer
+from capray.studies.framework.measured_vs_published import Answer
 from capray.studies.framework.study import StudyResults, read_study_results
 from capray.sweep.run import run_sweep
 

@@ -16,7 +16,7 @@ from capray.errors import InputError
 from capray.measures.measure import measure
 from capray.scenario.scenario import from_dict
 from capray.simulation.trial import simulate
-from capray.studies.framework.answers import Answer, group_by
+from capray.studies.framework.measured_vs_published import Answer, group_by
 from capray.studies.framework.study import Study, read_study_results
 from capray.studies.kafka_cuts import real_data as kafka
 from capray.studies.mongodb import real_data as mongodb

@@ -16,7 +16,7 @@ from capray.sweep.grid import (
     sweep_from_dict,
     variant_display_names,
 )
-from capray.sweep.replay import scenario_toml
+from capray.sweep.replay_command import scenario_toml
 from capray.sweep.run import manifest_of, run_sweep
 
 ETCD = Variant(label="etcd", policy="etcd", name="{nodes} servers of etcd")

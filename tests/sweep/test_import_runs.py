@@ -12,7 +12,7 @@ import pytest
 from capray.commands.compare import compare_directories
 from capray.commands.reproduce import reproduce_directory
 from capray.errors import InputError
-from capray.record.history import write_history
+from capray.record.history_files import write_history
 from capray.record.record import Operation
 from capray.rendering.results_directory import draw
 from capray.report.pages.html import extract_embedded_data
@@ -148,7 +148,7 @@ def test_real_servers_are_measured_as_their_index_says(tmp_path: Path) -> None:
 def test_a_trial_that_another_version_made_is_left_out_of_the_drawing(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    from capray.commands.sweep import run_sweep_with_progress
+    from capray.commands.sweep_progress_and_report import run_sweep_with_progress
     from capray.engines.engine import EngineConfig
     from capray.sweep.grid import sweep_from_dict
 

@@ -10,7 +10,7 @@ from support.tiny_sweep import TINY
 
 from capray.commands.support.sweep_options import resolve_name_and_directory
 from capray.errors import InputError, TrialsFailed, duration_us
-from capray.report.partition_summary import pick_size_and_duration
+from capray.report.summary_by_database import pick_size_and_duration
 from capray.scenario.faults import draw_duration
 from capray.simulation.trial import simulate
 from capray.simulation.windowed import NodeHost, WindowedTrial, decode_reports, encode

@@ -14,7 +14,7 @@ import pytest
 from capray.commands.support.trial_options import NamedTrial
 from capray.commands.why import explain, find_decisive_moments
 from capray.errors import InputError, TrialsFailed
-from capray.play.films.build_stage import build_stage_from_file
+from capray.play.films.select_compared_policies import build_stage_from_file
 from capray.replica import Replica
 from capray.report.prose.trial import summarize_trial
 from capray.scenario.scenario import Scenario, from_dict
@@ -22,10 +22,10 @@ from capray.scenario.stories.story import story_from_dict
 from capray.simulation.reseed import reseed_trial
 from capray.simulation.trial import Trial, simulate
 from capray.why import Why, why
-from capray.why.branches import Branches
-from capray.why.explain import explain_bad_outcome
-from capray.why.figure import draw_why, why_section
+from capray.why.describe_findings import explain_bad_outcome
+from capray.why.failure_probability_plot import draw_why, why_section
 from capray.why.narrate_events import narrate_events_until
+from capray.why.reseeded_trial_forks import Branches
 
 S = 1_000_000
 

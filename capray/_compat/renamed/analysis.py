@@ -12,12 +12,8 @@ RENAMED: dict[str, dict[str, str]] = {
         "ladder": "check_all_levels",
         "strongest": "strongest_valid_level",
     },
-    "capray.checkers.diagnose_history": {
-        "excuses": "suggest_history_fixes",
-        "widened": "widen_intervals",
-    },
     "capray.checkers.linearizability.check": {"linearizable": "check_linearizable"},
-    "capray.checkers.linearizability.counters": {
+    "capray.checkers.linearizability.counter_total_bounds": {
         "doubted": "downgrade_unproven",
         "refuted": "refute_by_totals",
         "searched": "search_linearization",
@@ -46,10 +42,14 @@ RENAMED: dict[str, dict[str, str]] = {
         "as_it_is": "keep_call_unchanged",
         "unsearched": "reject_every_call",
     },
-    "capray.checkers.specs.update_results": {
+    "capray.checkers.specs.interpret_update_results": {
         "passed_over": "updates_with_ignored_results",
         "telling": "model_with_totals",
         "understood": "interpret_update_results",
+    },
+    "capray.checkers.suggest_history_fixes": {
+        "excuses": "suggest_history_fixes",
+        "widened": "widen_intervals",
     },
     "capray.checkers.transactions.anomalies": {
         "Facts": "DependencyFacts",
@@ -57,13 +57,13 @@ RENAMED: dict[str, dict[str, str]] = {
         "Run": "WriteChain",
         "name_of": "classify_cycle",
     },
+    "capray.checkers.transactions.check_isolation_levels": {"Judged": "IsolationChecker"},
     "capray.checkers.transactions.cycles": {"Finder": "CycleFinder", "Graph": "DependencyGraph"},
-    "capray.checkers.transactions.levels": {"Judged": "IsolationChecker"},
     "capray.checkers.transactions.registers": {"mark_of": "write_identity"},
     "capray.checkers.transactions.strict_serializable": {
         "in_real_time": "check_strict_serializable"
     },
-    "capray.checkers.transactions.version_orders": {
+    "capray.checkers.transactions.version_order_search": {
         "Pair": "WriteChainPair",
         "Search": "VersionOrderSearch",
     },
@@ -85,17 +85,11 @@ RENAMED: dict[str, dict[str, str]] = {
         "pairs_in_time": "real_time_edges",
     },
     "capray.checkers.weak.sequential": {"sequential": "check_sequential"},
-    "capray.checkers.weak.set_reads": {
-        "Broken": "Contradiction",
-        "Judged": "LevelResult",
-        "Rule": "VisibilityRule",
-        "Story": "CommutingHistory",
-        "members": "iter_set_bits",
-        "propagated": "propagate_constraints",
-        "settled": "is_satisfiable",
-        "wants": "candidate_removes",
+    "capray.checkers.weak.sequential_by_write_order": {
+        "refutation": "refute_by_write_order",
+        "write_order": "can_complete_write_order",
     },
-    "capray.checkers.weak.sets": {
+    "capray.checkers.weak.set_consistency_levels": {
         "Causal": "CausalRule",
         "Followed": "WritesFollowReadsRule",
         "Monotonic": "MonotonicReadsRule",
@@ -109,9 +103,15 @@ RENAMED: dict[str, dict[str, str]] = {
         "pasts": "compute_predecessors",
         "regular": "check_regular",
     },
-    "capray.checkers.weak.write_order": {
-        "refutation": "refute_by_write_order",
-        "write_order": "can_complete_write_order",
+    "capray.checkers.weak.set_visibility_solver": {
+        "Broken": "Contradiction",
+        "Judged": "LevelResult",
+        "Rule": "VisibilityRule",
+        "Story": "CommutingHistory",
+        "members": "iter_set_bits",
+        "propagated": "propagate_constraints",
+        "settled": "is_satisfiable",
+        "wants": "candidate_removes",
     },
     "capray.guarantees.documented": {"Rung": "LadderConfig"},
     "capray.guarantees.trial_levels": {
@@ -160,11 +160,16 @@ RENAMED: dict[str, dict[str, str]] = {
         "staleness_of": "staleness_columns",
         "verdict": "linearizability_status",
     },
+    "capray.measures.consistency.list_anomalous_operations": {
+        "Wrong": "WrongAnswer",
+        "out_of_date": "stale_read_ages",
+        "tells_one_truth": "is_trial_consistent",
+    },
     "capray.measures.consistency.lost_writes": {
         "acknowledged": "measure_acknowledged_writes",
         "one_after_another": "writes_are_serial",
     },
-    "capray.measures.consistency.stale_by_version": {
+    "capray.measures.consistency.stale_by_write_order": {
         "Timeline": "OverwriteTimes",
         "ordered_columns": "stale_by_version_columns",
     },
@@ -173,11 +178,6 @@ RENAMED: dict[str, dict[str, str]] = {
         "stale_among": "filter_stale_reads",
     },
     "capray.measures.consistency.ttl_expiry": {"Writes": "TtlWrites"},
-    "capray.measures.consistency.wrong_answers": {
-        "Wrong": "WrongAnswer",
-        "out_of_date": "stale_read_ages",
-        "tells_one_truth": "is_trial_consistent",
-    },
     "capray.measures.definition": {"defined": "definitions_from_docstring"},
     "capray.measures.inputs.history_columns": {
         "Asked": "HistoryColumns",
@@ -200,8 +200,13 @@ RENAMED: dict[str, dict[str, str]] = {
         "said_no": "is_negative_response",
         "unanswered": "is_unanswered",
     },
-    "capray.measures.inputs.readable_replicas": {"kept_writes": "surviving_writes"},
     "capray.measures.inputs.replica_values": {"held_at": "replica_values_at"},
+    "capray.measures.inputs.replica_version_intervals": {
+        "KeyHoldings": "KeyVersions",
+        "ReplicaHoldings": "ReplicaVersions",
+        "holdings": "build_key_versions",
+    },
+    "capray.measures.inputs.surviving_writes": {"kept_writes": "surviving_writes"},
     "capray.measures.inputs.transaction_ledger": {
         "Books": "ServerLedger",
         "as_asked": "original_request",
@@ -211,11 +216,6 @@ RENAMED: dict[str, dict[str, str]] = {
         "tries_in": "transaction_attempts",
     },
     "capray.measures.inputs.trial_data": {"Observed": "TrialData"},
-    "capray.measures.inputs.version_intervals": {
-        "KeyHoldings": "KeyVersions",
-        "ReplicaHoldings": "ReplicaVersions",
-        "holdings": "build_key_versions",
-    },
     "capray.measures.measure": {
         "Renamed": "AliasedRow",
         "as_known_to": "downgrade_row",
@@ -243,7 +243,7 @@ RENAMED: dict[str, dict[str, str]] = {
     },
     "capray.measures.service.cost": {"cost": "cost_columns"},
     "capray.measures.service.leaders": {"leaderless": "leaderless_spans"},
-    "capray.measures.service.membership": {
+    "capray.measures.service.membership_fault_tolerance": {
         "Standing": "MembershipState",
         "newcomers": "catch_up_times_us",
         "standings_of": "membership_timeline",
@@ -298,7 +298,7 @@ RENAMED: dict[str, dict[str, str]] = {
         "made_of": "build_provenance",
         "one_of_each": "cheapest_trial_per_policy",
     },
-    "capray.sweep.replay": {"toml": "format_toml"},
+    "capray.sweep.replay_command": {"toml": "format_toml"},
     "capray.sweep.results": {
         "Rows": "LazyRows",
         "in_order": "sort_rows_by_key",

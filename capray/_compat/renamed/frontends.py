@@ -1,8 +1,8 @@
 """Renamed definitions of the command line, the player and the browser engine."""
 
 RENAMED: dict[str, dict[str, str]] = {
-    "capray._compat.commands": {"told_in_the_end": "format_story_verdict"},
-    "capray._compat.figures": {"thinned": "thin_ticks"},
+    "capray._compat.legacy_cli_functions": {"told_in_the_end": "format_story_verdict"},
+    "capray._compat.legacy_figures": {"thinned": "thin_ticks"},
     "capray.browser.course.exercise": {
         "Answers": "AnswerKey",
         "Wrong": "WrongAnswer",
@@ -19,7 +19,7 @@ RENAMED: dict[str, dict[str, str]] = {
         "program": "find_program",
     },
     "capray.browser.pages": {"own_page": "render_editor_page"},
-    "capray.browser.runtime.break_policy": {
+    "capray.browser.runtime.counterexample_story": {
         "Breach": "CounterexampleStory",
         "fails": "first_complaint",
         "search_for": "search_counterexample",
@@ -53,7 +53,7 @@ RENAMED: dict[str, dict[str, str]] = {
         "cut_notes": "describe_sample_partition",
         "write_measured": "write_sweep_report",
     },
-    "capray.commands.maintenance.lesson_svg": {
+    "capray.commands.maintenance.lesson_animation_svg": {
         "Loop": "LessonAnimation",
         "Picture": "LessonFrame",
         "pictures": "build_lesson_frames",
@@ -74,6 +74,10 @@ RENAMED: dict[str, dict[str, str]] = {
         "print_told": "print_story_result",
     },
     "capray.commands.search": {"Line": "SearchProgress", "search_and_tell": "search_and_print"},
+    "capray.commands.support.experiment_script_cli": {
+        "where": "engine_config_from_args",
+        "with_directory": "apply_script_options",
+    },
     "capray.commands.support.live_page_process": {
         "Drawer": "LivePageRenderer",
         "Lines": "SweepStatusReader",
@@ -83,10 +87,6 @@ RENAMED: dict[str, dict[str, str]] = {
     "capray.commands.support.narrate_story": {
         "run_here": "simulate_in_process",
         "tell": "narrate_story",
-    },
-    "capray.commands.support.script_runner": {
-        "where": "engine_config_from_args",
-        "with_directory": "apply_script_options",
     },
     "capray.commands.support.sweep_options": {
         "place_of": "resolve_name_and_directory",
@@ -98,11 +98,12 @@ RENAMED: dict[str, dict[str, str]] = {
         "named_trial": "trial_from_options",
         "need": "require_parent_option",
     },
-    "capray.commands.sweep": {
+    "capray.commands.sweep_progress_and_report": {
         "run_shown": "run_sweep_with_progress",
         "spanned": "format_time_left",
     },
     "capray.commands.terminal.check_output": {"formal": "format_proof"},
+    "capray.commands.terminal.single_trial_table": {"page_of": "format_trial_table"},
     "capray.commands.terminal.stdout": {
         "Answers": "MainThreadStdout",
         "unread": "handle_closed_stdout",
@@ -118,7 +119,6 @@ RENAMED: dict[str, dict[str, str]] = {
         "once": "format_whole_trial_rows",
         "shown": "format_measure_value",
     },
-    "capray.commands.terminal.trial_table": {"page_of": "format_trial_table"},
     "capray.commands.terminal.wrap_and_progress": {
         "fitted": "fit_output_to_terminal",
         "show_line": "show_progress_line",
@@ -140,10 +140,6 @@ RENAMED: dict[str, dict[str, str]] = {
         "shown_at": "accounts_snapshot_time_us",
         "with_money": "add_transactions_to_film",
     },
-    "capray.play.films.build_stage": {
-        "stage_of": "build_stage_from_file",
-        "stage_of_raw": "build_stage_from_dict",
-    },
     "capray.play.films.film": {
         "Asked": "FilmOperation",
         "Camera": "FilmRecorder",
@@ -160,7 +156,11 @@ RENAMED: dict[str, dict[str, str]] = {
         "people_of": "build_film_clients",
         "without_news": "without_lock_notifications",
     },
-    "capray.play.films.side_by_side_stage": {
+    "capray.play.films.select_compared_policies": {
+        "stage_of": "build_stage_from_file",
+        "stage_of_raw": "build_stage_from_dict",
+    },
+    "capray.play.films.side_by_side_state": {
         "Saved": "ExportedStory",
         "Shown": "PlayerData",
         "Turn": "DecisiveMoment",
@@ -180,7 +180,7 @@ RENAMED: dict[str, dict[str, str]] = {
         "Wanted": "FilmRequest",
         "answer": "handle_page_request",
     },
-    "capray.play.prose.node_status": {
+    "capray.play.prose.explain_response": {
         "before": "explain_from_prior_status",
         "page_words": "simplify_terms",
         "past": "to_past_tense",
@@ -198,7 +198,7 @@ RENAMED: dict[str, dict[str, str]] = {
         "orders": "outcomes_by_transaction",
         "remarks": "summarize_transactions",
     },
-    "capray.play.site.export": {"drawn_as": "render_story_for_path"},
+    "capray.play.site.export_story": {"drawn_as": "render_story_for_path"},
     "capray.play.site.front_demo": {"clicks": "render_front_demo", "story": "load_demo_story"},
     "capray.play.site.gallery": {"Measured": "HeadlineFigure"},
     "capray.play.site.incidents": {"Table": "IncidentCatalog", "first_shown": "featured_incidents"},

@@ -1,7 +1,7 @@
 """Renamed definitions of reports and figures."""
 
 RENAMED: dict[str, dict[str, str]] = {
-    "capray.rendering.fault_notes": {
+    "capray.rendering.fault_caveats": {
         "asked_of": "extract_fault_details",
         "never_begun": "describe_untriggered_faults",
     },
@@ -101,12 +101,12 @@ RENAMED: dict[str, dict[str, str]] = {
         "draw_cut": "draw_headline_dots",
         "outcomes": "assign_dot_outcomes",
     },
-    "capray.report.figures.static.message_outcomes": {
+    "capray.report.figures.static.message_outcomes_by_config": {
         "Fate": "MessageOutcomes",
         "Messages": "MessagesDrawing",
     },
     "capray.report.figures.static.request_strips": {"Strips": "StripsDrawing"},
-    "capray.report.figures.static.settings_grid": {
+    "capray.report.figures.static.settings_side_by_side": {
         "Choice": "SettingsGridDrawing",
         "Column": "MeasureBars",
         "Settings": "SettingsGrid",
@@ -165,16 +165,6 @@ RENAMED: dict[str, dict[str, str]] = {
         "variety": "outcome_entropy",
     },
     "capray.report.pages.trial_table": {"points": "average_rows_by_point"},
-    "capray.report.partition_summary": {
-        "Cut": "PartitionSummary",
-        "Served": "OutcomeShares",
-        "Side": "SideSummary",
-        "Store": "DatabaseSummary",
-        "at_each_size": "summarize_each_size",
-        "cut_at": "summarize_partition",
-        "every_cut": "durations_by_size",
-        "opens_with": "default_size_and_duration",
-    },
     "capray.report.plot_series": {
         "LogLike": "SymlogScale",
         "by_history": "history_only_column",
@@ -221,7 +211,7 @@ RENAMED: dict[str, dict[str, str]] = {
         "shown": "describe_value",
         "who": "process_name",
     },
-    "capray.report.prose.story": {
+    "capray.report.prose.story_formatting": {
         "Line": "StoryLine",
         "Told": "NarratedStory",
         "cut_words": "format_partition",
@@ -260,10 +250,23 @@ RENAMED: dict[str, dict[str, str]] = {
         "Rows": "TrialRows",
         "row_of": "tally_requests",
     },
+    "capray.report.summary_by_database": {
+        "Cut": "PartitionSummary",
+        "Served": "OutcomeShares",
+        "Side": "SideSummary",
+        "Store": "DatabaseSummary",
+        "at_each_size": "summarize_each_size",
+        "cut_at": "summarize_partition",
+        "every_cut": "durations_by_size",
+        "opens_with": "default_size_and_duration",
+    },
     "capray.why.bad_outcomes": {"End": "BadOutcome", "ends_of": "count_bad_outcomes"},
     "capray.why.decisive_moment": {"Line": "DecisiveMomentSearch", "Point": "BranchPoint"},
-    "capray.why.explain": {"in_sentences": "explain_bad_outcome", "show_at": "format_moment"},
-    "capray.why.figure": {"WithLine": "ProbabilityDrawing"},
+    "capray.why.describe_findings": {
+        "in_sentences": "explain_bad_outcome",
+        "show_at": "format_moment",
+    },
+    "capray.why.failure_probability_plot": {"WithLine": "ProbabilityDrawing"},
     "capray.why.narrate_events": {
         "Happened": "NarratedEvent",
         "fault_in_words": "describe_fault_at_index",

@@ -1,14 +1,17 @@
 """Renamed definitions of studies, benchmarks, the search and `capray choose`."""
 
 RENAMED: dict[str, dict[str, str]] = {
-    "capray.benchmarks.baselines": {"figure": "make_bench_result", "growth": "make_growth_results"},
     "capray.benchmarks.bench": {
         "carried": "count_outcome_messages",
         "show": "print_bench_result",
         "sizes": "parse_sizes",
     },
     "capray.benchmarks.checkers": {"checker_figures": "bench"},
-    "capray.benchmarks.scaling": {
+    "capray.benchmarks.simpy_ray_baselines": {
+        "figure": "make_bench_result",
+        "growth": "make_growth_results",
+    },
+    "capray.benchmarks.time_memory_growth": {
         "carried": "count_trial_messages",
         "curves": "measure_scaling_curves",
         "measured": "measure_scaling_point",
@@ -18,28 +21,28 @@ RENAMED: dict[str, dict[str, str]] = {
         "started": "start_warm_trials",
     },
     "capray.benchmarks.timing": {"alternating": "measure_interleaved"},
-    "capray.choose.constraints": {
-        "Wish": "Constraint",
-        "excluded": "find_conflicting_constraints",
-        "is_dilemma": "is_cap_tradeoff",
-        "parse_wish": "parse_constraint",
-    },
-    "capray.choose.criteria": {
+    "capray.choose.comparison_metrics": {
         "Count": "Criterion",
         "counts_of": "select_criteria",
         "is_cut": "is_single_partition",
         "right": "correct_answer_share",
         "wrong": "wrong_answer_share",
     },
+    "capray.choose.constraints": {
+        "Wish": "Constraint",
+        "excluded": "find_conflicting_constraints",
+        "is_dilemma": "is_cap_tradeoff",
+        "parse_wish": "parse_constraint",
+    },
     "capray.choose.elimination_race": {"place": "ranking_key"},
-    "capray.choose.fault_profiles": {
+    "capray.choose.jitter": {"what_changes": "describe_jitter_effect"},
+    "capray.choose.named_fault_templates": {
         "Fear": "FaultProfile",
         "Kind": "FaultTemplate",
         "feared": "apply_fault_profiles",
         "parse_fear": "parse_fault_profile",
         "usual_fears": "default_fault_profiles",
     },
-    "capray.choose.jitter": {"what_changes": "describe_jitter_effect"},
     "capray.choose.prose": {
         "Sentences": "RecommendationText",
         "values_of": "format_setting_values",
@@ -56,14 +59,14 @@ RENAMED: dict[str, dict[str, str]] = {
         "usual_of": "default_settings_to_vary",
         "with_usual": "fill_question_defaults",
     },
-    "capray.choose.recommendation": {
+    "capray.choose.recommended_settings": {
         "Answer": "Recommendation",
         "Line": "SettingRow",
         "ToCopy": "ConfigSnippet",
         "answer_of": "build_recommendation",
     },
-    "capray.choose.safe_settings": {"advice": "phrase_advice"},
-    "capray.choose.transaction_criteria": {
+    "capray.choose.setting_advice_and_safety": {"advice": "phrase_advice"},
+    "capray.choose.transaction_comparison_metrics": {
         "money_counts": "select_transaction_criteria",
         "usual_with": "default_transaction_settings",
         "with_money": "add_money_wrong_column",
@@ -138,7 +141,15 @@ RENAMED: dict[str, dict[str, str]] = {
         "transactions": "generate_transfer_load",
         "written_once": "generate_write_once_load",
     },
-    "capray.studies.framework.answers": {
+    "capray.studies.framework.drawing": {
+        "Box": "ColouredCell",
+        "against": "plot_against_setting",
+        "cells": "plot_cell_table",
+        "dots": "make_scatter",
+        "panels": "make_panels",
+        "trials_told": "describe_trial_count",
+    },
+    "capray.studies.framework.measured_vs_published": {
         "agreement": "describe_agreement",
         "agrees": "intervals_overlap",
         "answer_of": "answer_from_summary",
@@ -148,14 +159,6 @@ RENAMED: dict[str, dict[str, str]] = {
         "number": "format_answer_value",
         "say": "print_answers",
         "table": "render_html_table",
-    },
-    "capray.studies.framework.drawing": {
-        "Box": "ColouredCell",
-        "against": "plot_against_setting",
-        "cells": "plot_cell_table",
-        "dots": "make_scatter",
-        "panels": "make_panels",
-        "trials_told": "describe_trial_count",
     },
     "capray.studies.framework.study": {
         "Studied": "StudyResults",
@@ -192,7 +195,7 @@ RENAMED: dict[str, dict[str, str]] = {
         "reading": "render_reading_guide",
         "silent": "is_mostly_unavailable",
     },
-    "capray.studies.ladder.trial": {
+    "capray.studies.ladder.verdict_table": {
         "Cell": "LadderCell",
         "cells": "build_ladder_cells",
         "reordered": "count_reordered_writes",
@@ -275,7 +278,7 @@ RENAMED: dict[str, dict[str, str]] = {
         "staged": "make_staged_variant",
         "times": "rows_with_label",
     },
-    "capray.studies.real_servers": {
+    "capray.studies.real_server_validation": {
         "Kind": "MarkerKind",
         "as_published": "comparable_measurements",
         "as_set_up": "recorded_configuration",

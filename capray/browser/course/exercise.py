@@ -22,7 +22,7 @@ from pathlib import Path
 import msgspec
 
 from capray.atomic_write import make_write_error, replace_file
-from capray.browser.runtime.break_policy import first_complaint, search_counterexample
+from capray.browser.runtime.counterexample_story import first_complaint, search_counterexample
 from capray.browser.runtime.user_policy import (
     UserCodeError,
     claims_of,

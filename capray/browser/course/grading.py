@@ -24,7 +24,7 @@ from urllib.parse import parse_qs
 import msgspec
 
 from capray.browser.course.exercise import Exercise
-from capray.browser.runtime.break_policy import first_complaint, search_counterexample
+from capray.browser.runtime.counterexample_story import first_complaint, search_counterexample
 from capray.browser.runtime.user_policy import UserCodeError, guard_user_code, load_policy_from_code
 from capray.errors import InputError, invalid_value
 from capray.text_files import read_text

@@ -14,7 +14,7 @@ from typing import Any
 import msgspec
 from msgspec.structs import replace
 
-from capray.browser.runtime.break_policy import first_complaint, search_counterexample
+from capray.browser.runtime.counterexample_story import first_complaint, search_counterexample
 from capray.browser.runtime.user_policy import (
     LOOPS,
     UserCodeError,
@@ -31,8 +31,8 @@ from capray.errors import (
     summarize_traceback,
     translate_msgspec_error,
 )
-from capray.play.films.build_stage import build_stage_from_dict, build_stage_from_file
-from capray.play.films.side_by_side_stage import PlayerData, Stage
+from capray.play.films.select_compared_policies import build_stage_from_dict, build_stage_from_file
+from capray.play.films.side_by_side_state import PlayerData, Stage
 from capray.play.player_requests import handle_page_request
 from capray.play.site.incidents import file_of, incidents
 from capray.policies import POLICIES, load

@@ -22,10 +22,10 @@ not seen: after).
 | sessions | Terry's, by what was seen |
 | regular | what was acknowledged before the read began was seen |
 
-Where elements are removed, an answer does not tell why one is not in it: see sets.py, which has all
+Where elements are removed, an answer does not tell why one is not in it: see set_consistency_levels.py, which has all
 levels. A counter tells a total only. `witness` says which updates each read saw; it is verified,
 not believed: they are of that key, asked before the read was over, and add up to its answer. What
-holds by it is valid; what does not is left to counters.py. Updates that failed are none; an `info`
+holds by it is valid; what does not is left to checkers/linearizability/counter_total_bounds.py. Updates that failed are none; an `info`
 update that no read saw may never have happened.
 """
 
@@ -34,7 +34,7 @@ from __future__ import annotations
 from bisect import bisect_left
 from collections.abc import Iterable, Mapping, Sequence
 
-from capray.checkers.linearizability.counters import (
+from capray.checkers.linearizability.counter_total_bounds import (
     UNEXPLAINED,
     downgrade_unproven,
     is_update,
@@ -42,8 +42,12 @@ from capray.checkers.linearizability.counters import (
     search_linearization,
 )
 from capray.checkers.verdict import Evidence, Verdict, end_of, verdict_on
-from capray.checkers.weak.set_reads import CommutingHistory, LevelResult, iter_set_bits
-from capray.checkers.weak.sets import check_regular, check_set_levels, check_set_linearizable
+from capray.checkers.weak.set_consistency_levels import (
+    check_regular,
+    check_set_levels,
+    check_set_linearizable,
+)
+from capray.checkers.weak.set_visibility_solver import CommutingHistory, LevelResult, iter_set_bits
 from capray.record.record import Operation
 
 CAUSAL_LEVELS = ("causal", "causal-convergence", "causal-consistency")

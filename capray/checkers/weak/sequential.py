@@ -7,7 +7,7 @@ Sources: Lamport 1979; Attiya and Welch 1994 (it does not compose, so keys are s
 Gibbons and Korach 1997 (NP-complete).
 
 In this order: a linearizable history is sequential (unless a process begins at the instant of its
-own former completion); for distinct values, capray.checkers.weak.write_order tells what the reads force on
+own former completion); for distinct values, capray.checkers.weak.sequential_by_write_order tells what the reads force on
 the writes (a cycle refutes) and tries to complete that to an order of the writes (a witness). What
 is left is a search over the processes' heads: an enabled legal pure operation is taken at once; a
 write waits until nobody has the present value still to read. An `info` operation may take effect at
@@ -26,7 +26,7 @@ from capray.checkers.specs.base import ILLEGAL, REGISTERS, Call, Model
 from capray.checkers.value_equality import canonical
 from capray.checkers.verdict import Evidence, Verdict, evidence_of, verdict_on
 from capray.checkers.weak.precedence import NotDistinct, Precedence, positions_by_invocation
-from capray.checkers.weak.write_order import (
+from capray.checkers.weak.sequential_by_write_order import (
     can_complete_write_order,
     refute_by_write_order,
     show_op,

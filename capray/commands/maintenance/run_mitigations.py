@@ -42,7 +42,7 @@ from capray.play.site.mitigations import (
 )
 from capray.policies import load
 from capray.record.record import Record
-from capray.report.prose.story import NarratedStory, StoryLine
+from capray.report.prose.story_formatting import NarratedStory, StoryLine
 from capray.scenario.parse_settings import fields_of
 from capray.scenario.scenario import from_dict
 from capray.scenario.stories.story import Story, story_from_dict

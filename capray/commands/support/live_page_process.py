@@ -39,8 +39,8 @@ from capray.rendering.results_directory import (
 from capray.report.pages.html import Status
 from capray.report.pages.sweep_page import DRAWN_FROM, write_early_report
 from capray.report.pages.trial_section import trial_section
-from capray.report.partition_summary import default_size_and_duration
 from capray.report.plot_series import project_columns
+from capray.report.summary_by_database import default_size_and_duration
 from capray.scenario.faults import FIELD_DURATIONS
 from capray.sweep.grid import Point, key_of, points, sweep_of
 from capray.sweep.results import Results, parse_json_line

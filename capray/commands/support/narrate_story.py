@@ -14,7 +14,7 @@ import msgspec
 from capray.commands.terminal.transaction_lines import with_transactions
 from capray.engines.trial_jobs import run_local
 from capray.errors import TrialsFailed
-from capray.measures.consistency.wrong_answers import LOST, OLD
+from capray.measures.consistency.list_anomalous_operations import LOST, OLD
 from capray.measures.inputs.leadership_spans import leaders_at, leadership_spans
 from capray.measures.inputs.phases import intended_start_us, is_ok, kind_of
 from capray.measures.inputs.replica_values import replica_values_at
@@ -32,7 +32,12 @@ from capray.play.films import anomalies as judging
 from capray.play.films.remote_clients import without_lock_notifications
 from capray.play.films.verdict import verdict_of
 from capray.record.record import FaultWindow, Operation, Record
-from capray.report.prose.story import NarratedStory, StoryLine, format_partition, format_story_time
+from capray.report.prose.story_formatting import (
+    NarratedStory,
+    StoryLine,
+    format_partition,
+    format_story_time,
+)
 from capray.scenario.membership_changes import CHANGES
 from capray.scenario.partition_shapes import SHAPES
 from capray.scenario.scenario import Scenario

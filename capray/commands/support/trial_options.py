@@ -11,7 +11,7 @@ from typing import Any
 
 import msgspec
 
-from capray.choose.fault_profiles import apply_fault_profiles, parse_fault_profile
+from capray.choose.named_fault_templates import apply_fault_profiles, parse_fault_profile
 from capray.commands.support.options import AT, FOR
 from capray.errors import duration_us, invalid_value, warn_input
 from capray.play.site.incidents import story_file
@@ -19,7 +19,7 @@ from capray.scenario.faults import FIELD_DURATIONS, draw_duration
 from capray.scenario.scenario import Scenario, from_dict
 from capray.scenario.stories.story import Story, apply_variant, is_story, story_from_dict
 from capray.scenario.toml_format import read_toml
-from capray.scenario.transactions import apply_setting_overrides
+from capray.scenario.transaction_clients import apply_setting_overrides
 
 
 class FaultOptions(msgspec.Struct, frozen=True):

@@ -12,10 +12,10 @@ from pathlib import Path
 from rich.console import Console
 from rich.text import Text
 
-from capray.commands.terminal.trial_table import NO_PAGE
+from capray.commands.terminal.single_trial_table import NO_PAGE
 from capray.commands.terminal.wrap_and_progress import columns, wrap_line
-from capray.report.partition_summary import DatabaseSummary, OutcomeShares
 from capray.report.prose.comparison import DASH, MINUS, NarratedComparison
+from capray.report.summary_by_database import DatabaseSummary, OutcomeShares
 from capray.theme import TERMINAL, allocate_dots, can_encode, percent, terminal_symbol
 
 KINDS = ("writes", "reads")

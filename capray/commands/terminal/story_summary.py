@@ -27,7 +27,7 @@ from capray.play.site.mitigations import (
     changed_settings,
     parse_mitigation_spec,
 )
-from capray.report.prose.story import NarratedStory, StoryLine, print_story
+from capray.report.prose.story_formatting import NarratedStory, StoryLine, print_story
 from capray.scenario.stories.story import apply_variant, story_from_dict, variants_of
 from capray.scenario.toml_format import read_toml
 from capray.theme import format_duration, join_names

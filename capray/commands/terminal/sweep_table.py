@@ -1,7 +1,7 @@
 """What `capray sweep` ends with: the answer, and the rows of the main figure under its headings.
 
 Decides: the columns, and what gives way in a narrow terminal.
-May not know: how anything is counted or grouped (capray.report.partition_summary), what a sentence says.
+May not know: how anything is counted or grouped (capray.report.summary_by_database), what a sentence says.
 """
 
 from __future__ import annotations
@@ -13,7 +13,8 @@ from rich.console import Console
 from rich.text import Text
 
 from capray.commands.terminal.wrap_and_progress import columns, wrap_line
-from capray.report.partition_summary import (
+from capray.report.prose.headline import headline
+from capray.report.summary_by_database import (
     BOTH,
     GROUPS,
     NONE_DID,
@@ -21,7 +22,6 @@ from capray.report.partition_summary import (
     DatabaseSummary,
     PartitionSummary,
 )
-from capray.report.prose.headline import headline
 from capray.theme import TERMINAL, can_encode, percent, terminal_symbol
 
 SIDE = 5  # columns of a side's share

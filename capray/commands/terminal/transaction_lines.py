@@ -13,7 +13,7 @@ from capray.measures.inputs.replica_values import replica_values_at
 from capray.measures.inputs.transaction_ledger import is_transaction_attempt
 from capray.play.prose.transaction_outcomes import OK, WRONG, outcomes_by_transaction
 from capray.record.record import Operation, Record
-from capray.report.prose.story import StoryLine
+from capray.report.prose.story_formatting import StoryLine
 
 
 def with_transactions(

@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Any
 
 import msgspec
 
-from capray.commands.terminal.trial_table import NO_PAGE, format_trial_table
+from capray.commands.terminal.single_trial_table import NO_PAGE, format_trial_table
 from capray.commands.terminal.wrap_and_progress import columns
 from capray.errors import show_us
 from capray.measures.definition import Definition
@@ -22,7 +22,7 @@ from capray.measures.inputs.phases import metric_column_name
 from capray.measures.measure import DEFINED, DEFINITIONS
 from capray.play.prose.transaction_outcomes import summarize_transactions
 from capray.record.record import Record
-from capray.rendering.fault_notes import (
+from capray.rendering.fault_caveats import (
     describe_untriggered_faults,
     extract_fault_details,
     fault_notes,

@@ -28,9 +28,9 @@ from capray.errors import InputError
 from capray.record.record import Record
 from capray.scenario.faults import Fault
 from capray.scenario.scenario import Scenario
+from capray.simulation.host_turn_scheduler import Over, TrialBatch
 from capray.simulation.net.network import Network
 from capray.simulation.windowed import WindowedTrial, decode_reports, encode
-from capray.simulation.windowed_batch import Over, TrialBatch
 
 # a byte: Ray pays no heed to where an actor should be that asks for nothing at all
 PLACED: dict[str, Any] = {"num_cpus": 0, "memory": 1}

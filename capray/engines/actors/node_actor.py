@@ -1,6 +1,6 @@
 """A node of the simulated cluster as a Ray actor.
 
-Decides: that a policy which never ends is stopped. What a turn holds is in simulation/windowed_batch.py.
+Decides: that a policy which never ends is stopped. What a turn holds is in simulation/host_turn_scheduler.py.
 May not know: how orders travel (channels.py), links, other nodes.
 """
 
@@ -14,8 +14,8 @@ import ray
 from capray.engines.actors.channels import connect_framed_socket
 from capray.engines.trial_jobs import relax_gc
 from capray.engines.watchdog import Watchdog
+from capray.simulation.host_turn_scheduler import run_turn
 from capray.simulation.windowed import NodeHost
-from capray.simulation.windowed_batch import run_turn
 
 
 class NodeActor(NodeHost):

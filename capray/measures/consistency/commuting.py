@@ -17,7 +17,7 @@ from bisect import bisect_right
 from collections.abc import Mapping
 from typing import Any
 
-from capray.checkers.linearizability.counters import is_update
+from capray.checkers.linearizability.counter_total_bounds import is_update
 from capray.checkers.value_equality import canonical
 from capray.checkers.verdict import Verdict
 from capray.checkers.weak.commuting import (
@@ -27,11 +27,11 @@ from capray.checkers.weak.commuting import (
 )
 from capray.checkers.weak.sessions import GUARANTEES
 from capray.measures.consistency.inconsistency import staleness_columns
-from capray.measures.consistency.stale_by_version import stale_by_version_columns
+from capray.measures.consistency.stale_by_write_order import stale_by_version_columns
 from capray.measures.consistency.staleness import StaleRead
 from capray.measures.inputs.phases import FaultTimeline
+from capray.measures.inputs.replica_version_intervals import KeyVersions, restarts_of
 from capray.measures.inputs.trial_data import TrialData
-from capray.measures.inputs.version_intervals import KeyVersions, restarts_of
 from capray.measures.service.availability import Row
 from capray.record.record import Operation, Record
 
@@ -41,7 +41,7 @@ DEFINITIONS = ()  # its columns are those of capray.measures.consistency.inconsi
 
 def measure(seen: TrialData) -> Row:
     """The columns of capray.measures.consistency.inconsistency where updates commute; those of
-    capray.measures.consistency.stale_by_version say the same there."""
+    capray.measures.consistency.stale_by_write_order say the same there."""
     if not has_commuting_updates(seen.keys):
         return {}
     row, stale = _measure(seen.record, seen.calendar, BUDGET)

@@ -36,8 +36,8 @@ from capray.checkers.verdict import NEVER_US
 from capray.measures.definition import Definition, definitions_from_docstring
 from capray.measures.inputs.history_columns import Flags, Times
 from capray.measures.inputs.phases import FaultTimeline
+from capray.measures.inputs.replica_version_intervals import Held, KeyVersions
 from capray.measures.inputs.trial_data import TrialData
-from capray.measures.inputs.version_intervals import Held, KeyVersions
 from capray.measures.service.availability import Row
 
 DEFINITIONS = definitions_from_docstring(

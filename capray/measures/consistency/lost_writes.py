@@ -4,7 +4,7 @@ Decides: what became of single writes, from the versions that replicas applied.
 May not know: phases, sides, how replicas came to hold what they hold.
 
 - A write is kept where a client could still read it, or what replaced it, from those who serve at
-  the end (capray.measures.inputs.readable_replicas). They keep what they hold, also `late`, and what any of that
+  the end (capray.measures.inputs.surviving_writes). They keep what they hold, also `late`, and what any of that
   replaced as newest on some replica that has not discarded it, step by step.
 - A replica that was told only of a write's successor has seen that write too, if the successor
   replaced it where it was first applied.
@@ -35,8 +35,8 @@ from capray.checkers.verdict import NEVER_US
 from capray.measures.definition import Definition, definitions_from_docstring
 from capray.measures.inputs.history_columns import Flags, Times
 from capray.measures.inputs.phases import FaultTimeline, metric_column_name
+from capray.measures.inputs.replica_version_intervals import KeyVersions
 from capray.measures.inputs.trial_data import TrialData
-from capray.measures.inputs.version_intervals import KeyVersions
 from capray.measures.service.availability import Row
 from capray.record.record import Record
 

@@ -11,7 +11,7 @@ All need distinct written values, else they are None.
 A delete is an operation that overwrites, and that is lost where what it deleted is read again. A
 read that finds nothing does not say which delete it is of. So it counts as a read of the last
 possible delete: results are lower bounds there, Gamma and Delta None.
-What is stale by the store's own order, which finds more, is in capray.measures.consistency.stale_by_version.
+What is stale by the store's own order, which finds more, is in capray.measures.consistency.stale_by_write_order.
 """
 
 from __future__ import annotations

@@ -12,8 +12,8 @@ import msgspec
 
 from capray.measures.inputs.leadership_spans import leaders_at
 from capray.measures.inputs.phases import CRASHES, fault_spans_by_node
+from capray.measures.inputs.replica_version_intervals import Tombstone, build_key_versions
 from capray.measures.inputs.transaction_ledger import is_transaction_attempt, ledger_at
-from capray.measures.inputs.version_intervals import Tombstone, build_key_versions
 from capray.record.record import Record
 
 DOWN = CRASHES

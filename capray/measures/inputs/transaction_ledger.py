@@ -10,7 +10,7 @@ from collections.abc import Sequence
 from typing import Any, NamedTuple
 
 from capray.measures.inputs.leadership_spans import leaders_at, leadership_spans
-from capray.measures.inputs.version_intervals import restarts_of
+from capray.measures.inputs.replica_version_intervals import restarts_of
 from capray.record.record import Operation, Record, Version
 
 BUSY = ("40001", "40P01", "55P03")  # SQLSTATEs that say: try again

@@ -22,9 +22,9 @@ from capray.measures.consistency.staleness import (
 )
 from capray.measures.inputs.history_columns import HistoryColumns, with_columns
 from capray.measures.inputs.phases import FaultTimeline
-from capray.measures.inputs.readable_replicas import surviving_writes
 from capray.measures.inputs.replica_values import logs_at_end
-from capray.measures.inputs.version_intervals import KeyVersions, build_key_versions
+from capray.measures.inputs.replica_version_intervals import KeyVersions, build_key_versions
+from capray.measures.inputs.surviving_writes import surviving_writes
 from capray.record.record import Operation, Record
 
 LOCKS = frozenset(("acquire", "release", "lost"))

@@ -26,8 +26,8 @@ from capray.checkers.value_equality import canonical
 from capray.checkers.verdict import NEVER_US
 from capray.measures.definition import Definition, definitions_from_docstring
 from capray.measures.inputs.phases import FaultTimeline, is_ok, kind_of, metric_column_name
+from capray.measures.inputs.replica_version_intervals import KeyVersions
 from capray.measures.inputs.trial_data import TrialData
-from capray.measures.inputs.version_intervals import KeyVersions
 from capray.measures.service.availability import Row, quantile, share
 from capray.record.record import Operation
 

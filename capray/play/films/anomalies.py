@@ -22,8 +22,13 @@ from capray.measures.consistency.commuting import (
     has_commuting_updates,
     infer_set_or_counter,
 )
+from capray.measures.consistency.list_anomalous_operations import (
+    LOST,
+    OLD,
+    is_trial_consistent,
+    wrong_answers,
+)
 from capray.measures.consistency.lost_updates import lost_updates
-from capray.measures.consistency.wrong_answers import LOST, OLD, is_trial_consistent, wrong_answers
 from capray.measures.inputs.phases import FaultTimeline, intended_start_us
 from capray.measures.inputs.trial_data import LOCKS, UNWRITTEN, TrialData
 from capray.measures.story_expectations import READS

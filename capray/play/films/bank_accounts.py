@@ -28,7 +28,7 @@ from capray.record.record import Record
 from capray.scenario.scenario import Scenario
 from capray.scenario.stories.steps import TRANSACTIONS
 from capray.scenario.stories.story import Story
-from capray.scenario.transactions import application_settings_by_host
+from capray.scenario.transaction_clients import application_settings_by_host
 
 if TYPE_CHECKING:
     from capray.play.films.film import Film, FilmOperation, NodeSnapshot

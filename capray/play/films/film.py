@@ -33,7 +33,7 @@ from capray.play.films.remote_clients import (
 )
 from capray.play.films.verdict import Verdict, verdict_of
 from capray.play.films.write_outcomes import partition_active_at
-from capray.play.prose.node_status import (
+from capray.play.prose.explain_response import (
     ALONE,
     REFUSALS,
     describe_node_status,

@@ -15,7 +15,7 @@ from capray.measures.story_expectations import READS
 from capray.play.films.anomalies import CALM_US, snapshot_time_us
 from capray.play.films.bank_accounts import ROWS, accounts_snapshot_time_us
 from capray.play.films.film import Film, FilmOperation
-from capray.play.films.side_by_side_stage import PlayerData, Scene
+from capray.play.films.side_by_side_state import PlayerData, Scene
 from capray.play.films.snapshot import LEADS, Instant, has_locks
 from capray.play.films.verdict import NO, OPEN
 from capray.play.films.write_outcomes import FEW

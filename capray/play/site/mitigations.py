@@ -14,7 +14,7 @@ from typing import Any, NamedTuple
 import msgspec
 
 from capray.errors import InputError, duration_us
-from capray.policies.common.config_files import render_config_files
+from capray.policies.common.render_config_files import render_config_files
 from capray.scenario.stories.story import apply_variant
 from capray.theme import format_duration, percent
 

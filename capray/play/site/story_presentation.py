@@ -11,9 +11,9 @@ from typing import Any, NamedTuple
 
 import msgspec
 
-from capray.play.films.build_stage import build_stage_from_dict
 from capray.play.films.film import FilmRecorder
-from capray.play.films.side_by_side_stage import PlayerData, Stage, with_steps
+from capray.play.films.select_compared_policies import build_stage_from_dict
+from capray.play.films.side_by_side_state import PlayerData, Stage, with_steps
 from capray.play.site.incidents import incidents
 from capray.play.site.mitigations import MitigationTable, build_mitigation_table
 from capray.scenario.stories.story import Story, variants_of

@@ -1,4 +1,4 @@
-// What the server says: capray/play/films/film.py, play/films/anomalies.py and play/films/side_by_side_stage.py in the words of JSDoc. Times are
+// What the server says: capray/play/films/film.py, play/films/anomalies.py and play/films/side_by_side_state.py in the words of JSDoc. Times are
 // microseconds of virtual time. Nothing here runs, and the page leaves it out.
 
 /** @typedef {[at: number, up: boolean, paused: boolean, role: string, holds: Record<string, any>,

@@ -44,7 +44,7 @@ from capray.policies.cassandra.messages import (
     Register,
 )
 from capray.policies.cassandra.reads import Reads
-from capray.policies.cassandra.server import Server, count_answer
+from capray.policies.cassandra.shared_node_state import Server, count_answer
 from capray.policies.cassandra.writes import Writes
 from capray.policies.common.expiring_keys import unexpired_value
 from capray.policies.common.lww_cells import ABSENT, Cell

@@ -24,7 +24,7 @@ from msgspec.structs import replace
 from mypy_extensions import mypyc_attr
 
 from capray.policies.cassandra.messages import ReadRepair, ReadRequest
-from capray.policies.cassandra.server import Server, count_answer
+from capray.policies.cassandra.shared_node_state import Server, count_answer
 from capray.policies.cassandra.snitch import DynamicSnitch, LatencyPercentile
 from capray.policies.cassandra.writes import Writes
 from capray.policies.common.expiring_keys import unexpired_value

@@ -22,7 +22,7 @@ from capray.policies.cassandra.messages import (
     ValidationRequest,
     ValidationResponse,
 )
-from capray.policies.cassandra.server import Server
+from capray.policies.cassandra.shared_node_state import Server
 from capray.policies.common import merkle
 
 # 256 leaves to a tree of the whole ring; the real repair goes to 2**20 in all, by memory

@@ -3,16 +3,16 @@ Apache Cassandra 5.0 does it: the `cassandra` policy.
 
 This file is the server: what it does with each message, timer and request.
 
-    server.py     what a node keeps, whatever it coordinates
-    writes.py     a coordinator's writes
-    reads.py      a coordinator's reads, with read repair
-    snitch.py     which replicas a read asks first
-    paxos.py      SERIAL
-    hints.py      writes kept for silent replicas
-    gossip.py     which nodes are alive
-    repair.py     Merkle trees
-    membership.py nodes that join and leave, and topology.py the ring meanwhile
-    ../ring.py    which nodes hold a key
+    shared_node_state.py           what a node keeps, whatever it coordinates
+    writes.py                      a coordinator's writes
+    reads.py                       a coordinator's reads, with read repair
+    snitch.py                      which replicas a read asks first
+    paxos.py                       SERIAL
+    hints.py                       writes kept for silent replicas
+    gossip.py                      which nodes are alive
+    repair.py                      Merkle trees
+    bootstrap_and_decommission.py  nodes that join and leave, and topology.py the ring meanwhile
+    ../common/ring.py              which nodes hold a key
 
 No part knows whether a peer is reachable.
 Before its failure detector convicts a silent peer nothing is refused: that takes about 18.4 x the
@@ -39,14 +39,14 @@ from msgspec.structs import replace
 from mypy_extensions import mypyc_attr
 
 from capray.policies.cassandra import messages as verb
+from capray.policies.cassandra.bootstrap_and_decommission import Membership
 from capray.policies.cassandra.conditions import CONDITIONS, with_expiry
-from capray.policies.cassandra.membership import Membership
 from capray.policies.cassandra.messages import PEERS, REFUSED
 from capray.policies.cassandra.paxos import Paxos
 from capray.policies.cassandra.reads import Reads
 from capray.policies.cassandra.repair import Repair
-from capray.policies.cassandra.server import Server
 from capray.policies.cassandra.settings import SERIAL_LEVELS, CassandraSettings, ReadLevel
+from capray.policies.cassandra.shared_node_state import Server
 from capray.policies.cassandra.writes import Writes
 from capray.policies.common import lww_cells, ring
 from capray.policies.common.expiring_keys import written_value

@@ -16,7 +16,7 @@ import msgspec
 from mypy_extensions import mypyc_attr
 
 from capray.policies.cassandra.messages import Mutation
-from capray.policies.cassandra.server import Server, count_answer
+from capray.policies.cassandra.shared_node_state import Server, count_answer
 from capray.policies.cassandra.snitch import LatencyPercentile
 from capray.policies.common.lww_cells import Cell
 from capray.policies.common.ring import EVERY, Needs

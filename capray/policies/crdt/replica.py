@@ -5,9 +5,9 @@ algorithm 2: the `crdt` policy.
 Decides: what is written to disk, sent and acknowledged.
 May not know: which peers are reachable.
 
-    types.py       the types themselves: states, joins, deltas
-    lattices.py    how this file uses them, and the messages
-    increments.py  what the record wants to know of counters
+    types.py              the types themselves: states, joins, deltas
+    type_adapters.py      how this file uses them, and the messages
+    increment_tracing.py  what the record wants to know of counters
 
 - There is no failure detector, no quorum, no leader. Every node holds every key, answers at once
   from what it holds, and tells random peers now and then.
@@ -37,9 +37,9 @@ from typing import Any
 from capray.policies.common import vector_clock
 from capray.policies.common.lww_cells import value_bytes
 from capray.policies.crdt import types
-from capray.policies.crdt.increments import Increments, Trace, merge_traces
-from capray.policies.crdt.lattices import LATTICES, MESSAGES, Acknowledge
+from capray.policies.crdt.increment_tracing import Increments, Trace, merge_traces
 from capray.policies.crdt.settings import CrdtSettings
+from capray.policies.crdt.type_adapters import LATTICES, MESSAGES, Acknowledge
 from capray.replica import Doing, Replica, Request, Stream
 
 Items = dict[str, tuple[Any, Trace]]  # by key a state or a delta, and its trace

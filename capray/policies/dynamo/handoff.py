@@ -15,7 +15,7 @@ from typing import Any
 from capray.policies.common import vector_clock
 from capray.policies.common.vector_clock import Version
 from capray.policies.dynamo.messages import HandOff
-from capray.policies.dynamo.server import Server
+from capray.policies.dynamo.shared_node_state import Server
 
 BATCH = 100  # rows a message
 

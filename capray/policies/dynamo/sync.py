@@ -18,7 +18,7 @@ import msgspec
 from capray.policies.common import merkle, ring
 from capray.policies.common.vector_clock import Version
 from capray.policies.dynamo.messages import SyncRoots, SyncRows, SyncTrees
-from capray.policies.dynamo.server import Server
+from capray.policies.dynamo.shared_node_state import Server
 
 DEPTH = 5  # 32 leaves a range
 

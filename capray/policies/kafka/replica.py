@@ -18,9 +18,9 @@ from typing import Any
 
 from capray.policies.kafka import status_text
 from capray.policies.kafka.broker import Broker
+from capray.policies.kafka.client_dispatch import JavaClient
 from capray.policies.kafka.connections import Connections, connection_name
 from capray.policies.kafka.controller import Controller
-from capray.policies.kafka.java_client import JavaClient
 from capray.policies.kafka.messages import (
     MESSAGES,
     AlterPartition,

@@ -1,7 +1,7 @@
 """A MongoDB driver: it finds a member for each request, and tries once more where that fails.
 
 Decides: by which connection a request goes, when it is sent again, and what its user is told.
-May not know: who leads, but by what members have said (topology.py).
+May not know: who leads, but by what members have said (driver_server_selection.py).
 Source: the specifications "Retryable Writes", "Retryable Reads", "Causal Consistency", "Connection
 Monitoring and Pooling" and "Server Discovery and Monitoring" (error handling); PyMongo 4.
 
@@ -19,6 +19,7 @@ from functools import partial
 from typing import Any
 
 from capray.policies.mongodb.connections import SILENT, PeerConnection, PeerConnections
+from capray.policies.mongodb.driver_server_selection import Topology
 from capray.policies.mongodb.messages import (
     NOBODY,
     NOT_PRIMARY,
@@ -29,7 +30,6 @@ from capray.policies.mongodb.messages import (
     Write,
 )
 from capray.policies.mongodb.settings import ClientSettings
-from capray.policies.mongodb.topology import Topology
 from capray.replica import Replica, Request
 
 # what one request may ask for by name: a read concern, and the write concern that goes with it

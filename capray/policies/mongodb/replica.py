@@ -5,7 +5,8 @@ May not know: what its parts decide.
 
     heartbeats.py  who is up           oplog.py     what a member holds
     election.py    who leads           fetcher.py   how that gets to the others
-    commands.py    reads and writes    driver.py, topology.py   a client, one beside each member
+    commands.py    reads and writes    driver.py    a client, one beside each member
+    driver_server_selection.py         which member the client sends a request to
 
 A key is a document. Left out: shards, transactions, changes of the configuration, tags, hidden and
 delayed members, flow control, the watchdog of disks, and what a jump of the clock does to timers.

@@ -20,7 +20,7 @@ from contextlib import suppress
 from typing import TYPE_CHECKING, Any
 
 from capray.policies.common.generator_threads import Thread, Wait
-from capray.policies.patroni.client import Client, Unreachable
+from capray.policies.patroni.etcd_client import Client, Unreachable
 from capray.policies.patroni.etcd_keyspace import Delete, Put
 from capray.policies.patroni.etcd_member import Answered, Changed
 from capray.policies.patroni.managed_postgres import STARTING, STOPPED, Instance

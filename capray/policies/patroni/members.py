@@ -19,7 +19,7 @@ from contextlib import suppress
 from typing import TYPE_CHECKING
 
 from capray.policies.common.generator_threads import Thread, Wait
-from capray.policies.patroni.client import Unreachable
+from capray.policies.patroni.etcd_client import Unreachable
 from capray.policies.patroni.etcd_keyspace import Grant, Keys, Put
 from capray.policies.patroni.etcd_member import Call
 from capray.policies.patroni.settings import PatroniSettings

@@ -9,7 +9,7 @@ TCP's keepalive first asks after two hours (tcp_keepalives_idle). There is no fe
 
 from __future__ import annotations
 
-from capray.policies.common.lock_queues import Grant, Locks
+from capray.policies.common.distributed_locks import Grant, Locks
 from capray.replica import Replica, Request
 
 

@@ -4,7 +4,7 @@ chapter 27 (27.2 log shipping, 27.2.5 streaming, 27.2.8 synchronous, 27.3 failov
 Decides: who serves which client, who is told of a promotion, what an operator may ask.
 May not know: who is reachable.
 
-- The server is server.py: its commits (sessions.py, locks.py), its standbys (senders.py,
+- The server is server.py: its commits (commit_path.py, row_locks.py), its standbys (senders.py,
   standby_names.py), a standby's part (receiver.py, replay.py).
 - An operator promotes `standby` at `promote_at` (0: never), or repmgr does (repmgr.py).
 - Nobody fences the old primary, so two may take writes (27.3: "you must have a mechanism for

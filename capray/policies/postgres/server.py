@@ -29,12 +29,12 @@ from capray.policies.common.sql_driver import (
 )
 from capray.policies.postgres import wal
 from capray.policies.postgres.advisory import AdvisoryLocks
-from capray.policies.postgres.locks import Write
+from capray.policies.postgres.commit_path import CALLER, Sessions
 from capray.policies.postgres.receiver import IDLE, STREAMS, Receiver
 from capray.policies.postgres.replay import Replay
+from capray.policies.postgres.row_locks import Write
 from capray.policies.postgres.senders import Senders
 from capray.policies.postgres.server_settings import ServerSettings
-from capray.policies.postgres.sessions import CALLER, Sessions
 from capray.policies.postgres.standby_names import Names
 from capray.policies.postgres.wal import (
     NO_ROW,

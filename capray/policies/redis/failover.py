@@ -23,7 +23,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from capray.policies.redis.messages import NOBODY, ReplicaOf
-from capray.policies.redis.sentinel_instance import (
+from capray.policies.redis.sentinel_watched_process import (
     DONE,
     INFO_PERIOD_US,
     NOT_TOLD,

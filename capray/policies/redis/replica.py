@@ -4,14 +4,14 @@ Redis Sentinel"; replication.c and sentinel.c.
 Decides: how a node's parts act together.
 May not know: who is reachable.
 
-    file                               | what it holds
-    replication.py, replication_ids.py | a Redis: its data and their replication
-    sentinel.py, failover.py           | a Sentinel and its failover
-    sentinel_instance.py               | what a Sentinel knows of one process
-    remote_requests.py                 | clients on other machines
-    connections.py                     | connections between nodes, and a Sentinel's links
-    members.py                         | servers that come and go
-    messages.py, settings.py           | messages; settings, with Redis 2.6's values
+    file                                | what it holds
+    replication.py, replication_ids.py  | a Redis: its data and their replication
+    sentinel.py, failover.py            | a Sentinel and its failover
+    sentinel_watched_process.py         | what a Sentinel knows of one process
+    remote_requests.py                  | clients on other machines
+    connections.py                      | connections between nodes, and a Sentinel's links
+    membership_changes.py               | servers that come and go
+    messages.py, settings.py            | messages; settings, with Redis 2.6's values
 
 Clients beside a node ask its Sentinel for the primary before each command. Under a cut both sides
 may have a primary: "clients ... in the same partition as the old master, may continue to write data
@@ -41,7 +41,7 @@ from capray.policies.redis.connections import (
     SENTINEL,
     connection_name,
 )
-from capray.policies.redis.members import Members
+from capray.policies.redis.membership_changes import Members
 from capray.policies.redis.messages import (
     MESSAGES,
     NOBODY,
@@ -64,7 +64,7 @@ from capray.policies.redis.messages import (
 from capray.policies.redis.remote_requests import handle_remote_request
 from capray.policies.redis.replication import ONLINE, Server
 from capray.policies.redis.sentinel import Sentinel
-from capray.policies.redis.sentinel_instance import PUBLISH_PERIOD_US
+from capray.policies.redis.sentinel_watched_process import PUBLISH_PERIOD_US
 from capray.policies.redis.settings import RedisSettings
 from capray.replica import Change, Doing, Message, Replica, Request, Stream, majority
 from capray.replica.status_text import node_placeholder

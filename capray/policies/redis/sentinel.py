@@ -51,7 +51,7 @@ from capray.policies.redis.messages import (
     Publish,
     ReplicaOf,
 )
-from capray.policies.redis.sentinel_instance import (
+from capray.policies.redis.sentinel_watched_process import (
     DONE,
     IN_PROGRESS,
     INFO_PERIOD_US,

@@ -48,7 +48,7 @@ from typing import Any
 from mypy_extensions import mypyc_attr
 
 from capray.policies.write_all.settings import WriteAllSettings
-from capray.policies.write_all.two_phase import (
+from capray.policies.write_all.two_phase_messages import (
     DECIDED,
     LOGGED,
     MESSAGES,

@@ -11,7 +11,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from capray.policies.common.lock_queues import Line
+from capray.policies.common.distributed_locks import Line
 from capray.replica import ACK, CONTROL, READ, RESPONSE, WRITE, Message, majority, messages_in
 
 LOOKING, FOLLOWING, LEADING = range(3)  # QuorumPeer.ServerState

@@ -5,7 +5,7 @@ May not know: what happened.
 
 Names are compared without capitals, signs and units: `Start time (ms)` is `starttime`. Some have
 two uses (`type: write`, `type: ok`): there the cells tell. A column that nobody took is said, and
-refused where it might change the verdict (unused_columns.py).
+refused where it might change the verdict (reject_unused_columns.py).
 """
 
 from __future__ import annotations
@@ -14,7 +14,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from typing import Any
 
 from capray.errors import InputError, invalid_value, warn_input
-from capray.record.importers.column_table import ColumnTable
+from capray.record.importers.columnar_buffer import ColumnTable
 from capray.record.importers.field_aliases import (
     ENDS,
     EXTRAS,
@@ -29,10 +29,10 @@ from capray.record.importers.field_aliases import (
     TOLD,
     USUAL,
 )
+from capray.record.importers.fill_transaction_columns import holds_transactions
 from capray.record.importers.operation_aliases import OUR_WORDS, canonical_operation_name
 from capray.record.importers.outcome_aliases import parse_outcome, translate_outcome_codes
-from capray.record.importers.transactions import holds_transactions
-from capray.record.importers.unused_columns import check_unused_columns
+from capray.record.importers.reject_unused_columns import check_unused_columns
 from capray.text_files import bare_column_name, unit_in
 
 _ASKS = frozenset(USUAL["f"].split())

@@ -19,7 +19,7 @@ import msgspec
 import numpy as np
 import numpy.typing as npt
 
-from capray.record.importers.column_table import Column, ColumnTable, Numbers
+from capray.record.importers.columnar_buffer import Column, ColumnTable, Numbers
 from capray.record.importers.edn import EdnError, forms
 
 _CHUNK = 1 << 20  # bytes that are read at once: a processor's cache holds them

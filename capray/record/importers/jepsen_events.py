@@ -26,7 +26,7 @@ import numpy.typing as npt
 from msgspec import UNSET, UnsetType
 
 from capray.errors import InputError, invalid_value, warn_input
-from capray.record.importers.column_table import ColumnTable, Numbers
+from capray.record.importers.columnar_buffer import ColumnTable, Numbers
 from capray.record.importers.edn import dumps, key_text
 from capray.record.importers.field_aliases import EXTRAS
 from capray.record.importers.jepsen_kafka import are_kafka_micro_ops, split_sends_and_polls

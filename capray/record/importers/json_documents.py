@@ -13,7 +13,7 @@ from typing import Any
 import msgspec
 
 from capray.errors import InputError
-from capray.record.importers.column_table import Row
+from capray.record.importers.columnar_buffer import Row
 from capray.record.importers.field_aliases import USUAL
 from capray.text_files import bare_column_name
 

@@ -12,7 +12,7 @@ from collections import defaultdict
 from collections.abc import Mapping, Sequence
 from typing import Any
 
-from capray.record.importers.column_table import ColumnTable
+from capray.record.importers.columnar_buffer import ColumnTable
 from capray.record.importers.field_aliases import LOG_LEVELS
 from capray.record.importers.jepsen_events import ASK_NOTHING
 

@@ -21,11 +21,6 @@ from capray.report.figures.static.canvas import render_svg_versions
 from capray.report.figures.static.headline_dots import draw_headline_dots
 from capray.report.pages.labels_and_captions import CAPTIONS, SUMMARY
 from capray.report.pages.sweep_page import add_display_names, variants_of
-from capray.report.partition_summary import (
-    default_size_and_duration,
-    durations_by_size,
-    summarize_partition,
-)
 from capray.report.plot_series import (
     MEMBERS,
     Row,
@@ -36,6 +31,11 @@ from capray.report.plot_series import (
     normalize_rows,
     sizes,
     sort_rows,
+)
+from capray.report.summary_by_database import (
+    default_size_and_duration,
+    durations_by_size,
+    summarize_partition,
 )
 from capray.theme import LIGHT
 

@@ -17,15 +17,15 @@ from capray.report.figures.static.canvas import PAGE
 from capray.report.figures.static.headline_dots import draw_headline_dots, draw_narrow
 from capray.report.pages.html import collapsible_section, embed_json
 from capray.report.pages.summary_table import render_summary_table
-from capray.report.partition_summary import (
+from capray.report.plot_series import Row, deadline_of, labels
+from capray.report.prose.headline import headline, spell_out_duration
+from capray.report.summary_by_database import (
     PartitionSummary,
     default_size_and_duration,
     durations_by_size,
     summarize_each_size,
     summarize_partition,
 )
-from capray.report.plot_series import Row, deadline_of, labels
-from capray.report.prose.headline import headline, spell_out_duration
 
 MOST_CUTS = 60  # that a page holds drawn; of more, some lengths are left out of its menu
 FIRST = """

@@ -17,9 +17,9 @@ from capray.report.pages.labels_and_captions import (
     definition_of,
     select_measure_columns,
 )
-from capray.report.partition_summary import DatabaseSummary, PartitionSummary
 from capray.report.plot_series import Estimate, Row, best_estimate
 from capray.report.prose.headline import describe_conditions
+from capray.report.summary_by_database import DatabaseSummary, PartitionSummary
 
 SEEN = (  # of these columns, those that were measured
     "availability_during",

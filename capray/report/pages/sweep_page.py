@@ -45,11 +45,6 @@ from capray.report.pages.trial_table import (
     average_rows_by_point,
     trials_table,
 )
-from capray.report.partition_summary import (
-    PartitionSummary,
-    default_size_and_duration,
-    summarize_each_size,
-)
 from capray.report.plot_series import (
     BROKE,
     Row,
@@ -61,6 +56,11 @@ from capray.report.plot_series import (
 )
 from capray.report.prose.sweep_faults import describe_sweep_faults
 from capray.report.prose.trial_faults import FaultDetails
+from capray.report.summary_by_database import (
+    PartitionSummary,
+    default_size_and_duration,
+    summarize_each_size,
+)
 from capray.sweep.grid import variant_display_names
 from capray.theme import database_name
 

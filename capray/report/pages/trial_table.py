@@ -15,7 +15,7 @@ from typing import Any
 from capray.report.pages.html import collapsible_section, embed_json
 from capray.report.pages.labels_and_captions import CAPTIONS, DEFINITIONS, SUMMARY, definition_of
 from capray.report.plot_series import Row
-from capray.sweep.replay import replay_command
+from capray.sweep.replay_command import replay_command
 
 COORDINATES = ("label", "nodes", "duration", "shape", "seed")
 PICKERS = ("label", "nodes", "duration", "shape")

@@ -15,12 +15,12 @@ from typing import Any, NamedTuple
 
 from capray.errors import duration_us, show_us
 from capray.measures.measure import DEFINITIONS
-from capray.report.partition_summary import (
+from capray.report.plot_series import DEFAULT_DEADLINE_US, Row
+from capray.report.summary_by_database import (
     PartitionSummary,
     default_size_and_duration,
     summarize_partition,
 )
-from capray.report.plot_series import DEFAULT_DEADLINE_US, Row
 from capray.sweep.compare import Line, Place
 from capray.theme import LOOK, format_duration, percent
 

@@ -11,8 +11,8 @@ from __future__ import annotations
 import re
 from collections.abc import Sequence
 
-from capray.report.partition_summary import ALL, BOTH, DatabaseSummary, PartitionSummary
 from capray.report.prose.sweep_faults import describe_partition
+from capray.report.summary_by_database import ALL, BOTH, DatabaseSummary, PartitionSummary
 from capray.theme import join_names, percent
 
 NONE = 0.02  # a side of which so few were answered counts as not answered

@@ -16,14 +16,14 @@ from itertools import pairwise
 from typing import NamedTuple
 
 from capray.measures.applications.bank_anomalies import find_bank_anomalies
-from capray.measures.consistency.lost_updates import lost_updates
-from capray.measures.consistency.wrong_answers import (
+from capray.measures.consistency.list_anomalous_operations import (
     LOST,
     OLD,
     WrongAnswer,
     is_trial_consistent,
     wrong_answers,
 )
+from capray.measures.consistency.lost_updates import lost_updates
 from capray.measures.inputs.history_columns import HistoryColumns, with_columns
 from capray.measures.inputs.phases import (
     FAILED_KINDS,
@@ -35,7 +35,7 @@ from capray.measures.inputs.phases import (
 from capray.measures.inputs.trial_data import TrialData
 from capray.measures.service.availability import drop_boot_operations, find_boot_ends
 from capray.record.record import FaultWindow, Operation, Record
-from capray.report.prose.story import is_partial
+from capray.report.prose.story_formatting import is_partial
 from capray.report.prose.trial_faults import (
     MOST_PARTS,
     UNASKED,

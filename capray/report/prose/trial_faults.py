@@ -11,7 +11,7 @@ from typing import NamedTuple
 
 from capray.measures.inputs.leadership_spans import leaders_at
 from capray.record.record import FaultWindow, Record
-from capray.report.prose.story import is_partial
+from capray.report.prose.story_formatting import is_partial
 from capray.theme import format_duration
 
 

@@ -21,7 +21,7 @@ from capray.simulation.batched_random import LONG, BatchSampler, Block, sampler_
 from capray.simulation.events import Delivery, delivery
 
 if TYPE_CHECKING:
-    from capray.simulation.net.connection import Connection
+    from capray.simulation.net.connection_state import Connection
 
 NONE_AHEAD: list[int] = []  # one for all lanes, since most never draw ahead
 # outputs that a lane draws one by one, with a name or after a dial: many have no more messages

@@ -36,7 +36,7 @@ from capray.simulation.events import (
     answers_client,
     push,
 )
-from capray.simulation.net.connection import Connection, Key, OrphanedSocket
+from capray.simulation.net.connection_state import Connection, Key, OrphanedSocket
 from capray.simulation.net.lane import Lane
 
 if TYPE_CHECKING:

@@ -15,8 +15,8 @@ from collections.abc import Callable
 from typing import TYPE_CHECKING, Any
 
 from capray.record.record import FaultWindow, TraceEvent
-from capray.replica.clocks import NEVER_US
 from capray.replica.messages import KINDS
+from capray.replica.monotonic_clock import NEVER_US
 from capray.replica.random_streams import COMPILED, Stream
 from capray.replica.tcp import loss_delay_us
 from capray.scenario.latency.distributions import inverse_cdf_table
@@ -33,7 +33,7 @@ from capray.simulation.events import (
     delivery,
     push,
 )
-from capray.simulation.net.event_schedule import Agenda
+from capray.simulation.net.fault_and_tcp_timers import Agenda
 from capray.simulation.net.lane import (
     Lane,
     LinkDegradation,

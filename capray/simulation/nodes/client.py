@@ -18,7 +18,7 @@ from typing import Any
 
 from capray.errors import invalid_value
 from capray.record.record import Operation
-from capray.replica.clocks import NEVER_US
+from capray.replica.monotonic_clock import NEVER_US
 from capray.replica.random_streams import ALONE, IN_BLOCKS, Stream
 from capray.scenario.latency.distributions import Exponential, inverse_cdf_table
 from capray.scenario.workload import OF_LOGS, Workload, zipf_thresholds

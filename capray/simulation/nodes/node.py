@@ -38,7 +38,7 @@ from capray.simulation.events import (
 )
 from capray.simulation.net.wire_interface import Wire
 from capray.simulation.nodes.client import Client, request_schedule
-from capray.simulation.nodes.held_values import newest_held
+from capray.simulation.nodes.newest_recorded_value import newest_held
 from capray.simulation.nodes.process import SYNCED, Process
 from capray.simulation.nodes.remote_client import RemoteClient
 

@@ -47,8 +47,8 @@ from capray.simulation.events import (
 from capray.simulation.net.wire_interface import EXITED, LEFT, Wire
 from capray.simulation.nodes.client import Client
 from capray.simulation.nodes.fault_trigger_disk import wrap_disk_for_triggers
-from capray.simulation.nodes.held_values import make_discard_versions
 from capray.simulation.nodes.machine import Machine, true_delay
+from capray.simulation.nodes.newest_recorded_value import make_discard_versions
 
 SYNCED: Final = -1  # in the place of WHEN_SYNCED, once the disk has what it waited for
 

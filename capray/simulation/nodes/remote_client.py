@@ -15,7 +15,7 @@ from capray.clients.transactions.application import Application, TransactionAtte
 from capray.clients.transactions.programs import parse_transaction_request
 from capray.clients.transactions.workload import generate_on_call_rounds, generate_transactions
 from capray.record.record import Operation
-from capray.replica.clocks import NEVER_US
+from capray.replica.monotonic_clock import NEVER_US
 from capray.scenario.latency.distributions import Exponential, inverse_cdf_table
 from capray.scenario.workload import TRANSACTS
 from capray.simulation.nodes.client import Client

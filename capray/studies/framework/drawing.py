@@ -18,7 +18,7 @@ from capray.report.figures.interactive.style import (
     apply_common_layout,
     assign_line_styles,
 )
-from capray.studies.framework.answers import Answer, error_bars
+from capray.studies.framework.measured_vs_published import Answer, error_bars
 
 Panel = dict[str, int]  # its row and column, as plotly takes them
 EDGE = 0.46  # rows from the middle of a row to the edge of a table's cell

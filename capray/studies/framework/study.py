@@ -20,7 +20,7 @@ from capray._compat.variant_labels import with_coordinates
 from capray.errors import InputError, invalid_value
 from capray.record.record import Record
 from capray.scenario.scenario import Scenario
-from capray.studies.framework.answers import (
+from capray.studies.framework.measured_vs_published import (
     Answer,
     answers_table,
     describe_agreement,
@@ -29,7 +29,7 @@ from capray.studies.framework.answers import (
 )
 from capray.studies.framework.page import Page, Part, write_study
 from capray.sweep.grid import Sweep, sweep_of
-from capray.sweep.replay import replay, scenario_of_row
+from capray.sweep.replay_command import replay, scenario_of_row
 from capray.sweep.results import Results, Row
 from capray.sweep.run import build_default_row
 from capray.sweep.study_registry import load_study, report_user_errors

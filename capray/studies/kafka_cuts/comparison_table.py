@@ -11,7 +11,7 @@ from __future__ import annotations
 import sys
 from collections.abc import Iterable, Sequence
 
-from capray.studies.framework.answers import Answer, group_by
+from capray.studies.framework.measured_vs_published import Answer, group_by
 from capray.studies.kafka_cuts.real_data import EVENTS, SETTINGS
 from capray.studies.kafka_cuts.study import answers
 from capray.sweep.results import Results

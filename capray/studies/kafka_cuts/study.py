@@ -19,7 +19,7 @@ from typing import Any
 from capray.errors import invalid_value
 from capray.record.record import Operation, Record
 from capray.scenario.scenario import Scenario
-from capray.studies.framework.answers import (
+from capray.studies.framework.measured_vs_published import (
     Answer,
     answer_from_summary,
     clamp_summary_interval,

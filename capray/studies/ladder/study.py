@@ -37,11 +37,11 @@ from capray.guarantees.documented import RUNGS, FaultColumn, LadderConfig
 from capray.guarantees.trial_levels import BUDGET, CHAIN, LEVELS, has_merge_versions
 from capray.plain_tables import table_lines
 from capray.report.figures.interactive.style import INK, LineStyle, apply_common_layout
-from capray.studies.framework.answers import Answer, group_by, render_html_table
 from capray.studies.framework.drawing import make_scatter
+from capray.studies.framework.measured_vs_published import Answer, group_by, render_html_table
 from capray.studies.framework.page import Page, Part
 from capray.studies.framework.study import Study, select_names
-from capray.studies.ladder.claims import (
+from capray.studies.ladder.faults_and_explanations import (
     AT_US,
     CI_FAULTS,
     CI_RUNGS,
@@ -52,7 +52,7 @@ from capray.studies.ladder.claims import (
     WHY,
     WORKLOAD,
 )
-from capray.studies.ladder.trial import (
+from capray.studies.ladder.verdict_table import (
     NONE,
     LadderCell,
     Row,
@@ -62,7 +62,7 @@ from capray.studies.ladder.trial import (
     violation_rate_bound,
 )
 from capray.sweep.grid import Grid, Sweep, Variant
-from capray.sweep.replay import replay_command
+from capray.sweep.replay_command import replay_command
 from capray.sweep.run import manifest_of
 from capray.theme import join_names
 
@@ -406,7 +406,7 @@ def counterexamples(table: Sequence[LadderCell], manifest: Mapping[str, Any]) ->
 
 def smallest_window(manifest: Mapping[str, Any], row: Row) -> str:
     """The smallest window that proves a trial not linearizable, from the trial run again."""
-    from capray.sweep.replay import replay
+    from capray.sweep.replay_command import replay
 
     try:
         record = replay(dict(manifest), row)

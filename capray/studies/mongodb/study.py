@@ -18,10 +18,10 @@ from statistics import fmean
 from typing import Any, NamedTuple
 
 from capray.errors import invalid_value
-from capray.measures.consistency.wrong_answers import wrong_answers
+from capray.measures.consistency.list_anomalous_operations import wrong_answers
 from capray.record.record import Record
 from capray.scenario.scenario import Scenario
-from capray.studies.framework.answers import (
+from capray.studies.framework.measured_vs_published import (
     Answer,
     answer_from,
     answer_from_summary,

@@ -36,8 +36,8 @@ from capray.report.figures.interactive.style import (
     apply_common_layout,
     hollow_marker,
 )
-from capray.studies.framework.answers import Answer, group_by, render_html_table
 from capray.studies.framework.drawing import make_panels, make_scatter
+from capray.studies.framework.measured_vs_published import Answer, group_by, render_html_table
 from capray.studies.framework.page import Page, Part
 from capray.studies.framework.study import Study, select_names
 from capray.studies.pacelc.trials import (

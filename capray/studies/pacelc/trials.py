@@ -29,7 +29,11 @@ from capray.plain_tables import table_lines
 from capray.record.record import Operation, Record
 from capray.scenario.policy_presets import STORES
 from capray.scenario.scenario import Scenario
-from capray.studies.framework.answers import Answer, answer_from_summary, clamp_summary_interval
+from capray.studies.framework.measured_vs_published import (
+    Answer,
+    answer_from_summary,
+    clamp_summary_interval,
+)
 from capray.sweep.stats import Summary, summarize
 
 Row = dict[str, Any]

@@ -29,8 +29,8 @@ from capray.report.figures.interactive.style import (
     legend_room,
 )
 from capray.report.plot_series import SymlogScale
-from capray.studies.framework.answers import Answer, describe_agreement
 from capray.studies.framework.drawing import make_panels, make_scatter
+from capray.studies.framework.measured_vs_published import Answer, describe_agreement
 from capray.studies.framework.page import Page, write_study
 from capray.studies.framework.study import all_answers_section
 from capray.studies.pbs.batch import VERSIONS, miss_probability

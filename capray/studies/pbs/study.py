@@ -29,7 +29,7 @@ from msgspec.structs import replace
 
 from capray.engines.engine import ENGINES
 from capray.errors import duration_us, invalid_value
-from capray.studies.framework.answers import Answer, group_by, intervals_overlap
+from capray.studies.framework.measured_vs_published import Answer, group_by, intervals_overlap
 from capray.studies.pbs.batch import (
     MOST_COORDINATORS,
     VERSIONS,

@@ -27,13 +27,13 @@ from capray.errors import duration_us
 from capray.record.record import Record
 from capray.report.figures.interactive.style import apply_common_layout, assign_line_styles
 from capray.scenario.scenario import Scenario
-from capray.studies.framework.answers import (
+from capray.studies.framework.drawing import describe_trial_count, make_scatter
+from capray.studies.framework.measured_vs_published import (
     Answer,
     answer_from_summary,
     clamp_summary_interval,
     group_by,
 )
-from capray.studies.framework.drawing import describe_trial_count, make_scatter
 from capray.studies.framework.page import Page, Part
 from capray.studies.framework.study import Study, all_answers_section, build_mismatch_section
 from capray.studies.postgres_failover.real_data import (

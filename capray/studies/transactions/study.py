@@ -13,7 +13,7 @@ from __future__ import annotations
 from argparse import ArgumentParser, Namespace
 from collections.abc import Sequence
 
-from capray.studies.framework.answers import Answer, answer_from_summary, group_by
+from capray.studies.framework.measured_vs_published import Answer, answer_from_summary, group_by
 from capray.studies.framework.page import Page
 from capray.studies.framework.study import (
     Study,

@@ -15,7 +15,7 @@ def of_incident(name):
     import msgspec
 
     from capray.measures.measure import measure
-    from capray.play.films.build_stage import build_stage_from_file
+    from capray.play.films.select_compared_policies import build_stage_from_file
     from capray.play.site.incidents import file_of
     from capray.simulation.trial import simulate
 

@@ -16,7 +16,7 @@ from capray.browser.runtime import loop_guard
 from capray.browser.runtime.user_policy import LOOPS
 from capray.browser.runtime.worker import Worker
 from capray.engines import watchdog
-from capray.play.films.build_stage import build_stage_from_file
+from capray.play.films.select_compared_policies import build_stage_from_file
 from capray.play.site.incidents import file_of
 from capray.scenario.stories.story import read_story
 from capray.simulation.trial import simulate

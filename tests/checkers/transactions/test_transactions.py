@@ -19,9 +19,9 @@ from support.transaction_histories import KINDS, MODES, history, holds, riddle
 import capray
 from capray.checkers.transactions import LEVELS, isolation
 from capray.checkers.transactions.cycles import components
-from capray.checkers.transactions.version_orders import VersionOrderSearch
+from capray.checkers.transactions.version_order_search import VersionOrderSearch
 from capray.commands.check import check
-from capray.record.history import read_history, write_history
+from capray.record.history_files import read_history, write_history
 from capray.record.record import Operation
 
 FULL = bool(os.environ.get("CAPRAY_FULL"))
@@ -160,7 +160,9 @@ def test_values_that_repeat_are_never_guessed_at() -> None:
 
 
 def test_a_search_that_gives_up_says_so(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("capray.checkers.transactions.levels._STEPS_A_TRANSACTION", 0)
+    monkeypatch.setattr(
+        "capray.checkers.transactions.check_isolation_levels._STEPS_A_TRANSACTION", 0
+    )
     ops = script("w x 1", "w x 2", "r x 1", "r x 2")
     assert isolation(ops, budget=1).strongest == "at least read-committed"
 

@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 from support.operations import operation
 
-from capray.checkers.linearizability.counters import is_update
+from capray.checkers.linearizability.counter_total_bounds import is_update
 from capray.checkers.weak.commuting import (
     CAUSAL_LEVELS,
     MERGED_LEVELS,

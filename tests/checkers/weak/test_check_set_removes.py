@@ -10,14 +10,14 @@ from typing import Any
 import pytest
 from support.operations import operation
 
-from capray.checkers.weak import set_reads as observed
+from capray.checkers.weak import set_visibility_solver as observed
 from capray.checkers.weak.commuting import (
     CAUSAL_LEVELS,
     MERGED_LEVELS,
     SESSION_LEVELS,
     check_commuting_levels,
 )
-from capray.checkers.weak.set_reads import CommutingHistory
+from capray.checkers.weak.set_visibility_solver import CommutingHistory
 from capray.record.record import Operation
 from capray.replica.random_streams import Stream
 

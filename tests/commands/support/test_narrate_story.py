@@ -16,7 +16,7 @@ from capray.errors import InputError
 from capray.measures.measure import measure
 from capray.measures.story_expectations import MeasuredRecord, judge
 from capray.record.record import Record
-from capray.report.prose.story import format_node_values
+from capray.report.prose.story_formatting import format_node_values
 from capray.scenario.stories.steps import FORMS, format_step_line, read_step, read_steps
 from capray.scenario.stories.story import (
     Story,

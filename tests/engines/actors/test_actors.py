@@ -32,7 +32,7 @@ ray = pytest.importorskip("ray")
 actors = pytest.importorskip("capray.engines.actors.network_actor")
 raycluster = pytest.importorskip("capray.engines.ray_cluster")
 fleets = pytest.importorskip("capray.engines.actors.fleets")
-mixed = pytest.importorskip("capray.engines.mixed")
+mixed = pytest.importorskip("capray.engines.mixed_cross_check")
 tasks = pytest.importorskip("capray.engines.tasks")
 pytestmark = [pytest.mark.ray, pytest.mark.timeout(240), pytest.mark.usefixtures("one_ray")]
 

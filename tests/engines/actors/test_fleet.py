@@ -12,7 +12,7 @@ import pytest
 
 fleet = pytest.importorskip("capray.engines.actors.fleets")
 
-from capray.engines import engine, mixed
+from capray.engines import engine, mixed_cross_check
 from capray.engines import ray_cluster as raycluster
 from capray.errors import TrialFailure
 from capray.scenario.scenario import Scenario
@@ -129,19 +129,21 @@ def test_one_trial_of_each_policy_is_compared_under_the_last_seed_and_over_the_r
         for seconds in (20, 10)
     ]
     jobs.append((12, msgspec.structs.replace(jobs[0][1], settings={"durable": False}), 2))
-    runs = [mixed.pick_cross_checked_jobs(jobs) for _ in range(60)]
+    runs = [mixed_cross_check.pick_cross_checked_jobs(jobs) for _ in range(60)]
     # the cheapest of each
     assert {tuple(key for key, _, _ in run) for run in runs} == {(9,), (12,)}
     large = [(13, job(0, 25, 10)[1], 2), (14, job(0, 60, 90)[1], 2)]
-    assert {job[1].nodes for job in mixed.pick_cross_checked_jobs([*jobs, *large])} == {3}
-    assert mixed.pick_cross_checked_jobs(jobs, {jobs[0][1].policy}) == []
-    assert mixed.pick_cross_checked_jobs(large) == large[:1]  # there is nothing smaller
+    assert {job[1].nodes for job in mixed_cross_check.pick_cross_checked_jobs([*jobs, *large])} == {
+        3
+    }
+    assert mixed_cross_check.pick_cross_checked_jobs(jobs, {jobs[0][1].policy}) == []
+    assert mixed_cross_check.pick_cross_checked_jobs(large) == large[:1]  # there is nothing smaller
 
 
 def test_in_a_large_run_trials_ride_along_that_need_no_more_actors_or_turns() -> None:
     points = [job(0, 3, 10), job(0, 3, 40), job(0, 5, 10)]
     jobs = [(3 * seed + at, one[1], seed) for seed in range(21) for at, one in enumerate(points)]
-    runs = [mixed.pick_cross_checked_jobs(jobs) for _ in range(60)]
+    runs = [mixed_cross_check.pick_cross_checked_jobs(jobs) for _ in range(60)]
     # all cost 21 x (30 + 120 + 50); 6 % of that are eight of 30
     assert {len({key for key, _, _ in run}) for run in runs} == {8}
     assert {key for run in runs for key, _, _ in run} == set(range(3, 63, 3))
@@ -172,13 +174,13 @@ def test_the_actors_start_once_every_trial_has_its_first_answer(
             ended.append(self.jobs.pop(0)[0])
             yield call, "same", 0
 
-    monkeypatch.setattr(mixed, "TaskRun", lambda jobs, *_: OneByOne(jobs))
-    monkeypatch.setattr(mixed, "FleetRun", lambda _, jobs, *__: OneByOne(jobs))
+    monkeypatch.setattr(mixed_cross_check, "TaskRun", lambda jobs, *_: OneByOne(jobs))
+    monkeypatch.setattr(mixed_cross_check, "FleetRun", lambda _, jobs, *__: OneByOne(jobs))
     monkeypatch.setattr("ray.wait", lambda calls, num_returns: (calls[:1], []))
-    told = [key for key, _, _ in mixed.run_mixed(jobs, Actors(), 1)]
+    told = [key for key, _, _ in mixed_cross_check.run_mixed(jobs, Actors(), 1)]
     assert sorted(told) == [0, 1, 2, 3] and started == [[0, 1]]
     policy = jobs[0][1].policy
-    assert len(list(mixed.run_mixed(jobs, Actors(), 1, None, {policy}))) == 4
+    assert len(list(mixed_cross_check.run_mixed(jobs, Actors(), 1, None, {policy}))) == 4
     assert len(started) == 1, "of a policy that was compared before, nothing is"
 
 
@@ -189,8 +191,16 @@ THERE = TrialFailure("Error: there")
     ("on_actors", "in_task", "told"),
     [
         ({"record": "aa", "x": 1}, {"record": "aa", "x": 1}, {"record": "aa", "x": 1}),
-        ({"record": "aa"}, {"record": "bb"}, TrialFailure(mixed.DIFFER.format("aa", "bb"))),
-        (THERE, {"record": "bb"}, TrialFailure(mixed.DIFFER.format("'Error: there'", "bb"))),
+        (
+            {"record": "aa"},
+            {"record": "bb"},
+            TrialFailure(mixed_cross_check.DIFFER.format("aa", "bb")),
+        ),
+        (
+            THERE,
+            {"record": "bb"},
+            TrialFailure(mixed_cross_check.DIFFER.format("'Error: there'", "bb")),
+        ),
         (THERE, TrialFailure("Error: here"), TrialFailure("Error: here")),
     ],
 )
@@ -199,11 +209,11 @@ def test_a_trial_that_has_two_results_has_failed(
 ) -> None:
     jobs = [job(0), job(1, 5)]
     ended = [(-1, on_actors, 7), (0, in_task, 0), (1, "b", 0)]
-    monkeypatch.setattr(mixed, "iter_finished_jobs", lambda *_: iter(ended))
-    monkeypatch.setattr(mixed, "FleetRun", lambda *_: None)
-    monkeypatch.setattr(mixed, "TaskRun", lambda *_: None)
+    monkeypatch.setattr(mixed_cross_check, "iter_finished_jobs", lambda *_: iter(ended))
+    monkeypatch.setattr(mixed_cross_check, "FleetRun", lambda *_: None)
+    monkeypatch.setattr(mixed_cross_check, "TaskRun", lambda *_: None)
     fleets = SimpleNamespace(fleets=[])
-    answers = list(mixed.run_mixed(jobs, fleets, 1))
+    answers = list(mixed_cross_check.run_mixed(jobs, fleets, 1))
     assert answers == [(0, told, 7), (1, "b", 0)] and type(answers[0][1]) is type(told)
 
 

@@ -10,7 +10,7 @@ from support.operations import operation
 
 from capray.measures.inputs.register_view import as_registers
 from capray.measures.measure import measure, measure_history
-from capray.record.history import read_history
+from capray.record.history_files import read_history
 from capray.record.record import FaultWindow, Operation, Record
 from capray.report.prose.trial import describe_trial, summarize_trial
 

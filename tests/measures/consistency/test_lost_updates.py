@@ -38,7 +38,9 @@ def test_a_store_that_ignores_its_conditions_loses_updates(monkeypatch):
         self.member.put(index, key, value[1])
         return "ok", None, None
 
-    monkeypatch.setattr("capray.policies.etcd.remote_requests.RemoteClientService._compare", always)
+    monkeypatch.setattr(
+        "capray.policies.etcd.txn_lease_lock_service.RemoteClientService._compare", always
+    )
     assert row("etcd")["lost_updates"] > 5
 
 

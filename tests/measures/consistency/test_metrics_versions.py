@@ -11,7 +11,7 @@ from support.record_builders import S, applied, crash, cut, everywhere, read, re
 from capray.measures.consistency import divergence as divergence_module
 from capray.measures.consistency import lost_writes as acknowledged_module
 from capray.measures.consistency.divergence import GRACE_US, SAMPLE_US, sampling_times
-from capray.measures.inputs.version_intervals import build_key_versions
+from capray.measures.inputs.replica_version_intervals import build_key_versions
 from capray.measures.measure import divergence_curve, measure
 from capray.record.record import FaultWindow, Record, Version
 

@@ -17,7 +17,7 @@ from capray.measures.consistency.staleness import (
     lost_writes_provable,
     stale_reads,
 )
-from capray.record.history import read_history
+from capray.record.history_files import read_history
 from capray.record.record import Operation
 
 REAL = Path(__file__).parents[4] / "shared" / "reference" / "real_servers"

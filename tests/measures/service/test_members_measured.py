@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from capray.measures.measure import measure
-from capray.measures.service.membership import membership_timeline
+from capray.measures.service.membership_fault_tolerance import membership_timeline
 from capray.record.record import FaultWindow, MemberEvent, Record
 
 S = 1_000_000

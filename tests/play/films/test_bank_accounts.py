@@ -11,8 +11,8 @@ from hypothesis import strategies as st
 from capray.choose.question import TuningQuestion, enumerate_candidates
 from capray.commands.support.narrate_story import narrate_story
 from capray.measures.measure import measure
-from capray.play.films.build_stage import build_stage_from_dict
 from capray.play.films.film import Film
+from capray.play.films.select_compared_policies import build_stage_from_dict
 from capray.play.site.incidents import file_of
 from capray.play.site.story_page import story_page
 from capray.play.site.story_presentation import load_presentation
@@ -20,7 +20,7 @@ from capray.report.prose.trial import describe_trial, summarize_trial
 from capray.scenario.stories.steps import format_step_line, read_step
 from capray.scenario.stories.story import read_story
 from capray.scenario.toml_format import read_toml
-from capray.scenario.transactions import apply_setting_overrides
+from capray.scenario.transaction_clients import apply_setting_overrides
 from capray.simulation.trial import simulate
 
 S = 1_000_000

@@ -13,7 +13,7 @@ from capray.measures.measure import measure
 from capray.play.films.film import Film
 from capray.play.site.key_moments import films_of, moments_of
 from capray.play.site.story_presentation import presentation_from_dict
-from capray.report.prose.story import NarratedStory, print_story
+from capray.report.prose.story_formatting import NarratedStory, print_story
 from capray.scenario.stories.story import story_from_dict
 from capray.simulation.trial import simulate
 

@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from capray.play.films.build_stage import build_stage_from_dict, build_stage_from_file
+from capray.play.films.select_compared_policies import build_stage_from_dict, build_stage_from_file
 from capray.play.prose.step_text import ASKS, DOES, describe_step
 from capray.scenario.stories.steps import FORMS, read_step
 from capray.scenario.toml_format import read_toml

@@ -17,7 +17,7 @@ from support.policy_rules import replicas_agree
 
 from capray.measures.consistency.divergence import sample_divergence, sampling_times
 from capray.measures.inputs.phases import FaultTimeline
-from capray.measures.inputs.version_intervals import build_key_versions
+from capray.measures.inputs.replica_version_intervals import build_key_versions
 from capray.measures.measure import measure
 from capray.policies.dynamo.replica import Dynamo
 from capray.policies.dynamo.settings import DynamoSettings

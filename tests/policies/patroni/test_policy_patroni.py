@@ -10,7 +10,7 @@ import pytest
 
 from capray import Cluster
 from capray.errors import InputError
-from capray.policies.patroni.client import calculate_timeouts
+from capray.policies.patroni.etcd_client import calculate_timeouts
 from capray.policies.patroni.replica import Patroni
 from capray.scenario.faults import Fault
 from capray.scenario.scenario import from_dict

@@ -21,7 +21,7 @@ from capray.policies.redis.messages import (
 )
 from capray.policies.redis.remote_requests import expire
 from capray.policies.redis.replica import Redis
-from capray.policies.redis.sentinel_instance import PUBLISH_PERIOD_US
+from capray.policies.redis.sentinel_watched_process import PUBLISH_PERIOD_US
 from capray.policies.redis.settings import RedisSettings
 from capray.replica import REPLY, SEND, SET_TIMER, Request, Stream
 from capray.replica.replica import SEND_ON

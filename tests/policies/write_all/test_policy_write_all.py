@@ -12,7 +12,7 @@ from broken.write_all import NaiveWriteAll
 from capray.checkers.linearizability.check import linearizable_register
 from capray.errors import InputError
 from capray.policies.write_all.replica import WriteAll, WriteAllSettings
-from capray.policies.write_all.two_phase import Abort, Commit, Decision, Prepare
+from capray.policies.write_all.two_phase_messages import Abort, Commit, Decision, Prepare
 from capray.replica.testing import FakeLink
 from capray.scenario.faults import Fault
 from capray.scenario.scenario import Scenario

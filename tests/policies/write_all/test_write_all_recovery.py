@@ -6,7 +6,15 @@ from __future__ import annotations
 from typing import Any
 
 from capray.policies.write_all.replica import WriteAll, WriteAllSettings
-from capray.policies.write_all.two_phase import Abort, Commit, Decision, End, Inquire, Prepare, Vote
+from capray.policies.write_all.two_phase_messages import (
+    Abort,
+    Commit,
+    Decision,
+    End,
+    Inquire,
+    Prepare,
+    Vote,
+)
 from capray.replica import SEND, SEND_ALL, SET_TIMER
 from capray.replica.random_streams import Stream
 from capray.replica.testing import FakeLink

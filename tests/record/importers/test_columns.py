@@ -17,7 +17,7 @@ from hypothesis import strategies as st
 
 from capray.commands.check import check
 from capray.errors import InputError
-from capray.record.history import read_history
+from capray.record.history_files import read_history
 from capray.record.importers.timestamps import parse_times_ns
 
 # A bakery: one order is written, then read. `{}` is what was read, or when.
@@ -222,7 +222,7 @@ def test_a_table_of_many_lines_is_one_table(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """Lines are read some thousand at a time: what a column holds may change between them."""
-    monkeypatch.setattr("capray.record.importers.read_table._LINES_AT_ONCE", 2)
+    monkeypatch.setattr("capray.record.importers.read_any_format._LINES_AT_ONCE", 2)
     text = "op,start,end,client,value,result\n\nwrite,1,2,7,12,\nwrite,3,4,7,007,\n"
     text += 'read,5,6,7,,007\nwrite,7,8,ann,"a\nb",\nread,9,10,ann,,"a\nb"\nread,11,12,ann,,12\n'
     status, said = told(tmp_path, text)
@@ -321,7 +321,7 @@ def test_logs_of_one_run_are_judged_as_one(tmp_path: Path) -> None:
     assert "1 of bob.csv reads" in out.getvalue()
     files[1].write_text(LOG)
     with pytest.raises(InputError, match="has no times"):
-        from capray.record.history import read_merged_history
+        from capray.record.history_files import read_merged_history
 
         read_merged_history(files)
 

@@ -16,7 +16,7 @@ from support.operations import operation
 
 from capray.commands.check import check
 from capray.errors import InputError
-from capray.record.history import read_history, write_history
+from capray.record.history_files import read_history, write_history
 from capray.record.importers.edn import dumps, forms
 
 

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from capray.commands.check import check
-from capray.record.history import read_history
+from capray.record.history_files import read_history
 from capray.record.importers.outcome_aliases import outcome_of_error, parse_outcome
 
 # A lamp is lit, then told to go off, then seen on. `{}` is how the second write ended: where that is

@@ -17,7 +17,7 @@ from hypothesis import strategies as st
 
 from capray.commands.check import check
 from capray.errors import InputWarning
-from capray.record.history import read_history
+from capray.record.history_files import read_history
 from capray.record.record import Operation
 from capray.text_files import strip_table_borders
 
@@ -232,7 +232,7 @@ def test_a_figure_is_said_to_be_there(tmp_path: Path) -> None:
 def test_nulls_that_are_left_out_take_the_short_way(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.delattr("capray.record.history.read_table")
+    monkeypatch.delattr("capray.record.history_files.read_table")
     (tmp_path / "h").write_text('{"process":3,"f":"write","value":2,"invoke":7,"type":"info"}\n')
     fields = {"key": None, "value": 2, "result": None, "invoke": 7, "complete": None}
     assert read_history(tmp_path / "h") == [Operation(process=3, f="write", type="info", **fields)]

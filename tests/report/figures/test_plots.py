@@ -9,8 +9,8 @@ from typing import Any
 
 import pytest
 
-from capray._compat.figures import thin_ticks
-from capray._compat.triangle import Shares, shares
+from capray._compat.legacy_figures import thin_ticks
+from capray._compat.legacy_triangle_figure import Shares, shares
 from capray.report.cap_points import counterexamples, estimate_cap_point
 from capray.report.figures.interactive import sweep_figures as plots
 from capray.report.figures.interactive.measure_vs_setting import plot_measures_vs_settings

@@ -16,7 +16,10 @@ from capray.report.figures.static.headline_dots import (
     draw_headline_dots,
     draw_narrow,
 )
-from capray.report.partition_summary import (
+from capray.report.plot_series import normalize_rows, pick_size_and_duration
+from capray.report.prose.headline import headline, spell_out_duration
+from capray.report.prose.policy_explanations import LINES
+from capray.report.summary_by_database import (
     BOTH,
     LOST,
     NONE_DID,
@@ -27,9 +30,6 @@ from capray.report.partition_summary import (
     durations_by_size,
     summarize_partition,
 )
-from capray.report.plot_series import normalize_rows, pick_size_and_duration
-from capray.report.prose.headline import headline, spell_out_duration
-from capray.report.prose.policy_explanations import LINES
 from capray.theme import LIGHT
 
 S = 1_000_000

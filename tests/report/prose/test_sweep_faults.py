@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from capray.commands.sweep import sweep_and_report
+from capray.commands.sweep_progress_and_report import sweep_and_report
 from capray.engines.engine import EngineConfig
 from capray.report.prose.sweep_faults import describe_sweep_faults
 from capray.sweep.grid import Sweep, sweep_from_dict, sweep_to_dict

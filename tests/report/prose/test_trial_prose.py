@@ -15,7 +15,7 @@ from capray.measures.measure import measure
 from capray.record.record import FaultWindow, Record
 from capray.report.figures.static.request_strips import draw_trial
 from capray.report.pages.trial_section import outcome_entropy
-from capray.report.prose.story import print_story
+from capray.report.prose.story_formatting import print_story
 from capray.report.prose.trial import describe_trial, find_outcome_phases, summarize_trial
 from capray.report.prose.trial_faults import WORDS
 from capray.report.request_tallies import RequestOutcome

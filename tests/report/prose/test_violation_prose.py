@@ -10,7 +10,7 @@ import pytest
 from support.operations import operation
 
 from capray.commands.check import check
-from capray.record.history import write_history
+from capray.record.history_files import write_history
 from capray.record.record import Operation
 from capray.report.prose.violation import describe_value
 

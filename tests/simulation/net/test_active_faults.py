@@ -12,7 +12,7 @@ import pytest
 from capray.engines import pickle_by_value  # noqa: F401 (registers how a scenario is pickled)
 from capray.engines.trial_jobs import run_local
 from capray.errors import InputError
-from capray.measures.inputs.version_intervals import build_key_versions
+from capray.measures.inputs.replica_version_intervals import build_key_versions
 from capray.measures.measure import measure
 from capray.record.record import Record
 from capray.scenario.fault_kinds import KINDS

@@ -14,7 +14,12 @@ from capray._compat.variant_labels import with_coordinates
 from capray.commands.experiment import parse_request
 from capray.report.figures.interactive.style import apply_common_layout
 from capray.report.pages.html import extract_embedded_data
-from capray.studies.framework.answers import Answer, answer_from, as_csv, print_answers
+from capray.studies.framework.measured_vs_published import (
+    Answer,
+    answer_from,
+    as_csv,
+    print_answers,
+)
 from capray.studies.framework.page import Page, split_off_title, write_study
 from capray.studies.framework.study import study_named
 from capray.sweep.comparable_spec import deciding

@@ -6,7 +6,7 @@ May not know: time, what a row holds.
 
 The first to wait takes the tuple's lock and waits for the holder; later ones wait for that first.
 Once the row has a new version they all wait for its holder alone, and race when that ends
-(capray/policies/postgres/locks.py has the measurement).
+(capray/policies/postgres/row_locks.py has the measurement).
 """
 
 from __future__ import annotations

@@ -15,7 +15,12 @@ from typing import Any, NamedTuple
 import plotly.graph_objects as go
 
 from capray.errors import show_us
-from capray.measures.consistency.wrong_answers import LOST, OLD, WrongAnswer, wrong_answers
+from capray.measures.consistency.list_anomalous_operations import (
+    LOST,
+    OLD,
+    WrongAnswer,
+    wrong_answers,
+)
 from capray.measures.inputs.phases import intended_start_us
 from capray.measures.measure import divergence_curve
 from capray.record.record import FaultWindow, Operation, Record

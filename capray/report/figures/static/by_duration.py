@@ -14,9 +14,9 @@ from typing import NamedTuple
 
 from capray.report.figures.interactive.style import format_estimate_briefly
 from capray.report.figures.static.canvas import PAGE, Drawing, wrap_evenly
-from capray.report.partition_summary import DatabaseSummary, PartitionSummary
 from capray.report.plot_series import Estimate, Row, estimate, names_by_label
 from capray.report.prose.headline import spell_out_duration
+from capray.report.summary_by_database import DatabaseSummary, PartitionSummary
 from capray.theme import LIGHT
 
 WIDTH, HEIGHT = 246.0, 162.0

@@ -17,7 +17,8 @@ from typing import NamedTuple
 
 from capray import theme
 from capray.report.figures.static.canvas import Drawing
-from capray.report.partition_summary import (
+from capray.report.prose.headline import headline, spell_out_duration
+from capray.report.summary_by_database import (
     BOTH,
     GROUPS,
     NONE_DID,
@@ -28,7 +29,6 @@ from capray.report.partition_summary import (
     PartitionSummary,
     SideSummary,
 )
-from capray.report.prose.headline import headline, spell_out_duration
 from capray.theme import LIGHT, percent
 
 HALVES = (50, 48)  # dots of the writes, and of the reads: the first that parts evenly

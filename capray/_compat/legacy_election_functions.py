@@ -1,0 +1,69 @@
+"""Functions that earlier versions had for the study of elections."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Sequence
+from pathlib import Path
+from typing import Any
+
+from msgspec.structs import replace
+
+from capray._compat.variant_labels import with_coordinates
+from capray.engines.engine import EngineConfig
+from capray.studies import raft_elections
+from capray.studies.framework.measured_vs_published import answers_table
+from capray.studies.raft_elections import (
+    COLUMNS,
+    UNPUBLISHED,
+    add_pilot_stage,
+    answer_for_split_vote,
+    answers_for_range,
+)
+from capray.sweep.grid import Grid, Sweep, Variant, sweep_of
+from capray.sweep.results import Row
+from capray.sweep.run import run_sweep
+
+
+def run_elections(
+    sweep: Sweep,
+    directory: Path,
+    engine: str,
+    address: str | None = None,
+    in_flight: int = 512,
+    command: str = "",
+    fresh: bool = False,
+) -> tuple[str, list[Row]]:
+    """Run a sweep of elections as earlier versions did: each is a row.  Raises InputError."""
+    where = EngineConfig(engine=engine, address=address, in_flight=in_flight)
+    wanted = replace(add_pilot_stage(sweep), study="raft_elections")
+    digest, rows = run_sweep(wanted, directory, where, command=command, fresh=fresh)
+    return digest, list(rows)
+
+
+def judged(name: str, rows: Sequence[Row], as_published: bool = True) -> list[dict[str, Any]]:
+    """The answers of a range, as `--json` prints them."""
+    return [answer.as_json(COLUMNS) for answer in answers_for_range(name, rows, as_published)]
+
+
+def judged_split(share: float, rows: Sequence[Row]) -> dict[str, Any]:
+    """The answer of a split vote, as `--json` prints it."""
+    return answer_for_split_vote(share, rows).as_json(COLUMNS)
+
+
+def unpublished(manifest: dict[str, Any]) -> set[str]:
+    """The ranges of a directory whose set-up is not figure 16's."""
+    return {one.label for one in sweep_of(manifest).variants if one.note == UNPUBLISHED}
+
+
+def answers(
+    labels: Sequence[str], rows: list[Row], unknown: Collection[str]
+) -> list[dict[str, Any]]:
+    """What the experiment prints of these ranges; nothing is published of the `unknown`."""
+    notes = {label: UNPUBLISHED if label in unknown else "" for label in labels}
+    variants = tuple(Variant(label=label, policy="etcd", note=notes[label]) for label in labels)
+    grids = (Grid(nodes=(5,), durations=("0s",)),)
+    sweep = Sweep(name="", study="raft_elections", variants=variants, grids=grids)
+    return [answer.as_json() for answer in raft_elections.answers(with_coordinates(sweep), rows)]
+
+
+measures = answers_table

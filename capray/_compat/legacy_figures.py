@@ -1,0 +1,212 @@
+"""What earlier versions drew and wrote, for programs that call it: today's lines of the same
+measures.
+
+Decides: which measures an earlier figure had.
+May not know: how a line is drawn.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping, Sequence
+from pathlib import Path
+from typing import Any
+
+import plotly.graph_objects as go
+
+from capray._compat.legacy_triangle_figure import triangle
+from capray.record.record import Record
+from capray.report.figures.files import SCALE, to_static_dict, write_pictures
+from capray.report.figures.interactive.measure_vs_axis import plot_measures_vs_axis
+from capray.report.figures.interactive.style import (
+    MenuChoice,
+    add_choice_menu,
+    escape_for_plotly,
+    format_figure_title,
+    page_layout,
+    show_value,
+)
+from capray.report.figures.interactive.sweep_figures import length_axis
+from capray.report.figures.interactive.timeline import timeline
+from capray.report.pages.labels_and_captions import MeasureColumn
+from capray.report.plot_series import Point, Row, SymlogScale, estimate, main_size
+from capray.report.prose.story_formatting import NarratedStory
+
+__all__ = ["SCALE", "to_static_dict", "triangle"]
+Plain = dict[str, Any]
+ALL = MeasureColumn("answered, all clients", "availability_during", "share")
+SIDES = (
+    MeasureColumn("answered, majority side", "availability_during_majority", "share"),
+    MeasureColumn("answered, minority side", "availability_during_minority", "share"),
+    MeasureColumn("answered, largest side", "availability_during_largest", "share"),
+    MeasureColumn("answered, worst-served node", "availability_worst_node_during", "share"),
+)
+WRONG = (
+    MeasureColumn("stale reads", "stale_share", "share"),
+    MeasureColumn("oldest stale read", "staleness_max_us", "us"),
+    MeasureColumn("divergence of replicas", "divergence_area", "count"),
+    MeasureColumn("acknowledged writes lost", "lost_writes", "count"),
+    MeasureColumn("conflicting writes", "conflicts", "count"),
+    MeasureColumn("convergence after heal", "convergence_us", "us"),
+)
+ALLOWED = (
+    MeasureColumn("reads, measured", "availability_during_read", "share"),
+    MeasureColumn("reads, allowed by ring and cut", "allowed_availability_read", "share"),
+    MeasureColumn("writes, measured", "availability_during_write", "share"),
+    MeasureColumn("writes, allowed by ring and cut", "allowed_availability_write", "share"),
+)
+with_menu = add_choice_menu
+ROOM = 50  # pixels above a figure's menu for its title
+
+
+# ---- measures against the length of the cut ------------------------------------------------------
+def _by_length(rows: Sequence[Row], measures: Sequence[MeasureColumn], title: str) -> Plain | None:
+    """On the cluster size with most lengths; a menu chooses the measure."""
+    nodes = main_size(rows)
+    own = [row for row in rows if row["nodes"] == nodes]
+    figure = plot_measures_vs_axis(own, length_axis(own), measures)
+    if figure is not None:
+        layout = figure["layout"]
+        layout["title"]["text"] = format_figure_title(title, f"{nodes} nodes, {len(own)} trials")
+        layout["margin"]["t"] += ROOM
+        layout["height"] += ROOM
+    return figure
+
+
+def plain_availability(rows: Sequence[Row], deadline_us: int = 0) -> Plain | None:
+    """Availability: of all clients, and of each side."""
+    return _by_length(rows, (ALL, *SIDES), "Availability against the length of the cut")
+
+
+def plain_inconsistency(rows: Sequence[Row], deadline_us: int = 0) -> Plain | None:
+    """What was stale, lost, in conflict or apart."""
+    return _by_length(rows, WRONG, "Inconsistency against the length of the cut")
+
+
+def plain_allowed(rows: Sequence[Row], deadline_us: int = 0) -> Plain | None:
+    """For policies with fewer replicas than nodes: what was answered, and what ring and cut
+    allow."""
+    held = {row["label"] for row in rows if row.get("allowed_availability_read") is not None}
+    title = "Availability that ring and cut allow, beside the measured one"
+    return _by_length([row for row in rows if row["label"] in held], ALLOWED, title)
+
+
+def sides_figure(rows: Sequence[Row], form: Any = None, title: str = "") -> Plain | None:
+    """Who is answered. `form`: of one panel's size once."""
+    return _by_length(rows, SIDES, title)
+
+
+def plain_heatmap(rows: Sequence[Row], deadline_us: int = 0) -> Plain | None:
+    """Policies and nodes by the length of the cut; a menu chooses the measure. Bright is good."""
+    axis, choices = length_axis(rows), []
+    traces: list[Plain] = []
+    of_line: dict[str, list[Row]] = {}
+    for row in rows:
+        of_line.setdefault(f"{escape_for_plotly(row['label'])}, {row['nodes']} nodes", []).append(
+            row
+        )
+    for title, column, _ in (ALL, *SIDES, WRONG[0]):
+        cells = [
+            [estimate([row for row in own if axis.of(row) == at], column) for at in axis.values]
+            for own in of_line.values()
+        ]
+        if any(map(any, cells)):
+            z = [[one and one.mean for one in line] for line in cells]
+            scale = {"zmin": 0, "zmax": 1, "reversescale": column.startswith("stale")}
+            texts = {"colorscale": "Cividis", "texttemplate": "%{z:.2f}"}
+            place = {"type": "heatmap", "x": list(axis.values), "y": list(of_line), "z": z}
+            words = format_figure_title(
+                f"Nodes against the length of the cut: {title}", f"{len(rows)} trials"
+            )
+            choices.append(MenuChoice(title, [len(traces)], {"title.text": words}))
+            traces.append({**place, **scale, **texts})
+    layout = page_layout("", 190 + 26 * len(of_line), legend=False)
+    layout["yaxis"]["autorange"] = "reversed"
+    return add_choice_menu({"data": traces, "layout": layout}, choices, 0) if traces else None
+
+
+# ---- the same as plotly's own library has it -----------------------------------------------------
+def _as_figure(draw: Callable[..., Plain | None]) -> Callable[..., go.Figure | None]:
+    def figure(rows: Sequence[Row], deadline_us: int = 0) -> go.Figure | None:
+        plain = draw(rows, deadline_us)
+        return plain and go.Figure(plain)
+
+    return figure
+
+
+availability, inconsistency = _as_figure(plain_availability), _as_figure(plain_inconsistency)
+heatmap, allowed = _as_figure(plain_heatmap), _as_figure(plain_allowed)
+
+
+# ---- axes, menus, files --------------------------------------------------------------------------
+def show_duration(point: Point) -> str:
+    """A point's duration on an axis, with its mean where it was drawn from the field."""
+    if point.duration[:1].isdigit():
+        return point.duration
+    return f"{escape_for_plotly(point.duration)}<br>(mean {show_value(point.duration_us, 'us')})"
+
+
+def duration_ticks(points: Sequence[Point], scale: SymlogScale, gap: float) -> Plain:
+    """The duration axis of these points: a tick for each, thinned where they crowd."""
+    places = {
+        (scale(point.duration_us), show_duration(point) if point.duration_us else "no cut")
+        for point in points
+    }
+    ticks = thin_ticks(sorted(places), gap)
+    right = max((place for place, _ in places), default=1.0)
+    places_and_words = {
+        "tickvals": [at for at, _ in ticks],
+        "ticktext": [said for _, said in ticks],
+    }
+    return {**places_and_words, "range": [-0.45, right + 0.45]}
+
+
+def chooser(
+    figure: go.Figure, buttons: list[tuple[str, list[bool], str]], active: int
+) -> go.Figure:
+    """Show the `active` choice of (name, which traces are visible, title), with a menu for
+    others."""
+    plain = [
+        MenuChoice(name, [i for i, one in enumerate(visible) if one], {"title.text": title})
+        for name, visible, title in buttons
+    ]
+    drawn = add_choice_menu(figure.to_plotly_json(), plain, active)
+    for one, trace in zip(figure.data, drawn["data"]):
+        one.visible = trace["visible"]
+    return figure.update_layout(drawn["layout"])
+
+
+def write_pngs(
+    drawn: Mapping[str, go.Figure], folder: str | Path, width: int = 1200
+) -> tuple[list[Path], str]:
+    """Write each figure as `<name>.png` into `folder`. Returns (files, ""), or ([], why not)."""
+    files = {
+        Path(folder) / f"{name}.png": go.Figure(figure).update_layout(
+            width=figure.layout.width or width
+        )
+        for name, figure in drawn.items()
+    }
+    why = write_pictures(files)
+    return ([], f"no PNG files: {why}") if why else (list(files), "")
+
+
+def story_figure(
+    told: NarratedStory, record: Record, names: Sequence[str], title: str = ""
+) -> go.Figure:
+    """What each node of a story answered, over time."""
+    return timeline(record, title, names=names)
+
+
+def narrow_story(wide: go.Figure) -> go.Figure:
+    """The same for a telephone."""
+    return wide
+
+
+def thin_ticks(ticks: Sequence[tuple[float, str]], gap: float) -> list[tuple[float, str]]:
+    """Ticks (place, text) at least `gap` apart, the first and the last kept."""
+    kept: list[tuple[float, str]] = []
+    for tick in sorted(ticks):
+        if not kept or tick[0] - kept[-1][0] >= gap:
+            kept.append(tick)
+        elif tick == max(ticks) and len(kept) > 1:
+            kept[-1] = tick
+    return kept

@@ -1,0 +1,274 @@
+"""Constants that released versions had and that capray no longer uses, by module.
+
+A program that imports such a constant gets the value that the constant last had.
+"""
+
+_POSTGRES: dict[str, object] = {
+    "TIMES": (
+        "wal_receiver_timeout_us",
+        "wal_sender_timeout_us",
+        "wal_receiver_status_interval_us",
+        "wal_retrieve_retry_interval_us",
+    ),
+    "WAITS": (
+        "monitor_interval_us",
+        "failover_timeout_us",
+        "query_timeout_us",
+        "connect_timeout_us",
+    ),
+}
+_PACELC: dict[str, object] = {
+    "DURING": (
+        "availability_during_read",
+        "availability_during_write",
+        "availability_worst_node_during",
+        "stale_share_during",
+        "lost_writes",
+    )
+}
+VALUES: dict[str, dict[str, object]] = {
+    "capray.benchmarks.bench": {"PARTS": ("main_job", "curves", "checking")},
+    "capray.choose.recommended_settings": {
+        "CUT_WISH": "Everybody answered, and one truth: no setting.",
+        "CUT_WHY": "Who is cut off cannot ask the others. It answers alone and may be wrong, or it does not answer. That is the CAP theorem.",
+        "WAIT_WISH": "Never wait, and never vote in vain: no setting.",
+        "WAIT_WHY": "Who hears nothing cannot tell a dead leader from a slow one.",
+    },
+    "capray.commands.search": {
+        "DRAWN": (
+            "story",
+            "source",
+            "names",
+            "seed",
+            "steps",
+            "expect",
+            "variants",
+            "faults",
+            "requests",
+            "duration",
+            "duration_us",
+            "quiet",
+            "quiet_us",
+        )
+    },
+    "capray.commands.support.narrate_story": {"FEW": 60},
+    "capray.commands.terminal.wrap_and_progress": {"LONGEST": 100},
+    "capray.commands.terminal.single_trial_table": {
+        "MORE": "{page}  All: --all",
+        "NO_BREAK": "\xa0",
+    },
+    "capray.commands.terminal.compare_output": {"WIDTH": 78},
+    "capray.engines.actors.channels": {"TAKEN_AT_ONCE": 65_536},
+    "capray.engines.mixed_cross_check": {"LONGEST_US": 33_000_000},
+    "capray.engines.actors.network_actor": {"COHORTS": 2, "CLOSING": 2},
+    "capray.engines.actors.node_actor": {"BUFFER_BYTES": 16_000_000, "PART_BYTES": 4_000_000},
+    "capray.lanes": {"CALL": 2, "DRAWN_AT_LEAST": 48},
+    "capray.measures.consistency.lost_writes": {"LATER": 1 << 62},
+    "capray.measures.consistency.divergence": {"MOST_CELLS": 1_048_576},
+    "capray.measures.consistency.inconsistency": {"REGISTER": {"cas", "delete", "read", "write"}},
+    "capray.measures.service.leaders": {
+        "LEADER": "leader",
+        "CRASHES": ("crash-process", "crash-host"),
+    },
+    "capray.measures.consistency.stale_by_write_order": {"NEVER": 1 << 62},
+    "capray.measures.consistency.staleness": {"INITIAL": -1, "UNORDERED": -2, "NEVER": 1 << 62},
+    "capray.play.films.select_compared_policies": {
+        "TITLES": {
+            "zookeeper": "ZooKeeper",
+            "cassandra": "Cassandra",
+            "dynamo": "Dynamo",
+            "redis": "Redis",
+            "postgres": "PostgreSQL",
+            "omnipaxos": "Omni-Paxos",
+        }
+    },
+    "capray.play.site.key_moments": {"MANY": 60},
+    "capray.policies.cassandra.reads": {
+        "READ_TIMEOUT": 0,
+        "SPECULATE": 1,
+        "REPAIR_TIMEOUT": 2,
+        "MORE_REPAIRS": 2,
+    },
+    "capray.policies.cassandra.replica": {"NEVER": 1 << 62},
+    "capray.policies.cassandra.shared_node_state": {"NEVER": 1 << 62},
+    "capray.policies.cassandra.snitch": {"UNSET": 1 << 62},
+    "capray.policies.cassandra.writes": {"WRITE_TIMEOUT": 3},
+    "capray.policies.common.sql_driver": {
+        "SYN_RETRY_US": 1_000_000,
+        "FOREVER": 1 << 62,
+        "NEVER": -(1 << 62),
+    },
+    "capray.policies.etcd.leases": {"FOREVER_US": 1 << 62},
+    "capray.policies.etcd.raft_streams": {
+        "NOT_DIALLING": 1 << 62,
+        "NO_WRITER": 0,
+        "LOST_WRITER": 1,
+        "WRITER": 2,
+    },
+    "capray.policies.etcd.replica": {
+        "NEVER": 1 << 62,
+        "LEADER_FAILED": "etcdserver: request timed out, possibly due to previous leader failure",
+        "CONNECTION_LOST": "etcdserver: request timed out, possibly due to connection lost",
+    },
+    "capray.policies.omnipaxos.settings": {
+        "POSITIVE": ("election_timeout", "resend_timeout", "dial_timeout")
+    },
+    "capray.policies.patroni.replica": {"OWN_PATIENCE_US": 2_000_000},
+    "capray.policies.postgres.receiver": {"SYN_US": 900_000},
+    "capray.policies.postgres.replica": _POSTGRES,
+    "capray.policies.postgres.settings": _POSTGRES,
+    "capray.policies.redis.connections": {"NEVER": -(1 << 62), "ABORT_US": 900_000},
+    "capray.policies.redis.settings": {
+        "TIMES": (
+            "down_after_us",
+            "failover_timeout_us",
+            "repl_timeout_us",
+            "repl_ping_replica_period_us",
+            "query_timeout_us",
+            "connect_timeout_us",
+        ),
+        "DELAYS": (
+            "failover_delay_us",
+            "failover_delay_jitter_us",
+            "min_replicas_max_lag_us",
+            "repl_diskless_sync_delay_us",
+            "repl_backlog_size",
+        ),
+    },
+    "capray.policies.zookeeper.zab_election": {"RTO_US": 204_000, "SILENT_DIAL_US": 900_000},
+    "capray.policies.zookeeper.zab_learner": {"CLOCK_ERROR_US": 1000},
+    "capray.policies.zookeeper.zab_peer": {"CLOCK_ERROR_US": 1000},
+    "capray.record.importers.jepsen_events": {
+        "TRANSACTIONS": "these are transactions (Jepsen's append and wr), and no built-in model judges them: Jepsen's Elle does"
+    },
+    "capray.report": {"TRIAL_BYTES": 4_000_000},
+    "capray.report.pages.labels_and_captions": {
+        "NEARLY": 0.03,
+        "MISFITS": 0.2,
+        "SIDES": ("minority", "majority"),
+    },
+    "capray._compat.legacy_figures": {
+        "TITLE": "Who is answered, against the length of the cut",
+        "BOTTOM": 58,
+        "WIDTHS": {"request": 1.0, "fault": 0.62},
+        "BAD": "#b3202a",
+        "DOWN": "#dddddd",
+        "COLUMN": 132,
+        "ROW": 74,
+        "LEAST": 940,
+        "LETTER": 9,
+        "MOST_TRIED": 6,
+        "BEGUN": {"partition": "cut", "crash-process": "crash", "crash-host": "power lost"},
+        "ENDED": {"partition": "healed", "crash-process": "up again", "crash-host": "up again"},
+        "ACROSS": 2.7,
+    },
+    "capray.report.figures.static.headline_dots": {
+        "HALF": 50,
+        "TWO": "Some were told something out of date",
+        "ONE": "One truth, but some got no answer",
+    },
+    "capray.report.figures.static.request_strips": {
+        "DOWN": {"crash-process": "down", "crash-host": "down", "pause": "stands still"}
+    },
+    "capray.report.figures.interactive.sweep_figures": {
+        "CIVIDIS": (
+            "#00224e",
+            "#123570",
+            "#3b496c",
+            "#575d6d",
+            "#707173",
+            "#8a8678",
+            "#a59c74",
+            "#c3b369",
+            "#e1cc55",
+            "#fee838",
+        )
+    },
+    "capray.report.prose.headline": {"PARTS": {2: " in two", 3: " in three"}},
+    "capray.report.pages.sweep_page": {
+        "USUAL": "What each policy gives up while the network is cut"
+    },
+    "capray.report.pages.trial_section": {
+        "NOT_LINEARIZABLE": ", and why it was not linearizable",
+        "NOT_ONE_TRUTH": ", and why no single copy could have answered so",
+    },
+    "capray.report.study": {"SHORT_LEGEND": 1000},
+    "capray.report.pages.theory_section": {
+        "HEADING": "What theory expects, and what was measured",
+        "MOST_OPEN": 4,
+    },
+    "capray.report.prose.trial": {
+        "MOST_GROUPS": 4,
+        "TOLD": {
+            "stale": "was told something out of date{}",
+            "missing": "got no answer{}",
+            "lost": "was told ok{}, but the writes are lost",
+        },
+    },
+    "capray.scenario.contradictions": {
+        "LOOKS_AT": {
+            "partition": ("shape",),
+            "slow": ("nodes", "factor", "service_us"),
+            "skew": ("nodes", "offset_us"),
+        },
+        "OF_SHAPE": {"isolate": ("nodes",), "flapping": ("period_us",)},
+        "NAMED": {
+            "nodes": " (shape 'isolate' cuts nodes off)",
+            "period_us": " (shape 'flapping' comes and goes)",
+        },
+    },
+    "capray.searching.counterexample": {
+        "OF_LAST_READS": ("eventual", "fresh-in-the-end", "answers", "runs"),
+        "SENTENCES": {
+            "no-lost-writes": "no acknowledged write is lost",
+            "converges": "divergence_final = 0",
+            "answers": "every node answers in the end",
+            "answers-with-a-majority": "every node answers in the end",
+            "fresh-in-the-end": "stale_reads_final = 0",
+        },
+    },
+    "capray.simulation.batched_random": {"WIDE": 5120, "LEAST": 8, "OUTPUTS": 32},
+    "capray.simulation.events": {"CALL": 2, "ASKED": 3},
+    "capray.simulation.fake_link": {"TIMER": 1},
+    "capray.simulation.windowed": {"NEVER": 1 << 62, "ROLE": -1, "DIALED": -3, "NODE_FAULT": -9},
+    "capray.simulation.net.wire_interface": {"ROLE": -1},
+    "capray.studies.elections": {"KIND": "elections"},
+    "capray.studies.elections.study": {"KIND": "elections"},
+    "capray.studies.elections_page": {
+        "TITLES": {"elections": "Time without a leader", "splits": "Split votes"}
+    },
+    "capray.studies.replace_member": {"FIRST": 30, "SECOND_STEP": 70, "BETWEEN": " | "},
+    "capray.studies.pacelc": _PACELC,
+    "capray.studies.pacelc.page": {
+        "HEADS": {"delay": "Latency against delay", "plane": "The PACELC plane"}
+    },
+    "capray.studies.pacelc.trials": _PACELC,
+    "capray.studies.pacelc_page": {
+        "HEADS": {"slopes": "Slopes", "delay": "Latency against delay", "plane": "The PACELC plane"}
+    },
+    "capray.studies.partial_partitions": {
+        "Q": "quorum-loss",
+        "C": "constrained-election",
+        "CHAIN": "chain",
+        "LEADER": "hanging-leader",
+        "FOLLOWERS": "hanging-followers",
+        "BETWEEN": " | ",
+    },
+    "capray.studies.pbs": {"ASK_WRITE": 0, "ASK_READ": 1},
+    "capray.studies.pbs.batch": {"ASK_WRITE": 0, "ASK_READ": 1},
+    "capray.studies.pbs.page": {
+        "TITLES": {"curves": "P(fresh)", "latencies": "Latencies", "versions": "Versions behind"}
+    },
+    "capray.studies.repair_ablation": {"WINDOW": "hint window "},
+    "capray.sweep": {
+        "MEASURED_BY": {"ladder": "capray.studies.ladder", "pacelc": "capray.studies.pacelc"}
+    },
+    "capray.sweep.grid": {
+        "MEASURED_BY": {
+            "ladder": "capray.studies.ladder.verdict_table",
+            "pacelc": "capray.studies.pacelc.trials",
+            "partial": "capray.studies.partial.trials",
+        }
+    },
+    "capray.sweep.results": {"LATER": ("leader_changes", "no_leader")},
+}

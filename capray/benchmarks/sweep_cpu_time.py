@@ -1,0 +1,144 @@
+"""The main job's own workload, for `capray bench`: what a trial costs on each engine, and how that
+grows with nodes and trials.
+
+Decides: which trials are run.
+Clients ask seldom there, so that a trial is made of few messages and much else: timers, records,
+measuring. All of it is counted, in every process (Linux; elsewhere in this one).
+"""
+
+from __future__ import annotations
+
+import os
+import tempfile
+import time
+from collections.abc import Callable, Iterator
+from functools import partial
+from pathlib import Path
+from typing import Final
+
+from msgspec.structs import replace
+
+from capray.benchmarks.simpy_ray_baselines import (
+    Figure,
+    SimpyWriteAll,
+    make_bench_result,
+    make_growth_results,
+)
+from capray.benchmarks.timing import local_rate, measure_interleaved
+from capray.engines.engine import Engine, EngineConfig
+from capray.engines.trial_jobs import Job
+from capray.scenario.scenario import from_dict
+from capray.simulation.trial import simulate
+from capray.studies.partition_sweep import AT_ALL_SIZES, VARIANTS, build_partition_sweep
+from capray.sweep.grid import Grid, Sweep, Variant, points
+from capray.sweep.run import Stage, build_default_row, run_sweep
+
+ENGINES: Final = ("local", "tasks", "actors", "mixed")
+NODES: Final = (3, 5, 9, 25, 100)
+TRIALS: Final = (100, 1_000)
+RATE: Final = 25.0  # operations a second of a whole cluster, as on the main job's 5 nodes
+
+
+def processor_seconds() -> float:
+    """Processor time so far of this process and of all that it started, Ray's included."""
+    spent: dict[int, float] = {}
+    children: dict[int, list[int]] = {}
+    for entry in Path("/proc").glob("[0-9]*/stat"):
+        try:
+            fields = entry.read_text().rpartition(")")[2].split()
+        except OSError:
+            continue  # it has ended
+        process = int(entry.parent.name)
+        children.setdefault(int(fields[1]), []).append(process)
+        spent[process] = sum(map(int, fields[11:15])) / os.sysconf("SC_CLK_TCK")
+    family, total = [os.getpid()], 0.0
+    while family:
+        process = family.pop()
+        total += spent.get(process, 0.0)
+        family += children.get(process, [])
+    return total or time.process_time()
+
+
+def jobs_of(sweep: Sweep) -> list[Job]:
+    """A sweep's trials."""
+    return Stage(sweep, points(sweep), sweep.first_seed, sweep.seeds).jobs
+
+
+def engine_figures(share: int = 1) -> Iterator[Figure]:
+    """The main job at CI scale (every `share`th trial of it) on each engine, with its measuring.
+    Ray's start is not counted, that of the actors is."""
+    jobs = jobs_of(build_partition_sweep("ci"))[::share]
+    rates, costs = {}, {}
+    for engine in ENGINES:
+        with Engine(EngineConfig(engine=engine)) as opened:
+            list(opened.run(jobs[:1], build_default_row))
+            spent, began = processor_seconds(), time.perf_counter()
+            messages = sum(row["messages"] for _, row, _ in opened.run(jobs, build_default_row))
+            rates[engine] = messages / (time.perf_counter() - began)
+            costs[engine] = (processor_seconds() - spent) / len(jobs)
+    yield from make_growth_results(
+        "main_job_{}_messages_a_second", "messages/s", "{}", rates.items()
+    )
+    yield from make_growth_results(
+        "main_job_{}_processor_seconds_a_trial", "s", "{}", costs.items()
+    )
+
+
+def simpy_figures(turns: int = 8) -> Iterator[Figure]:
+    """The main job's `write-all` on 5 nodes, without a cut, against the protocol by hand in SimPy."""
+    load = {"rate": RATE / 5, "keys": 5}
+    raw = {"policy": "write-all", "nodes": 5, "duration": "25s", "workload": load}
+    ours, theirs = "main_job_write_all_vs_simpy", "SimPy, by hand"
+    contenders: dict[str, Callable[[int], float]] = {
+        ours: partial(local_rate, from_dict(raw)),
+        theirs: lambda seed: SimpyWriteAll(5, RATE / 5, 25e6, seed).run(),
+    }
+    rate = measure_interleaved(contenders, turns)
+    yield make_bench_result(ours, rate[ours], "messages/s", theirs, rate[theirs])
+
+
+def node_figures(nodes: tuple[int, ...] = NODES) -> Iterator[Figure]:
+    """Every policy that the main job has at all sizes, once under a cut of 5 s, on more and more
+    nodes, with as many requests in all: processor time a trial and a message on `local`."""
+    trial_s, message_us = {}, {}
+    for count in nodes:
+        base = {"quiet_us": 2_000_000, "workload": {"rate": RATE / count, "keys": 5}}
+        grid = Grid(nodes=(count,), durations=("5s",), labels=AT_ALL_SIZES, base=base)
+        jobs = jobs_of(Sweep(name="nodes", variants=VARIANTS, grids=(grid,), seeds=1))
+        began, messages = time.process_time(), 0
+        for _, scenario, seed in jobs:
+            messages += build_default_row(scenario, simulate(scenario, seed))["messages"]
+        spent = time.process_time() - began
+        trial_s[count], message_us[count] = spent / len(jobs), 1e6 * spent / messages
+    yield from make_growth_results("main_job_{}_nodes_a_trial", "s", "{} nodes", trial_s.items())
+    yield from make_growth_results(
+        "main_job_{}_nodes_a_message", "us", "{} nodes", message_us.items()
+    )
+
+
+def trial_figures(trials: tuple[int, ...] = TRIALS) -> Iterator[Figure]:
+    """Sweeps of more and more trials, each short, so that it shows what a sweep itself costs:
+    processor time a trial on `local`, with the table at its end."""
+    sweep = Sweep(
+        name="trials",
+        variants=(Variant(label="server", policy="rdbms"),),
+        grids=(Grid(nodes=(3,), durations=("0s",)),),
+        at_us=500_000,
+        after_us=500_000,
+        base={"quiet_us": 0, "workload": {"rate": 5.0, "keys": 2}},
+    )
+
+    def cost_ms(count: int) -> float:
+        with tempfile.TemporaryDirectory() as folder:
+            began = time.process_time()
+            run_sweep(replace(sweep, seeds=count), Path(folder) / "trials", "local")
+            return 1e3 * (time.process_time() - began) / count
+
+    points = ((count, cost_ms(count)) for count in trials)
+    yield from make_growth_results("main_job_{}_trials", "ms a trial", "{} trials", points)
+
+
+def main_job_figures() -> Iterator[Figure]:
+    """All of it."""
+    for part in (simpy_figures, node_figures, trial_figures, engine_figures):
+        yield from part()

@@ -1,0 +1,339 @@
+"""A history of transactions judged at every level.
+
+Decides: the verdicts, which anomaly is the evidence, what registers held at first.
+May not know: files, how evidence is told.
+
+The evidence against a level is that against the weakest one which is broken: it breaks all above.
+"""
+
+from __future__ import annotations
+
+import math
+from collections import Counter, defaultdict
+from collections.abc import Hashable, Iterator, Sequence
+from itertools import product
+from typing import Any
+
+import msgspec
+
+from capray.checkers.linearizability.check import DEFAULT_BUDGET
+from capray.checkers.transactions.anomalies import (
+    ANOMALIES,
+    LADDER,
+    NOBODY,
+    RW,
+    SESSION,
+    SNAPSHOT,
+    STRICT,
+    DependencyFacts,
+    Edge,
+    Level,
+    NonCycleAnomaly,
+    classify_cycle,
+)
+from capray.checkers.transactions.cycles import CycleFinder, DependencyGraph
+from capray.checkers.transactions.lists import ListKey
+from capray.checkers.transactions.micro_ops import APPEND, WRITE, Use, by_key
+from capray.checkers.transactions.registers import MOST_WRITERS, RegisterKey
+from capray.checkers.transactions.strict_serializable import check_strict_serializable
+from capray.checkers.transactions.version_order_search import VersionOrderSearch
+from capray.checkers.verdict import Evidence, Link, Status, Verdict, evidence_of
+from capray.record.record import Operation
+
+CIRCLES = "circles"
+_MOST_TRIED = 20_000  # transactions, in all ways of reading a history whose values repeat
+_STEPS_A_TRANSACTION = 50  # of the search, beside its budget
+_EITHER_WAY = "Nobody saw in which order some writes came. Each order has a circle; this is one."
+_REPEATED = (
+    "values are written twice, so a read does not tell whose it found: give each write a value or a"
+    " version of its own"
+)
+_ANY_WRITER = "Values are written twice. Each way to read them has a fault; this is one."
+_RANKS = {"invalid": 0, "unknown": 1, "valid": 2}
+Key = ListKey | RegisterKey
+
+
+class Isolation(msgspec.Struct):
+    """`strongest`: the strongest level that holds, "none" if no level does, with "at least" where a
+    stronger one is undecided. `levels`: all verdicts, the strongest first. `anomalies`: how many of
+    each were found; circles that share transactions count once. `initial`: what registers were
+    found to hold at first."""
+
+    strongest: str
+    levels: list[Verdict]
+    anomalies: dict[str, int]
+    initial: dict[str, Any] = {}
+
+    def verdict(self, level: str) -> Verdict:
+        return next(verdict for verdict in self.levels if verdict.consistency == level)
+
+
+def isolation(
+    ops: Sequence[Operation], initial: Any = None, budget: int = DEFAULT_BUDGET, guess: bool = True
+) -> Isolation:
+    """Every level's verdict. `initial`: what each register holds at first, or a map of that by key.
+    Without one, and with `guess`, a value that nobody wrote and that was read before any write was
+    over, unless some read found null. `budget`: steps of the search for the order of writes. Raises
+    InputError.
+
+    >>> def txn(process, *steps):
+    ...     times = {"invoke": 0, "complete": 9, "key": None, "result": None}
+    ...     return Operation(process=process, f="txn", value=list(steps), type="ok", **times)
+    >>> ann = txn(0, ["r", "bob", "on call"], ["w", "ann", "at home"])
+    >>> bob = txn(1, ["r", "ann", "on call"], ["w", "bob", "at home"])
+    >>> found = isolation([ann, bob])
+    >>> found.strongest, found.anomalies
+    ('snapshot-isolation', {'write skew': 1})
+    """
+    keys = [_key_of(key, uses, ops) for key, uses in by_key(ops).items()]
+    registers = [key for key in keys if isinstance(key, RegisterKey)]
+    guessed = _guessed(registers) if guess and initial is None else {}
+    first = {key.key: guessed.get(key.key, _given(initial, key.key)) for key in registers}
+    for register in registers:
+        register.begin_with(first[register.key])
+    judged = IsolationChecker(ops, keys, budget)
+    if any(len(read.writers) > 1 for register in registers for read in register.reads):
+        _read_every_way(judged, registers, first)
+    levels = [judged.verdict(level) for level in LADDER]
+    found = {str(key): value for key, value in guessed.items()}
+    return Isolation(_strongest(levels), levels, dict(judged.anomalies), found)
+
+
+def _key_of(key: Hashable, uses: Sequence[Use], ops: Sequence[Operation]) -> Key:
+    verbs = {verb for _, verb, _ in uses}
+    is_read_as_list = WRITE not in verbs and any(isinstance(step[2], list) for _, _, step in uses)
+    return (ListKey if APPEND in verbs or is_read_as_list else RegisterKey)(key, uses, ops)
+
+
+def _given(initial: Any, key: Hashable) -> Any:
+    return initial.get(str(key).lstrip(":")) if isinstance(initial, dict) else initial
+
+
+def _guessed(registers: Sequence[RegisterKey]) -> dict[Hashable, Any]:
+    unwritten = {register.key: register.found_first() for register in registers}
+    if any(None in values for values in unwritten.values()):
+        return {}
+    return {key: values[0] for key, values in unwritten.items() if values}
+
+
+def _strongest(levels: Sequence[Verdict]) -> str:
+    unsure = "at least " * any(verdict.status == "unknown" for verdict in levels)
+    held = next((verdict.consistency for verdict in levels if verdict.status == "valid"), "")
+    return unsure + held if held else "unknown" if unsure else "none"
+
+
+class IsolationChecker:
+    """Each level's status, from what the keys show."""
+
+    def __init__(self, ops: Sequence[Operation], keys: Sequence[Key], budget: int) -> None:
+        self.ops, self.keys, self.budget = ops, keys, budget
+        self.status: dict[Level, Status] = dict.fromkeys(LADDER, "valid")
+        self.evidence: dict[Level, Evidence] = {}
+        self.notes: dict[Level, str] = {}
+        self.anomalies: Counter[str] = Counter()
+        self.steps = 0
+        self.facts = facts = DependencyFacts(ops, _happened(ops, keys))
+        for key in keys:
+            key.tell(facts)
+        self.members = [at for at, happened in enumerate(facts.happened) if happened]
+        facts.edges += _sessions(ops, self.members)
+        self._take_findings()
+        self._find_circles()
+        self._try_orders()
+
+    def verdict(self, level: Level) -> Verdict:
+        broken = [one for one in LADDER[LADDER.index(level) :] if self.status[one] == "invalid"]
+        told = next((one for one in reversed(broken) if one in self.evidence), level)
+        return Verdict(
+            status=self.status[level],
+            consistency=level.name,
+            algorithm=CIRCLES,
+            ops=len(self.ops),
+            keys=len(self.keys),
+            states=self.steps,
+            note=self.notes.get(told, ""),
+            evidence=self.evidence.get(told) if broken else None,
+        )
+
+    def refute(self, level: Level, evidence: Evidence) -> None:
+        self.status.update(dict.fromkeys(LADDER[: LADDER.index(level) + 1], "invalid"))
+        self.evidence.setdefault(level, evidence)
+
+    def _take_findings(self) -> None:
+        firsts: dict[str, NonCycleAnomaly] = {}
+        for finding in {one[:2]: one for one in self.facts.findings}.values():
+            self.anomalies[finding.name] += 1
+            firsts.setdefault(finding.name, finding)
+        for name, anomaly in ANOMALIES.items():
+            if name in firsts and anomaly.breaks is not None:
+                self.refute(anomaly.breaks, _of_finding(self.ops, firsts[name]))
+
+    def _find_circles(self) -> None:
+        """Where the strongest level has no circle, none has; else the others have theirs among the
+        same transactions."""
+        ops, edges = self.ops, self.facts.edges
+        strictest = DependencyGraph(ops, self.members, edges, STRICT).knots()
+        inside = {at for knot in strictest for at in knot}
+        edges = [edge for edge in edges if edge[0] in inside and edge[1] in inside]
+        told = {at for finding in self.facts.findings for at in finding.transactions}
+        for level in reversed(LADDER) if inside else ():
+            knots = (
+                strictest
+                if level is STRICT
+                else DependencyGraph(ops, sorted(inside), edges, level).knots()
+            )
+            # what takes no circle may have broken a stronger level alone
+            is_first = self.status[level] == "valid"
+            new = [knot for knot in knots if is_first or told.isdisjoint(knot)]
+            circles = _circles(ops, new, edges, level)
+            self.anomalies.update(map(classify_cycle, circles))
+            told.update(at for knot in knots for at in knot)
+            if circles:
+                self.refute(level, _of_circle(ops, min(circles, key=len)))
+
+    def _try_orders(self) -> None:
+        """The levels with rw, from the strongest on, until one holds."""
+        runs = [run for _, *others in self.facts.open.values() for run in others]
+        is_free = self.facts.is_all_linked and all(
+            run.first == run.last and not run.readers for run in runs
+        )
+        last: tuple[Level, list[Edge]] | None = None
+        for level in LADDER if self.facts.open else ():
+            if RW not in level.links or self.status[level] == "invalid":
+                continue
+            if is_free and level is not SNAPSHOT:  # any order of the transactions has one of these
+                break
+            search = VersionOrderSearch(
+                DependencyGraph(self.ops, self.members, self.facts.edges, level), self.facts.open
+            )
+            self.status[level] = search.run(self.budget + _STEPS_A_TRANSACTION * len(self.members))
+            self.steps += search.steps
+            if self.status[level] == "valid":
+                break
+            if self.status[level] == "invalid":
+                last = level, self.facts.edges + search.forced()
+        if last is not None:
+            level, edges = last
+            knots = DependencyGraph(self.ops, self.members, edges, level).knots()
+            circle = min(_circles(self.ops, knots, edges, level), key=len)
+            self.anomalies[classify_cycle(circle)] += 1
+            self.notes[level] = _EITHER_WAY
+            self.refute(level, _of_circle(self.ops, circle))
+
+
+def _happened(ops: Sequence[Operation], keys: Sequence[Key]) -> list[bool]:
+    """Which transactions took effect: one of unknown outcome, where one that did built on it."""
+    happened = [op.type == "ok" for op in ops]
+    needs = defaultdict(list)
+    for key in keys if any(op.type == "info" for op in ops) else ():
+        for at, source in key.sources():
+            if source != NOBODY and ops[source].type == "info":
+                needs[at].append(source)
+    front = [at for at in needs if happened[at]]
+    for at in front:
+        for source in needs.pop(at, ()):
+            happened[source] = True
+            front.append(source)
+    return happened
+
+
+def _sessions(ops: Sequence[Operation], members: Sequence[int]) -> Iterator[Edge]:
+    """A link from each transaction that was answered to what its client asked next."""
+    last: dict[int, int] = {}
+    for at in sorted(members, key=lambda at: ops[at].invoke):
+        if ops[at].process in last:
+            yield last[ops[at].process], at, SESSION, None
+        if ops[at].type == "ok":
+            last[ops[at].process] = at
+
+
+def _circles(
+    ops: Sequence[Operation], knots: Sequence[list[int]], edges: Sequence[Edge], level: Level
+) -> list[list[Edge]]:
+    """The shortest circle of each knot."""
+    within: dict[int, list[Edge]] = defaultdict(list)
+    numbers = defaultdict(set)  # a beginning and a commit may lie in two knots
+    for number, knot in enumerate(knots):
+        for at in knot:
+            numbers[at].add(number)
+    for edge in edges if knots else ():
+        if edge[2] in level.links and edge[0] in numbers and edge[1] in numbers:
+            for number in numbers[edge[0]] & numbers[edge[1]]:
+                within[number].append(edge)
+    return [CycleFinder(ops, within[number], level).shortest() for number in range(len(knots))]
+
+
+def _read_every_way(
+    judged: IsolationChecker, registers: Sequence[RegisterKey], first: dict[Hashable, Any]
+) -> None:
+    """Decide what was judged without the reads whose writer is not known, by trying each writer."""
+    ops, reads = judged.ops, [one for key in registers for one in key.reads if len(one.writers) > 1]
+    ways = math.prod(len(read.writers) for read in reads[: _MOST_TRIED.bit_length()])
+    if ways * len(ops) > _MOST_TRIED or any(len(read.writers) > MOST_WRITERS for read in reads):
+        _read_one_way(judged, registers, first)
+        return
+    best: IsolationChecker | None = None
+    for writers in product(*(read.writers for read in reads)):
+        for read, writer in zip(reads, writers):
+            read.writer = writer
+        tried = IsolationChecker(ops, judged.keys, judged.budget // ways)
+        if best is None or _rank(tried) > _rank(best):
+            best = tried
+        if best.status == judged.status:
+            return
+    assert best is not None
+    judged.status, judged.evidence, judged.anomalies = best.status, best.evidence, best.anomalies
+    judged.notes = dict.fromkeys(best.evidence, _ANY_WRITER)
+
+
+def _read_one_way(
+    judged: IsolationChecker, registers: Sequence[RegisterKey], first: dict[Hashable, Any]
+) -> None:
+    """The same where the ways are too many. What holds with the likeliest writers holds; else one
+    order in real time is searched for."""
+    for register in registers:
+        register.take_likeliest()
+    likely = IsolationChecker(judged.ops, judged.keys, judged.budget)
+    for level in LADDER:
+        if judged.status[level] != "invalid" and likely.status[level] != "valid":
+            judged.status[level], judged.notes[level] = "unknown", _REPEATED
+    if judged.status[STRICT] == "unknown" and len(registers) == len(judged.keys):
+        verdict = check_strict_serializable(judged.ops, first, judged.budget)
+        if verdict.status != "unknown":
+            del judged.notes[STRICT]
+        if verdict.status == "valid":
+            judged.status, judged.notes = dict.fromkeys(LADDER, "valid"), {}
+        elif verdict.evidence is not None:
+            judged.refute(STRICT, verdict.evidence)
+
+
+def _rank(judged: IsolationChecker) -> list[int]:
+    return [_RANKS[judged.status[level]] for level in LADDER]
+
+
+def _problem(name: str) -> str:
+    anomaly = ANOMALIES[name]
+    return f"{anomaly.words}: {name}" + (f" ({anomaly.formal})" if anomaly.formal else "")
+
+
+def _text(key: Hashable) -> str | None:
+    return None if key is None else str(key)
+
+
+def _of_circle(ops: Sequence[Operation], circle: Sequence[Edge]) -> Evidence:
+    turn = min(range(len(circle)), key=lambda i: (ops[circle[i][0]].invoke, circle[i][0]))
+    evidence = evidence_of(ops, [edge[0] for edge in circle], _problem(classify_cycle(circle)))
+    evidence.anomaly, evidence.key = classify_cycle(circle), None
+    evidence.circle = [Link(*edge) for edge in (*circle[turn:], *circle[:turn])]
+    return evidence
+
+
+def _of_finding(ops: Sequence[Operation], finding: NonCycleAnomaly) -> Evidence:
+    some = finding.transactions[:2]
+    evidence = evidence_of(ops, some[-1:], _problem(finding.name), some)
+    if finding.name == "lost update":
+        one, other = some
+        evidence = _of_circle(ops, [(one, other, RW, finding.key), (other, one, RW, finding.key)])
+    evidence.anomaly, evidence.problem = finding.name, _problem(finding.name)
+    evidence.key, evidence.value = _text(finding.key), None if evidence.circle else finding.value
+    return evidence

@@ -1,0 +1,380 @@
+"""Sets, counters and other commuting updates: the level of the ladder that their history keeps.
+
+Decides: of histories in which every element is added at most once, what each read must, and may,
+have seen, level by level. A level is broken only where no reading of the answers is possible.
+May not know: replicas.
+Sources: Shapiro et al., INRIA RR-7506, specification 15 (a remove takes away the adds that its
+source observed; who asks for it must have found the element: "pre lookup(e)"); Burckhardt,
+"Principles of eventual consistency", 2014, section 4.3.2: an observed-remove set answers the
+elements of which an add is visible and no visible remove saw that add.
+
+So an answer depends on what is visible alone, and on no order of it. Causal memory and convergence
+then ask what causal consistency asks.
+
+- An element is in the answer: its add was seen, and no remove that observed it.
+- It is not: its add was not seen, or a remove was, too.
+- A level says what must have been visible. Where that has the add of an element that the answer
+  lacks, a remove of it must have been seen, of those asked before the read was over.
+- No remove can have been: the level is broken. One can: it was, and what it makes visible, too. Of
+  several one is guessed, and taken back where it contradicts the answers (set_visibility_solver.py).
+- So `valid` has a witness, and `invalid` has tried all. Past a bound of guesses taken back the
+  verdict is `unknown`.
+- A remove observed the add if its own process had read or added the element before; in causal order
+  also if the add is in its past; for `regular` if the add was acknowledged before. Any other may
+  have, or may not.
+- Sequential: one order of all. A cycle of what causal order forces is a proof, an order that
+  explains every answer a witness; else `unknown`. Without removes there is always one of the two.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+
+from capray.checkers.linearizability.counter_total_bounds import describe_commuting_op
+from capray.checkers.verdict import Evidence, end_of, evidence_of
+from capray.checkers.weak.precedence import real_time_edges
+from capray.checkers.weak.set_visibility_solver import (
+    CommutingHistory,
+    Contradiction,
+    LevelResult,
+    VisibilityRule,
+    is_satisfiable,
+    iter_set_bits,
+    propagate_constraints,
+)
+
+TWICE = "an element is added twice: answers do not tell which add they saw"
+
+NO_ORDER = "nothing refutes one order of all, and none was found"
+
+
+def check_set_levels(story: CommutingHistory) -> dict[str, LevelResult] | Evidence:
+    """Every level but linearizable; evidence alone where an answer has what nobody added."""
+    if story.twice:
+        return dict.fromkeys((*VISIBLE_LEVELS, "sequential"), LevelResult("unknown", None, TWICE))
+    if story.thin is not None:
+        return story.thin
+    causal = CausalRule(story)
+    by_causes = is_satisfiable(causal)
+    levels = {"causal-consistency": by_causes}
+    for name, rule in _KEPT_BY_CAUSES.items():
+        levels[name] = by_causes if by_causes.status == "valid" else is_satisfiable(rule(story))
+    levels["regular"] = is_satisfiable(RegularRule(story))
+    if by_causes.status == "invalid":
+        levels["sequential"] = by_causes
+    else:
+        levels["sequential"] = _told_order(story) if story.tells else check_set_sequential(causal)
+    return levels
+
+
+def check_regular(story: CommutingHistory) -> LevelResult:
+    """The one level that takes no other: is what was acknowledged before a read began visible to
+    it?"""
+    if story.twice or story.thin is not None:
+        return (
+            LevelResult("unknown", None, TWICE)
+            if story.twice
+            else LevelResult("invalid", story.thin)
+        )
+    return is_satisfiable(RegularRule(story))
+
+
+# ---- the session guarantees, PRAM, regular -------------------------------------------------------
+class ReadYourWritesRule(VisibilityRule):
+    why = "read your writes: its own updates"
+
+    def close(self) -> None:
+        for read in self.seen:
+            self.seen[read] |= self.before[read] & self.story.keys.get(self.story.ops[read].key, 0)
+
+
+class MonotonicReadsRule(VisibilityRule):
+    why = "monotonic reads: what it had seen before"
+
+    def close(self) -> None:
+        for line in self.story.lines.values():
+            shown = 0
+            for i in line:
+                if i in self.seen:
+                    self.seen[i] |= shown & self.story.keys.get(self.story.ops[i].key, 0)
+                    shown |= self.seen[i]
+
+
+class WritesFollowReadsRule(VisibilityRule):
+    why = (
+        "writes follow reads: what a process had read before it asked for something that "
+        "this one has seen"
+    )
+
+    def brought(self) -> dict[int, int]:
+        """What is visible with each update."""
+        out = {}
+        for line in self.story.lines.values():
+            shown = 0
+            for i in line:
+                if i in self.seen:
+                    shown |= self.seen[i]
+                else:
+                    out[self.story.number[i]] = shown
+        return out
+
+    def close(self) -> None:
+        brought = self.brought()
+        for line in self.story.lines.values():
+            must = shown = 0
+            for i in line:
+                if i in self.seen:
+                    for n in iter_set_bits(self.seen[i] & ~shown):
+                        must |= brought[n]
+                    shown |= self.seen[i]
+                    self.seen[i] |= must & self.story.keys.get(self.story.ops[i].key, 0)
+
+
+class MonotonicWritesRule(WritesFollowReadsRule):
+    why = "monotonic writes: what its process had asked before something that this one has seen"
+
+    def brought(self) -> dict[int, int]:
+        return {n: self.before[i] for n, i in enumerate(self.story.updates)}
+
+    def brings(self, remove: int) -> int:
+        return 1 << remove | self.before[self.story.updates[remove]]
+
+
+class PramRule(MonotonicWritesRule):
+    """The first three together, and nothing of a process's own before it asks it (Brzezinski et al.
+    2003)."""
+
+    why = "PRAM: its own updates, what it had seen, and what came before those in their processes"
+
+    def close(self) -> None:
+        for line in self.story.lines.values():
+            past = 0
+            for i in line:
+                if i not in self.seen:
+                    past |= 1 << self.story.number[i] if self.story.ops[i].type == "ok" else 0
+                    continue
+                for n in iter_set_bits(self.seen[i] & ~past):
+                    past |= self.before[self.story.updates[n]] | 1 << n
+                self.seen[i] |= past & self.story.keys.get(self.story.ops[i].key, 0)
+                if own := self.seen[i] & self.story.later[i]:
+                    one = self.story.updates[next(iter_set_bits(own))]
+                    raise Contradiction(
+                        evidence_of(
+                            self.story.ops,
+                            [i, one],
+                            f"{describe_commuting_op(self.story.ops[i])}, with what it added only later",
+                        )
+                    )
+
+    def could(self, remove: int, read: int) -> bool:
+        return super().could(remove, read) and not self.story.later[read] >> remove & 1
+
+
+# what was seen by causal order keeps all of these
+_KEPT_BY_CAUSES: dict[str, type[VisibilityRule]] = {
+    "PRAM": PramRule,
+    "read-your-writes": ReadYourWritesRule,
+    "monotonic-reads": MonotonicReadsRule,
+    "monotonic-writes": MonotonicWritesRule,
+    "writes-follow-reads": WritesFollowReadsRule,
+}
+VISIBLE_LEVELS = ("causal-consistency", *_KEPT_BY_CAUSES, "regular")
+
+
+class RegularRule(VisibilityRule):
+    why = "acknowledged before it asked"
+
+    def __init__(self, story: CommutingHistory) -> None:
+        super().__init__(story)
+        ended = sorted((end_of(story.ops[i]), n) for n, i in enumerate(story.updates))
+        self.done, done, at = {}, 0, 0
+        for i in story.events:
+            while at < len(ended) and ended[at][0] < story.ops[i].invoke:
+                done |= 1 << ended[at][1]
+                at += 1
+            self.done[i] = done
+
+    def close(self) -> None:
+        for read in self.seen:
+            self.seen[read] |= self.done[read] & self.story.keys.get(self.story.ops[read].key, 0)
+
+    def effective(self) -> int:
+        late = sum(
+            1 << m
+            for m, add in self.story.target.items()
+            if self.done[self.story.updates[m]] >> add & 1
+        )
+        return super().effective() | late
+
+
+# ---- causal order, and one order of all ----------------------------------------------------------
+class CausalRule(VisibilityRule):
+    """Program order and what was seen, closed; `past` has each event's updates before it."""
+
+    why = "it is in its causal past"
+
+    def __init__(self, story: CommutingHistory) -> None:
+        super().__init__(story)
+        self.past: dict[int, int] = {}
+
+    def edges(self) -> list[tuple[int, int]]:
+        story = self.story
+        edges_of = story.program()
+        edges_of += [(i, read) for read, seen in self.seen.items() for i in story.lasts(seen)]
+        return edges_of + [
+            (story.updates[story.target[m]], story.updates[m]) for m in iter_set_bits(self.chosen)
+        ]
+
+    def close(self) -> None:
+        self.past = compute_predecessors(self.story, self.edges())
+        for read in self.seen:
+            self.seen[read] |= self.past[read] & self.story.keys.get(self.story.ops[read].key, 0)
+
+    def effective(self) -> int:
+        return sum(
+            1 << m
+            for m, add in self.story.target.items()
+            if self.past[self.story.updates[m]] >> add & 1
+        )
+
+    def could(self, remove: int, read: int) -> bool:
+        """Not if the read comes before it: what a later update of the read's own process is
+        before."""
+        return super().could(remove, read) and not self.story.later[read] & self.brings(remove)
+
+    def brings(self, remove: int) -> int:
+        return self.past[self.story.updates[remove]] | 1 << remove
+
+
+def compute_predecessors(
+    story: CommutingHistory, edges: Iterable[tuple[int, int]], every: bool = False
+) -> dict[int, int]:
+    """Each event's updates (with `every`: events, by their position) before it, in the order that
+    the edges make. Raises Contradiction where they make a cycle."""
+    into: dict[int, set[int]] = {i: set() for i in story.events}
+    out: dict[int, list[int]] = {i: [] for i in story.events}
+    for a, b in edges:
+        if a not in into[b]:
+            into[b].add(a)
+            out[a].append(b)
+    waits = {i: len(before) for i, before in into.items()}
+    ready, past = [i for i in story.events if not waits[i]], {}
+    for i in ready:
+        past[i] = 0
+        for a in into[i]:
+            own = a if every else story.number.get(a, -1)
+            past[i] |= past[a] | (1 << own if own >= 0 else 0)
+        for follower in out[i]:
+            waits[follower] -= 1
+            if not waits[follower]:
+                ready.append(follower)
+    if len(ready) < len(story.events):
+        raise Contradiction(_cycle(story, into, waits))
+    return past
+
+
+def _cycle(story: CommutingHistory, into: dict[int, set[int]], waits: dict[int, int]) -> Evidence:
+    walked: dict[int, int] = {}
+    i = next(i for i in story.events if waits[i])
+    while i not in walked:
+        walked[i] = len(walked)
+        i = next(a for a in into[i] if waits[a])
+    ring = [event for event, place in walked.items() if place >= walked[i]][::-1]
+    told = " -> ".join(describe_commuting_op(story.ops[event]) for event in ring[:8])
+    return evidence_of(
+        story.ops, ring, "each must come before the next, and the last before the first: " + told
+    )
+
+
+def check_set_sequential(causal: CausalRule) -> LevelResult:
+    """Sequential consistency, of a history that may be causally consistent. What causal order
+    forces is taken from a run without guesses."""
+    story, forced = causal.story, CausalRule(causal.story)
+    try:
+        propagate_constraints(forced)
+        order = _ordered(forced)
+    except Contradiction as broken:
+        return LevelResult("invalid", broken.evidence)
+    latest = RegularRule(story)
+    # what was seen: as little as may be, as much as may be
+    for rule in [causal, *([latest] if is_satisfiable(latest).status == "valid" else [])]:
+        seen = [(i, read) for read in story.reads for i in story.lasts(rule.seen[read])]
+        unseen = [
+            (read, i)
+            for read in story.reads
+            for i in story.firsts(story.unanswered(read) & ~rule.seen[read])
+        ]
+        try:
+            past = compute_predecessors(story, [*order, *seen, *unseen, *_kept(causal)], every=True)
+        except Contradiction:
+            continue
+        if _explains(story, sorted(story.events, key=lambda i: past[i].bit_count())):
+            return LevelResult("valid")
+    return LevelResult("unknown", None, NO_ORDER)
+
+
+def check_set_linearizable(story: CommutingHistory) -> LevelResult:
+    """Linearizability, where the answers tell all that was seen."""
+    return _told_order(story, real_time_edges(story.ops, story.events))
+
+
+def _told_order(story: CommutingHistory, more: Sequence[tuple[int, int]] = ()) -> LevelResult:
+    """One order of all, where the answers tell what was seen: what was goes before the read, and
+    what was not, after it."""
+    edges = [*story.program(), *more]
+    for read in story.reads:
+        edges += [(i, read) for i in story.lasts(story.present[read])]
+        edges += [(read, i) for i in story.firsts(story.unanswered(read))]
+    try:
+        compute_predecessors(story, edges)
+    except Contradiction as broken:
+        return LevelResult("invalid", broken.evidence)
+    return LevelResult("valid")
+
+
+def _kept(rule: VisibilityRule) -> list[tuple[int, int]]:
+    """A read comes before the removes of what it answers that observed it."""
+    story, effective = rule.story, rule.effective()
+    return [
+        (read, i) for read in story.reads for i in story.firsts(story.against[read] & effective)
+    ]
+
+
+def _ordered(rule: CausalRule) -> list[tuple[int, int]]:
+    """The edges that every one order has."""
+    story = rule.story
+    edges = {*rule.edges(), *_kept(rule)}
+    while True:
+        past, more = compute_predecessors(story, edges, every=True), set()
+        for read in story.reads:
+            after = 0
+            for add in iter_set_bits(story.unanswered(read)):
+                i, options = story.updates[add], story.removes.get(add, ())
+                left = [
+                    story.updates[m]
+                    for m in options
+                    if rule.could(m, read) and not past[story.updates[m]] >> read & 1
+                ]
+                if not left:
+                    after |= 1 << add
+                elif past[read] >> i & 1 and len(left) == 1:
+                    more |= {(i, left[0]), (left[0], read)}
+            more.update((read, i) for i in story.firsts(after))
+        if more <= edges:
+            return list(edges)
+        edges |= more
+
+
+def _explains(story: CommutingHistory, order: Sequence[int]) -> bool:
+    """Whether a set that takes the operations in this order gives every answer."""
+    held: dict[str | None, int] = {}
+    for i in order:
+        op, n = story.ops[i], story.number.get(i)
+        if n is None:
+            if held.get(op.key, 0) != story.present[i]:
+                return False
+        elif n in story.target:
+            held[op.key] = held.get(op.key, 0) & ~(1 << story.target[n])
+        elif op.f != "remove":
+            held[op.key] = held.get(op.key, 0) | 1 << n
+    return True

@@ -1,0 +1,121 @@
+"""What every script under experiments/ shares: its options, and running a sweep from them.
+
+Decides: the names of the common options, where each request's results go, and what a script prints.
+May not know: what a script asks.
+"""
+
+from __future__ import annotations
+
+import argparse
+import sys
+from collections.abc import Callable
+from inspect import signature
+from pathlib import Path
+from typing import Any, NoReturn, get_args, get_type_hints
+
+import msgspec
+
+from capray.commands.support.options import command_line
+from capray.commands.support.sweep_options import (
+    engine_config_from_options,
+    resolve_name_and_directory,
+)
+from capray.commands.sweep_command import sweep as sweep_command
+from capray.commands.sweep_progress_and_report import run_sweep_with_progress, sweep_and_report
+from capray.commands.terminal.exit_status import run_to_end
+from capray.engines.engine import ENGINES, EngineConfig
+from capray.errors import InputError
+from capray.sweep.grid import Sweep, apply_until_interval
+from capray.sweep.results import LazyRows
+
+SCALES = ("ci", "default", "full")
+CHOICES = {"engine": ENGINES, "scale": SCALES}
+OF_A_FILE = ("spec", "grid", "measure", "open_", "all_")  # what a script does not take
+PLACE = ("engine", "address", "in_flight", "nodes_per_actor", "fleets", "placement")
+# options that say how, where or how large; all others say what is asked
+MEANS = {*PLACE, "scale", "out", "fresh", "json"}
+
+
+class Parser(argparse.ArgumentParser):
+    """One that says what was wrong in one line, without the usage before it, and whether a script
+    was asked anything beside its own question (`own_question`)."""
+
+    def error(self, message: str) -> NoReturn:
+        raise InputError(message)
+
+    def parse_known_args(self, args: Any = None, namespace: Any = None) -> Any:
+        given, rest = super().parse_known_args(args, namespace)
+        given.own_question = all(
+            getattr(given, one.dest, one.default) == one.default
+            for one in self._actions
+            if one.dest not in MEANS
+        )
+        return given, rest
+
+
+class Help(argparse.ArgumentDefaultsHelpFormatter, argparse.RawDescriptionHelpFormatter):
+    """The script's docstring as it stands; a default where there is one to tell."""
+
+    def _get_help_string(self, action: argparse.Action) -> str | None:
+        return (
+            super()._get_help_string(action)
+            if action.default not in (None, False, [])
+            else action.help
+        )
+
+
+def parser(text: str, engine: str = "mixed") -> argparse.ArgumentParser:
+    """A parser with the options of `capray sweep`, as they are declared there, that are not about its
+    file; a script adds its own. It raises InputError for what it does not know."""
+    added = Parser(description=text, formatter_class=Help)
+    declared = get_type_hints(sweep_command, include_extras=True)
+    for name, one in signature(sweep_command).parameters.items():
+        if name in OF_A_FILE:
+            continue
+        kind, option = get_args(declared[name])
+        taken: dict[str, Any] = {"action": "store_true"}
+        if kind is not bool:
+            kinds = [one for one in get_args(kind) or (kind,) if one is not type(None)]
+            default = engine if name == "engine" else one.default
+            taken = {"type": kinds[0], "default": default, "metavar": option.metavar}
+            taken["choices"] = CHOICES.get(name)
+        said = str(option.default)  # where typer keeps the first word of an Option
+        typed = said if said.startswith("--") else f"--{name.replace('_', '-')}"
+        added.add_argument(typed, help=option.help.replace("%", "%%"), **taken)
+    return added
+
+
+def engine_config_from_args(given: argparse.Namespace) -> EngineConfig:
+    """Where a script's options say that trials are run.  Raises InputError."""
+    return engine_config_from_options(**{name: getattr(given, name) for name in PLACE})
+
+
+def apply_script_options(sweep: Sweep, given: argparse.Namespace) -> tuple[Sweep, Path]:
+    """A script's sweep as its options ask, and its directory. Raises InputError."""
+    if given.scale == "full" and "full" not in sweep.name:
+        sweep = msgspec.structs.replace(sweep, name=f"full-{sweep.name}")
+    wanted = apply_until_interval(sweep, given.until_interval, given.max_seeds)
+    return resolve_name_and_directory(wanted, given.own_question, given.out)
+
+
+def run_script(sweep: Sweep, given: argparse.Namespace) -> tuple[str, LazyRows, Path]:
+    """Run a script's sweep with its options and progress. Returns (digest, rows in the order of
+    keys, results directory). Raises InputError."""
+    wanted, directory = apply_script_options(sweep, given)
+    digest, rows = run_sweep_with_progress(
+        wanted, directory, engine_config_from_args(given), command_line(), fresh=given.fresh
+    )
+    return digest, rows, directory
+
+
+def run(sweep: Sweep, given: argparse.Namespace) -> None:
+    """Run a script's sweep with its options and draw the report."""
+    wanted, directory = apply_script_options(sweep, given)
+    how = engine_config_from_args(given), given.json, command_line()
+    sweep_and_report(wanted, directory, *how, fresh=given.fresh, every=True)
+
+
+def main(script: Callable[[], int | None]) -> None:
+    """Run a script: what the user asked wrongly is one line and status 2; an interrupt keeps what
+    was finished."""
+    run_to_end(Path(sys.argv[0]).name, script)

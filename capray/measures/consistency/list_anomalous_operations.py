@@ -1,0 +1,85 @@
+"""The wrong answers of one trial: reads out of date, writes that were lost.
+
+Decides: nothing: the measures that count them say which they are.
+May not know: phases, sides, how many there are.
+"""
+
+from __future__ import annotations
+
+from typing import NamedTuple
+
+from capray.checkers.weak.commuting import check_commuting_linearizable
+from capray.measures.applications.bank_anomalies import find_bank_anomalies, find_lost_transactions
+from capray.measures.applications.logs import late_polls, lost_records
+from capray.measures.consistency.commuting import (
+    BUDGET,
+    has_commuting_updates,
+    kind_and_witness,
+    stale_reads_of_record,
+)
+from capray.measures.consistency.inconsistency import linearizability_status
+from capray.measures.consistency.lost_writes import lost_operations
+from capray.measures.consistency.stale_by_write_order import stale_ages
+from capray.measures.consistency.staleness import stale_reads
+from capray.measures.inputs.phases import FaultTimeline
+from capray.measures.inputs.transaction_ledger import (
+    final_ledger,
+    is_transaction_attempt,
+    transaction_attempts,
+)
+from capray.measures.inputs.trial_data import TrialData
+from capray.record.record import Record
+
+OLD, LOST = "out of date", "lost"
+
+
+class WrongAnswer(NamedTuple):
+    """Why an answer was wrong: OLD or LOST; `age_us`: how long before the read began its
+    value had been overwritten."""
+
+    how: str
+    age_us: int = 0
+
+
+def wrong_answers(record: Record, seen: TrialData | None = None) -> dict[int, WrongAnswer]:
+    """The answers that were ok and wrong, by their positions in the history. `seen`: of the record,
+    where that was made already."""
+    if seen is None:
+        seen = TrialData(record.history, FaultTimeline(record.faults, record.nodes), record=record)
+    if "txn" in seen.history.functions and (tries := transaction_attempts(record.history)):
+        gone = {id(one) for one in find_lost_transactions(tries, final_ledger(record).transactions)}
+        return {i: WrongAnswer(LOST) for i, one in enumerate(record.history) if id(one) in gone}
+    old = {i: WrongAnswer(OLD, age) for i, age in stale_read_ages(seen).items()}
+    lost = lost_operations(seen) if seen.logs is None else lost_records(seen)
+    return {**old, **dict.fromkeys(lost, WrongAnswer(LOST))}
+
+
+def stale_read_ages(seen: TrialData) -> dict[int, int]:
+    """Position -> age in microseconds of each stale ok read of a trial: by the store's own order
+    where replicas told it, else what the history alone shows."""
+    if seen.logs is not None:
+        return late_polls(seen)
+    if seen.keys is None:
+        return {one.position: one.age_us for one in stale_reads(seen.history) or []}
+    if has_commuting_updates(seen.keys):
+        return {one.position: one.age_us for one in stale_reads_of_record(seen.record)}
+    return stale_ages(seen)
+
+
+def is_trial_consistent(seen: TrialData) -> bool | None:
+    """Whether one copy could have given all of a trial's answers; null where that is not known."""
+    status: str | None
+    if "txn" in seen.history.functions and any(map(is_transaction_attempt, seen.history)):
+        return not find_bank_anomalies(seen.record)
+    if seen.logs is not None:
+        return not any(log.faults for log in seen.logs.values())
+    if seen.keys is not None and has_commuting_updates(seen.keys):
+        history = seen.record.history
+        status = check_commuting_linearizable(
+            history, *kind_and_witness(seen.record), BUDGET
+        ).status
+    elif seen.clusters is not None:
+        status = "valid" if seen.gamma_us == 0 else "invalid"
+    else:
+        status = linearizability_status(seen.history, seen.initial)
+    return {"valid": True, "invalid": False}.get(status or "")

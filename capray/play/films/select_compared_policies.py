@@ -1,0 +1,210 @@
+"""Which stores stand side by side: those of a story's file, of the command line, or of the lesson.
+
+Decides: what a command line's policies and settings make of a story.
+May not know: what a page shows.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from importlib.resources import files
+from pathlib import Path
+from typing import Any
+
+from msgspec.structs import asdict, replace
+
+from capray.errors import invalid_value, show_us
+from capray.play.films.side_by_side_state import Stage, Store
+from capray.play.site.incidents import incidents
+from capray.policies import load
+from capray.scenario.parse_settings import fields_of
+from capray.scenario.scenario import Scenario, from_dict
+from capray.scenario.stories.story import apply_variant, story_from_dict, variants_of
+from capray.scenario.toml_format import read_toml
+from capray.scenario.transaction_clients import PREFIX, application_settings_by_host
+from capray.scenario.workload import Workload
+from capray.theme import database_name, policy_name
+
+# what decides between two values that a store's sides both took: the newer one stays, or the
+# primary's. Others merge them, or never take both
+DECIDES = {
+    "cassandra": "newer",
+    "crdt": "newer",
+    "dynamo": "newer",
+    "patroni": "primary",
+    "postgres": "primary",
+    "redis": "primary",
+}
+LESSON_NODES = 3
+MOST_NODES = 30  # more do not fit in a ring
+
+
+def build_stage_from_file(
+    file: Path | None,
+    policies: Sequence[str],
+    settings: Sequence[str],
+    setup: Mapping[str, Any],
+    variant: str = "",
+) -> Stage:
+    """The stage that a command line asks for: a story (without a file, the lesson) with its
+    variants beside it, or one `variant` alone; where policies are named, these in their place.
+    Raises InputError."""
+    raw = {**(lesson() if file is None else read_toml(file)), **setup}
+    stage = build_stage_from_dict(raw, policies, settings, variant, is_lesson=file is None)
+    incident = incidents().get(file.stem) if file is not None else None
+    if incident and not (policies or settings):
+        names = dict(zip(("", *raw.get("variants", {})), incident.columns))
+        shown = (variant,) if variant else ("", *stage.variants)
+        stage.stores = tuple(
+            replace(store, title=names[name]) for store, name in zip(stage.stores, shown)
+        )
+    return stage
+
+
+def build_stage_from_dict(
+    raw: dict[str, Any],
+    policies: Sequence[str] = (),
+    settings: Sequence[str] = (),
+    variant: str = "",
+    is_lesson: bool = False,
+) -> Stage:
+    """The same from a story's plain data. Raises InputError."""
+    raw = dict(raw)
+    if variant:
+        raw = apply_variant(raw, variant)
+    if is_lesson and (
+        raw.get("nodes", LESSON_NODES) != LESSON_NODES or any(map(_is_log, policies))
+    ):
+        _empty(raw)
+    load = raw.get("workload", {})
+    if not raw.get("steps") and isinstance(load, dict):
+        # then others ask, and go on when steps are added
+        raw["workload"] = {"rate": Workload().rate, **load}
+    # a variant with steps of its own is another story
+    variants = {name: v for name, v in variants_of(raw).items() if "steps" not in v}
+    raw.pop("variants", None)
+    if policies:
+        if is_lesson:  # whose settings are its own
+            raw.pop("settings", None)
+        variants = _with_policies(raw, policies)
+    for pair in settings:
+        _set([raw, *variants.values()], pair)
+    whole = {**raw, "variants": variants}
+    names = [raw.get("policy", "zookeeper"), *variants]
+    plain = [raw, *(apply_variant(whole, name) for name in variants)]
+    stores = _by_what_differs([_store(name, one) for name, one in zip(names, plain)])
+    return Stage(stores, _lines(raw.get("steps", "")), variants)
+
+
+def _by_what_differs(stores: list[Store]) -> list[Store]:
+    """The stores titled by what tells them apart, where they are one policy's: who has to agree, or
+    the one setting in which they or their applications differ."""
+    scenarios = [store.story.scenario() for store in stores]
+    if len(stores) < 2 or len({one.policy for one in scenarios}) > 1:
+        return stores
+    names = [database_name(one.policy, asdict(one.policy_settings), one.nodes) for one in scenarios]
+    if len(set(names)) == len(stores):
+        return [replace(store, title=name) for store, name in zip(stores, names)]
+    values = [_settings_of(one) for one in scenarios]
+    differ = [name for name in values[0] if len({str(one.get(name)) for one in values}) > 1]
+    if len(differ) != 1:
+        return stores
+    (name,) = differ
+    titled = []
+    for store, scenario, own in zip(stores, scenarios, values):
+        value = own.get(name)
+        said = name.removeprefix(PREFIX).removesuffix("_us").replace("_", " ")
+        if isinstance(value, bool):
+            said = f"with {said}" if value else f"without {said}"
+        else:
+            shown = show_us(value) if name.endswith("_us") and isinstance(value, int) else value
+            said = f"with {said} {shown}"
+        title = f"{policy_name(scenario.policy, scenario.nodes)} {said}"
+        titled.append(replace(store, title=title))
+    return titled if len({one.title for one in titled}) == len(stores) else stores
+
+
+def _settings_of(scenario: Scenario) -> dict[str, Any]:
+    """Its policy's, and those of its first application with transactions."""
+    first = [*application_settings_by_host(scenario).values()][:1]
+    own = {PREFIX + name: value for how in first for name, value in asdict(how).items()}
+    return asdict(scenario.policy_settings) | own
+
+
+def _is_log(policy: str) -> bool:
+    """Whether its clients send records, and write no values."""
+    return from_dict({"policy": policy}).keeps_logs
+
+
+def _empty(raw: dict[str, Any]) -> None:
+    """Leave nothing of the lesson but its stores: a cluster of another size is not told of, nor a
+    log."""
+    del raw["names"], raw["steps"]
+    raw.setdefault("nodes", LESSON_NODES)
+    raw |= {"story": f"{raw['nodes']} machines", "workload": {"rate": 0}}
+
+
+def _with_policies(raw: dict[str, Any], policies: Sequence[str]) -> dict[str, Any]:
+    """Put the first policy in place of the story's; the others are its variants."""
+    if raw.get("policy") != policies[0]:
+        raw |= {"policy": policies[0], "settings": {}}
+    variants: dict[str, Any] = {}
+    for number, policy in enumerate(policies[1:], 2):
+        name = policy if policy not in policies[: number - 1] else f"{policy}-{number}"
+        variants[name] = {"policy": policy, "settings": {}}
+    return variants
+
+
+def lesson() -> dict[str, Any]:
+    """The story of a first visit."""
+    return read_toml(Path(str(files("capray.play") / "lesson.toml")))
+
+
+def _lines(steps: str | Sequence[str]) -> list[str]:
+    return [
+        line
+        for text in ([steps] if isinstance(steps, str) else steps)
+        for line in text.splitlines()
+    ]
+
+
+def _store(name: str, plain: dict[str, Any]) -> Store:
+    story = story_from_dict(plain)
+    if story.nodes > MOST_NODES:
+        raise invalid_value(
+            "nodes", story.nodes, f"at most {MOST_NODES}, so that they fit in a ring"
+        )
+    settings = ", ".join(f"{key}={value}" for key, value in story.setup.get("settings", {}).items())
+    return Store(
+        title=policy_name(name, story.nodes),
+        about=settings,
+        story=story,
+        decides=DECIDES.get(plain.get("policy", "zookeeper"), ""),
+    )
+
+
+def _set(sides: Sequence[dict[str, Any]], pair: str) -> None:
+    """`KEY=VALUE` for every store that has such a setting; `2.KEY=VALUE` for the second alone.
+    `transactions.KEY` is the application's. Raises InputError where none has."""
+    name, equals, value = pair.partition("=")
+    of_application, name = PREFIX in name, name.replace(PREFIX, "", 1)
+    number, dot, rest = name.partition(".")
+    if not equals or not name or (dot and not number.isdecimal()):
+        raise invalid_value(
+            "--set", pair, "KEY=VALUE, or 2.KEY=VALUE for the second database alone"
+        )
+    chosen = sides if not dot else sides[int(number) - 1 : int(number)]
+    key = (rest if dot else name).replace("-", "_")
+    table = "transactions" if of_application else "settings"
+    having = [one for one in chosen if of_application or _has(one.get("policy", "zookeeper"), key)]
+    if not having:
+        raise invalid_value(
+            "--set", pair, "a setting of a database that is shown; capray policies lists them"
+        )
+    for one in having:
+        one[table] = {**one.get(table, {}), key: value}
+
+
+def _has(policy: str, key: str) -> bool:
+    fields = fields_of(load(policy).Settings)
+    return key in fields or f"{key}_us" in fields

@@ -1,0 +1,350 @@
+"""Histories in and out of files: JSON Lines (one operation a line), events as Jepsen writes them
+(EDN or JSON) and tables, plain or gzipped; what is malformed is refused with file and line.
+
+Decides: what a well-formed history is.
+May not know: models, checkers, engines.
+The way of a file: record/importers/read_any_format.py makes a table of it, record/importers/column_roles.py gives its columns our names, record/importers/jepsen_events.py
+makes operations of events. Lines that are written as ours are read at once.
+"""
+
+from __future__ import annotations
+
+import gc
+import gzip
+import warnings
+from collections.abc import Callable, Mapping, Sequence
+from contextlib import suppress
+from itertools import pairwise
+from pathlib import Path
+from typing import Any, NamedTuple
+
+import msgspec
+from msgspec import UNSET
+
+from capray.atomic_write import replace_file
+from capray.errors import InputError, warn_input
+from capray.record.importers.column_roles import normalize_columns
+from capray.record.importers.columnar_buffer import ColumnTable
+from capray.record.importers.field_aliases import EXTRAS
+from capray.record.importers.fill_transaction_columns import fill_transaction_columns
+from capray.record.importers.interval_rows import (
+    clear_info_completion,
+    convert_epoch_times_to_us,
+    rows_to_operations,
+)
+from capray.record.importers.jepsen_events import (
+    ASK_NOTHING,
+    events_to_operations,
+    format_edn_history,
+    is_nemesis,
+    is_set,
+    numbered_processes,
+)
+from capray.record.importers.outcome_aliases import parse_outcome
+from capray.record.importers.read_any_format import read_table
+from capray.record.importers.timestamps import detect_epoch_unit
+from capray.record.memory_guard import BYTES_A_FOREIGN_LINE, require_enough_memory
+from capray.record.record import Operation
+from capray.text_files import coerce_integer, file_extension, read_text
+
+
+class _Sparse(Operation, kw_only=True):
+    """An operation as it is read: what is null may be left out. Defaults in Operation itself would
+    change what is written."""
+
+    key: str | None = None
+    value: Any = None
+    result: Any = None
+    complete: int | None = None
+
+
+_DECODER, _SPARSE = msgspec.json.Decoder(Operation), msgspec.json.Decoder(_Sparse)
+_OF_A_RUN = ("history.edn", "history.jsonl", "history.json", "history.csv", "history.txt")
+Where = Callable[[int], str]
+NO_COLUMNS: Mapping[str, str] = {}
+
+
+class HistoryFile(NamedTuple):
+    """A file's operations, the line on which each begins, the names of processes that have one, and
+    whether it tells the time. `open_line`: the last, where it is a table's and has no end."""
+
+    operations: list[Operation]
+    line: Callable[[int], int]
+    names: dict[int, str]
+    timed: bool = True
+    open_line: int = 0
+
+
+def read_history(path: str | Path, columns: Mapping[str, str] = NO_COLUMNS) -> list[Operation]:
+    """The operations of one file, in the file's order, validated.
+
+    Events, in EDN or JSON, become operations in order of invocation. `columns` says what a table
+    calls our fields, where that is not one of the usual names: {"process": "who"}. Raises
+    InputError naming file, line number and what is wrong: unreadable or truncated files, forms that
+    are not read, missing fields, a completion before its invocation, two completions of one
+    invocation, an operation begun by a process whose former one is completed later.
+
+    >>> cluster = Cluster("etcd", nodes=3)
+    >>> cluster.write(0, "x", 1).type
+    'ok'
+    >>> write_history("mine.jsonl", cluster.history)
+    >>> [operation.value for operation in read_history("mine.jsonl")]
+    [1]
+    """
+    return read_file(path, columns).operations
+
+
+def read_file(path: str | Path, columns: Mapping[str, str] = NO_COLUMNS) -> HistoryFile:
+    """The same with what complaints and evidence need."""
+    collects = gc.isenabled()
+    gc.disable()  # millions of rows are made, and all of them are kept
+    try:
+        history = _read(path, columns)
+    finally:
+        if collects:
+            gc.enable()
+    return history
+
+
+def read_merged_history(
+    paths: Sequence[str | Path], columns: Mapping[str, str] = NO_COLUMNS
+) -> HistoryFile:
+    """The logs of one run as one history, whose `line` counts on from file to file. Processes of
+    two files are two, whatever they are called. Raises InputError."""
+    ops: list[Operation] = []
+    names: dict[int, str] = {}
+    lines: list[int] = []
+    for path in paths:
+        one = read_file(path, columns)
+        if not one.timed:
+            raise InputError(f"{path}: has no times, and logs of one run are put together by those")
+        numbers: dict[int, int] = {}
+        for i, op in enumerate(one.operations):
+            if op.process not in numbers:
+                numbers[op.process] = number = len(names)
+                names[number] = f"{one.names.get(op.process, op.process)} of {Path(path).name}"
+            op.process = numbers[op.process]
+            lines.append(one.line(i))
+        ops += one.operations
+    return HistoryFile(ops, lines.__getitem__, names)
+
+
+def line_of(path: str | Path, index: int) -> int:
+    """The line (from 1) on which operation `index` of `read_history(path)` begins."""
+    return read_file(path).line(index)
+
+
+def write_history(path: str | Path, ops: Sequence[Operation]) -> None:
+    """Write `ops` so that `read_history` gives them back, field for field; the form follows the
+    file's name. The bytes depend on `ops` only.
+
+    >>> history = simulate({"policy": "abd", "nodes": 3, "duration": "2s"}).history
+    >>> write_history("mine.edn", history)  # as Jepsen's; `mine.jsonl.gz`: JSON Lines, gzipped
+    >>> len(read_history("mine.edn")) == len(history)
+    True
+    """
+    path = Path(path)
+    if file_extension(path) == ".edn":
+        data = format_edn_history(ops).encode()
+    else:
+        data = msgspec.json.Encoder().encode_lines([_json_row(op) for op in ops])
+    packed = path.suffix.lower() == ".gz"
+    replace_file(path, gzip.compress(data, mtime=0) if packed else data)
+
+
+def validate(ops: Sequence[Operation], where: Where) -> None:
+    """Refuse what no client could have recorded; `where(i)` names the place of operation i in the
+    complaint."""
+    last: dict[int, int] = {}
+    order: Sequence[int] = range(len(ops))
+    if any(a.invoke > b.invoke for a, b in pairwise(ops)):
+        order = sorted(
+            order, key=lambda i: (ops[i].invoke, ops[i].complete is None, ops[i].complete or 0)
+        )
+    for i in order:
+        op = ops[i]
+        complete = op.complete
+        if complete is None:
+            if op.type != "info":
+                raise InputError(
+                    f"{where(i)}: complete: null is not accepted for type {op.type!r}; it takes "
+                    "the time of the completion"
+                )
+        elif complete < op.invoke:
+            raise InputError(
+                f"{where(i)}: complete: {complete} is before its invocation at {op.invoke}"
+            )
+        elif op.type == "info":
+            raise InputError(
+                f"{where(i)}: complete: {complete} is not accepted for type 'info'; it takes null "
+                "(the outcome is unknown)"
+            )
+        before = last.get(op.process)
+        if before is not None:
+            _take_turns(ops[before], op, where, before, i)
+        last[op.process] = i
+
+
+def _take_turns(former: Operation, op: Operation, where: Where, before: int, i: int) -> None:
+    """One process, one operation at a time; an `info` ends its turn."""
+    if former.invoke == op.invoke and former.complete != op.invoke:
+        raise InputError(
+            f"{where(i)}: process {op.process}: a second completion of its invocation at "
+            f"{op.invoke} (the first: {where(before)})"
+        )
+    if former.complete is not None and former.complete > op.invoke:
+        begins = (
+            f"{where(i)}: process {op.process} begins at {op.invoke} while its former operation"
+        )
+        raise InputError(f"{begins} ({where(before)}) is completed later, at {former.complete}")
+
+
+# ---- from rows to operations ---------------------------------------------------------------------
+
+
+def _read(path: str | Path, columns: Mapping[str, str]) -> HistoryFile:
+    path = _within(Path(path)) if Path(path).is_dir() else path
+    text = read_text(path)
+    require_enough_memory(text, path)
+    ops = None if columns else _as_ours(text)
+    if ops is None:
+        require_enough_memory(text, path, BYTES_A_FOREIGN_LINE)
+        with warnings.catch_warnings(record=True) as notes:  # above a refusal they help nobody
+            warnings.simplefilter("always")
+            history = _read_foreign(text, str(path), columns)
+        for one in notes:
+            warnings.warn(one.message, stacklevel=2)
+        return history
+    convert_epoch_times_to_us(ops)
+    for op in ops:
+        if op.type == "info":
+            clear_info_completion(op)
+    _answers_in_place(ops)
+    lines: list[int] = []
+    history = HistoryFile(ops, lambda i: (lines or _written_lines(text, lines))[i], {})
+    validate(ops, lambda i: f"{path}:{history.line(i)}")
+    return history
+
+
+def _within(folder: Path) -> Path:
+    """The history in the folder of a Jepsen run. Raises InputError for another folder."""
+    for name in _OF_A_RUN:
+        for file in (folder / name, folder / f"{name}.gz"):
+            if file.is_file():
+                return file
+    raise InputError(
+        f"{folder}: cannot be read: Is a directory, and has no history.edn; it takes the file of a"
+        " history"
+    )
+
+
+def _as_ours(text: str) -> list[Operation] | None:
+    """The operations of lines that are written as ours; None for others."""
+    with suppress(msgspec.MsgspecError):
+        return _DECODER.decode_lines(text)
+    try:
+        ops: list[Operation] = list(_SPARSE.decode_lines(text))
+    except msgspec.MsgspecError:
+        return None
+    is_plain = all(f == f.strip().lstrip(":") for f in {op.f for op in ops})
+    if not is_plain or detect_epoch_unit(min(op.invoke for op in ops)) in ("s", "ns"):
+        return None
+    if '"result"' not in text:
+        _note_no_results(ops)
+    for op in ops:
+        op.__class__ = Operation  # which has the same fields
+    return ops
+
+
+def _read_foreign(text: str, file: str, columns: Mapping[str, str]) -> HistoryFile:
+    table, called = normalize_columns(read_table(text, file), columns, file)
+    table = fill_transaction_columns(table)
+    if _are_events(table):
+        _refuse_single_times(table, called.get("time", "time"), file)
+        ops, places = events_to_operations(table, file, called)
+    else:
+        ops, places = rows_to_operations(table, file, called)
+        if "result" not in table.columns:
+            _note_no_results(ops)
+        _answers_in_place(ops)
+        validate(ops, lambda i: f"{file}:{places[i]}")
+    clocks = (table.columns.get(name, ()) for name in ("time", "invoke", "complete"))
+    timed = any(time not in (None, -1, UNSET) for times in clocks for time in times)
+    is_open = not text.endswith(("\n", "}", "]", ")"))
+    open_line = text.count("\n") + 1 if is_open else 0
+    return HistoryFile(ops, places.__getitem__, _names(table), timed, open_line)
+
+
+def _note_no_results(ops: Sequence[Operation]) -> None:
+    if any(op.f in ASK_NOTHING and op.value is None for op in ops):
+        warn_input(
+            "no field has what reads found (result): those without are taken to have found null"
+        )
+
+
+def _refuse_single_times(table: ColumnTable, clock: str, file: str) -> None:
+    """Raise InputError where a line is a whole operation with one time, and no event."""
+    if not {"time", "process", "f"} <= table.columns.keys():
+        return
+    if any(parse_outcome(kind) == "invoke" for kind in table.given("type")):
+        return
+    if "duration" in table.columns:
+        raise InputError(
+            f"{file}: {clock} may be when an operation ended, as loggers note it (--columns "
+            f"complete={clock}), or when it began (--columns invoke={clock}): say which"
+        )
+    raise InputError(
+        f"{file}: an operation has one time ({clock}), and it takes its start and its end, or a "
+        f"duration; --columns invoke={clock},complete={clock} says that it took no time"
+    )
+
+
+def _are_events(table: ColumnTable) -> bool:
+    """Whether a line is an invocation or a completion; else it is an operation, with both."""
+    there = table.columns.keys()
+    return (
+        not {"time", "type"}.isdisjoint(there) and "invoke" not in there and "complete" not in there
+    )
+
+
+def _names(table: ColumnTable) -> dict[int, str]:
+    """The names of processes by the numbers that they got."""
+    if table.numbers("process") is not None:
+        return {}
+    clients = [name for name in table.cells("process") if not is_nemesis(name)]
+    if str not in set(map(type, clients)):
+        return {}
+    return {
+        number: name
+        for number, name in zip(numbered_processes(clients), clients)
+        if isinstance(name, str) and not isinstance(coerce_integer(name), int)
+    }
+
+
+def _written_lines(text: str, lines: list[int]) -> list[int]:
+    """Fill `lines` with the numbers of those that are not empty, when they are first asked for."""
+    lines += [number for number, line in enumerate(text.split("\n"), 1) if line.strip()]
+    return lines
+
+
+def _answers_in_place(ops: Sequence[Operation]) -> None:
+    """Move the answers of reads from `value`, where Jepsen has them, to `result`, if no read of the
+    file has one there."""
+    answered = [op for op in ops if op.f in ASK_NOTHING and op.type == "ok"]
+    if any(op.result is not None for op in answered):
+        return
+    for op in answered:
+        op.value, op.result = None, op.value
+
+
+def _json_row(op: Operation) -> dict[str, Any]:
+    """The fields in the order of docs/histories.md; optional ones only where they are set."""
+    row: dict[str, Any] = {"process": op.process}
+    if op.node is not None:
+        row["node"] = op.node
+    for name in ("f", "key", "value", "result", "invoke", "complete", "type"):
+        row[name] = getattr(op, name)
+    for name in EXTRAS[1:]:
+        if is_set(op, name):
+            row[name] = getattr(op, name)
+    return row

@@ -1,0 +1,183 @@
+"""Columns that nobody took: one that might change the verdict is refused, and never passed over.
+
+Decides: which columns those are: a second outcome that tells of a failure, a second answer, a clock
+that has the operations in another order, the name of the object where there is no key.
+May not know: what an operation is, how a history is judged.
+"""
+
+from __future__ import annotations
+
+import warnings
+from collections.abc import Collection, Mapping, Sequence
+from difflib import get_close_matches
+from typing import Any
+
+import numpy as np
+import numpy.typing as npt
+from msgspec import UNSET
+
+from capray.errors import InputError, InputWarning
+from capray.record.importers.columnar_buffer import ColumnTable
+from capray.record.importers.field_aliases import (
+    ANSWERS,
+    CLOCKS,
+    ERRORS,
+    LOG_LEVELS,
+    OUTCOME_COLUMNS,
+)
+from capray.record.importers.key_column import find_second_key_row
+from capray.record.importers.outcome_aliases import (
+    outcome_of_error,
+    parse_outcome,
+    translate_outcome_codes,
+)
+from capray.record.importers.timestamps import parse_times_ns
+from capray.text_files import bare_column_name, unit_in
+
+# What says nothing about an operation: Jepsen's and Knossos' own, a table's index.
+IDLE = frozenset(("index", "", "id", "metadata", "opindex", "n", "no", "row", "line", "seq"))
+# what Jepsen's kafka workload notes of its polls and assignments
+_OF_POLLS = ("poll-ms", "seek-to-beginning?", "rebalance-log", "unseen")
+Cells = Sequence[Any]
+Times = npt.NDArray[np.float64]
+
+
+def check_unused_columns(
+    table: ColumnTable,
+    ours: Mapping[str, str],
+    others: Sequence[str],
+    file: str,
+    told: Mapping[str, str] = {},
+) -> list[str]:
+    """The names of the `others` that are worth saying. `ours`: the columns that were taken -> the
+    fields that they are; `told`: the same, of those that `--columns` names. Raises InputError for
+    one that might change the verdict."""
+    fields = {field: name for name, field in ours.items()}
+    for name in others:
+        word, cells = bare_column_name(name), table.cells(name)
+        if all(cell is None for cell in cells):
+            continue
+        field, at = _telling(word, name, cells, table, fields)
+        is_settled = field in told.values()
+        if field and not (is_settled and field in ("invoke", "time")):  # the clock was chosen
+            so_far = "".join(f"{theirs}={column}," for column, theirs in told.items())
+            takes = "" if is_settled else f"{so_far}{field}={name} takes it, "
+            raise InputError(
+                f"{file}:{table.lines[at]}: {name}: {cells[at]!r} might change the verdict, and is "
+                f"not looked at: --columns {takes}{so_far}other={name} passes it over"
+            )
+    known = {*IDLE, "exception"}
+    return [
+        name for name in others if name not in _OF_POLLS and bare_column_name(name) not in known
+    ]
+
+
+def _telling(
+    word: str, name: str, cells: Cells, table: ColumnTable, fields: Mapping[str, str]
+) -> tuple[str, int]:
+    """The field that a column may be, and the first line where it tells something new; "" where it
+    tells nothing."""
+    whole = {"invoke", "complete"} <= fields.keys() and "result" not in fields
+    if whole and get_close_matches(word, ["result"], 1, 0.8):  # a slip of the pen
+        return "result", next(i for i, cell in enumerate(cells) if cell is not None)
+    at = -1
+    if word in LOG_LEVELS:
+        return "", -1
+    if word in ERRORS or word in OUTCOME_COLUMNS or _are_outcomes(cells):
+        field = "error" if word in ERRORS else "type"
+        at = _first_failure(field, name, cells, table, fields)
+    elif word in ANSWERS and "result" in fields:
+        field, at = "result", _first_other(cells, table, fields, ("result", "value"))
+    elif word in CLOCKS or unit_in(name):
+        field = "invoke" if "invoke" in fields else "time"
+        at = _first_in_another_order(name, cells, table, fields)
+    elif "key" not in fields:
+        field, at = "key", find_second_key_row(word, cells, table, fields)
+    return (field, at) if at >= 0 else ("", -1)
+
+
+def _are_outcomes(cells: Cells) -> bool:
+    """Whether a column of another name holds nothing but words for how something ended.
+    `INFO` and `ERROR` alone are the levels of a log."""
+    words = {cell for cell in cells if cell.__class__ is str}
+    return (
+        bool(words)
+        and not ("info" in (small := set(map(str.lower, words))) and small <= {"info", "error"})
+        and all(cell is None or cell.__class__ is str for cell in cells)
+        and all(parse_outcome(word) in ("ok", "fail", "info") for word in words)
+    )
+
+
+def _first_failure(
+    field: str, name: str, cells: Cells, table: ColumnTable, fields: Mapping[str, str]
+) -> int:
+    """Where this column tells of a failure, and the one that was taken does not."""
+    if field == "error":
+        if fields.get("type") == "type":  # which says it whatever went wrong on the way
+            return -1
+        fails = [bool(outcome_of_error(cell)) for cell in cells]
+    else:
+        fails = [
+            cell is not None and parse_outcome(cell) != "ok"
+            for cell in translate_outcome_codes(name, cells)
+        ]
+    if "type" in fields:
+        known = translate_outcome_codes(fields["type"], table.cells(fields["type"]))
+        fails = [fail and parse_outcome(one) == "ok" for fail, one in zip(fails, known)]
+    elif "error" in fields:
+        known = table.cells(fields["error"])
+        fails = [fail and not outcome_of_error(one) for fail, one in zip(fails, known)]
+    return fails.index(True) if True in fails else -1
+
+
+def _first_other(
+    cells: Cells, table: ColumnTable, fields: Mapping[str, str], known: Collection[str]
+) -> int:
+    """Where a second answer is another one than those that were taken."""
+    taken = [table.given(fields[field]) for field in known if field in fields]
+    for at, cell in enumerate(cells):
+        if cell is not None and all(
+            column[at] in (None, UNSET) or column[at] != cell for column in taken
+        ):
+            return at
+    return -1
+
+
+def _first_in_another_order(
+    name: str, cells: Cells, table: ColumnTable, fields: Mapping[str, str]
+) -> int:
+    """Where a second clock has the operations in another order than those that were taken; where
+    none was taken, its first line. A column of short times is no clock but a length."""
+    times = _as_times(cells, name)
+    if times is None or _spread(times) == 0:
+        return -1
+    clocks = [fields[field] for field in ("invoke", "complete", "time") if field in fields]
+    known = [one for clock in clocks if (one := _as_times(table.cells(clock), clock)) is not None]
+    if not known:
+        return int(np.flatnonzero(~np.isnan(times))[0])
+    if bare_column_name(name) not in CLOCKS and 2 * _spread(times) < max(map(_spread, known)):
+        return -1
+    firsts = [_first_back(times, one) for one in known]
+    return -1 if -1 in firsts else firsts[0]
+
+
+def _first_back(times: Times, known: Times) -> int:
+    """Where `times` go back, in the order of `known`; -1 where they never do."""
+    both = np.flatnonzero(~np.isnan(times) & ~np.isnan(known))
+    order = both[np.lexsort((times[both], known[both]))]
+    back = np.flatnonzero(np.diff(times[order]) < 0)
+    return int(order[back[0] + 1]) if len(back) else -1
+
+
+def _spread(times: Times) -> float:
+    return float(np.nanmax(times) - np.nanmin(times)) if not np.isnan(times).all() else 0.0
+
+
+def _as_times(cells: Cells, name: str) -> Times | None:
+    """A column of times, nan where it has none; None where it holds something else."""
+    with warnings.catch_warnings():
+        warnings.simplefilter("ignore", InputWarning)  # how a column that is not taken is read
+        try:
+            return np.array(parse_times_ns(cells, name, "us"), np.float64)
+        except ValueError:
+            return None

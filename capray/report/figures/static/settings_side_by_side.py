@@ -1,0 +1,155 @@
+"""Settings side by side: what became of requests under each, and what each gives up.
+
+Decides: how that is drawn, for a wide and a narrow place, in any colours.
+May not know: how settings were compared, what is said of them.
+
+While the network is cut each setting has its dots, as in the headline figure. Every other number
+has a bar beside those of the other settings: orange where it counts wrong answers.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from textwrap import wrap
+from typing import NamedTuple
+
+from capray.report.figures.static.canvas import Drawing
+from capray.report.figures.static.headline_dots import NARROW, DotsDrawing
+from capray.report.summary_by_database import DatabaseSummary, PartitionSummary
+from capray.theme import LIGHT, make_units_nonbreaking, percent
+
+WIDE, PHONE = 1100, 372  # pixels
+NAMED, FITS = 306, 27  # for a name; letters of one in its usual size
+DOTTED = 470  # for the dots of a setting, with a share on either side
+GAP = 18
+LETTER = 7  # pixels of one in a column's head, at most
+TITLE = "What each setting does, and what it gives up"
+
+
+class MeasureBars(NamedTuple):
+    """One number of each setting: what stands above it, how it is written, how long its bar is
+    (of the longest), and whether it counts wrong answers."""
+
+    head: str
+    cells: tuple[str, ...]
+    bars: tuple[float, ...]
+    wrong: bool
+
+
+class SettingsGrid(NamedTuple):
+    """What is drawn: a name and a sentence for each setting, and `cut`: what each did while the
+    network was cut, in their order; None where it was not. `named`: what stands above the names."""
+
+    named: str
+    names: tuple[str, ...]
+    gives_up: tuple[str, ...]
+    columns: tuple[MeasureBars, ...]
+    cut: PartitionSummary | None
+
+
+def draw_settings_grid(
+    shown: SettingsGrid, wide: bool = True, colours: Mapping[str, str] = LIGHT
+) -> str:
+    """The figure as SVG."""
+    figure = SettingsGridDrawing(shown, wide, colours)
+    figure.heads()
+    for number in range(len(shown.names)):
+        figure.setting(number)
+    return figure.svg(TITLE)
+
+
+class SettingsGridDrawing(Drawing):
+    """The figure as it grows downwards."""
+
+    def __init__(self, shown: SettingsGrid, wide: bool, colours: Mapping[str, str]) -> None:
+        super().__init__(WIDE if wide else PHONE, dict(colours))
+        self.shown, self.wide = shown, wide
+        left = NAMED + DOTTED * (shown.cut is not None) if wide else 0
+        count = max(1, len(shown.columns))
+        self.step = min(190.0, (self.width - left) / count)
+        self.places = [left + self.step * at for at in range(len(shown.columns))]
+
+    def heads(self) -> None:
+        """What a dot means, and what stands in each column."""
+        if self.shown.cut is not None:
+            self.y += 16
+            dots = DotsDrawing(self.shown.cut, NARROW, self.colours)
+            dots.legend()
+            self._put(dots, 0)
+        room = int((self.places[0] if self.wide and self.places else self.width) / LETTER)
+        *above, named = wrap(self.shown.named, room) or [""]
+        for line in above:
+            self.y += 20 if line is above[0] else 15
+            self.text(0, line, 12, "faint")
+        if self.wide:
+            self.y += 15 if above else 20
+            for x, column in zip(self.places, self.shown.columns):
+                self.text(x, column.head, 12, "faint")
+        if named:
+            self.y += 0 if self.wide else 15 if above else 20
+            self.text(0, named, 12, "faint")
+        self.y += 6
+
+    def setting(self, number: int) -> None:
+        """A name with its dots and bars, and what it gives up."""
+        self.path(f"M0 {self.y + 4:g}H{self.width:g}", "rule", 1)
+        self.y += 26
+        size = max(10.0, min(15.0, 15.0 * FITS / max(map(len, self.shown.names))))
+        self.text(0, self.shown.names[number], round(size, 1), weight=700)
+        top, cut = self.y, self.shown.cut
+        if cut is not None:
+            if not self.wide:
+                self.y += 8
+            self._dots(cut.stores[number], cut)
+        if not self.wide:
+            self.y += 6
+        below = self._bars(number, top if self.wide else self.y)
+        self.y = max(self.y, below)
+        for line in wrap(
+            make_units_nonbreaking(self.shown.gives_up[number]), 150 if self.wide else 52
+        ):
+            self.y += 18
+            self.text(0, line, 13, "faint")
+        self.y += 8
+
+    def _dots(self, store: DatabaseSummary, cut: PartitionSummary) -> None:
+        """What became of a hundred requests on each side, and the shares beside them."""
+        dots = DotsDrawing(cut._replace(stores=(store,)), NARROW, self.colours)
+        blocks = dots.blocks(tuple(side.machines for side in store.sides))
+        dots.requests(blocks, list(store.sides))
+        dots.lines(blocks, -2)
+        x = NAMED + 50 if self.wide else 0
+        above = self.y - (14 if self.wide else 0)
+        for block, side in zip(blocks, store.sides):
+            said = percent(side.answered)
+            if self.wide:
+                place = (x - 6, "end") if block.leftwards else (x + block.right + 6, "start")
+                self.text(place[0], said, 14, "answered", 700, place[1])
+            else:
+                place = (block.right, "end") if block.leftwards else (block.left, "start")
+                self.text(place[0], said, 13, "answered", 700, place[1], dots.y + 14)
+        self.y = above
+        self._put(dots, x)
+        self.y += 0 if self.wide else 16
+
+    def _bars(self, number: int, top: float) -> float:
+        """Its numbers, each with its bar; returns where they end."""
+        for i, (x, column) in enumerate(zip(self.places, self.shown.columns)):
+            y = top if self.wide else top + 20 * (i + 1)
+            colour = "stale" if column.wrong else "missing"
+            said = column.cells[number]
+            if not self.wide:
+                self.text(0, column.head, 13, "faint", down=y - self.y)
+                x = 130.0
+            room = self.step - GAP if self.wide else 110.0
+            size = room * column.bars[number]
+            ink = "said" if column.wrong and size else "ink"
+            self.text(x, said, 14, ink, 600, down=y - self.y)
+            begins = f"M{x:g} {y + 9:g}" if self.wide else f"M{x + 90:g} {y - 5:g}"
+            self.path(f"{begins}h{size:g}" if size else "", colour, 5)
+        return top + (14 if self.wide else 20 * len(self.places) + 2)
+
+    def _put(self, dots: DotsDrawing, x: float) -> None:
+        """Set another drawing in at this height."""
+        self.parts.append(f'<g transform="translate({x:g} {self.y:g})">{"".join(dots.parts)}</g>')
+        self.y += dots.y

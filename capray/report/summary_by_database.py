@@ -1,0 +1,313 @@
+"""What each store did at one length of the cut: the numbers behind the page's first figure, its
+sentences and its table.
+
+Decides: which columns of the table a store's answers are read from, and in which order stores
+stand. May not know: how a figure is drawn, how a sentence is worded.
+
+Reads are out of date by the store's own order of writes. A history alone takes a side for fresh
+that writes in vain; it is asked only where nothing better was measured.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Mapping, Sequence
+from typing import Any, NamedTuple
+
+from capray.errors import duration_us
+from capray.report.plot_series import (
+    BROKE,
+    Estimate,
+    Row,
+    estimate,
+    measure_value,
+    names_by_label,
+    pick_size_and_duration,
+)
+from capray.report.prose.policy_explanations import PartitionFacts, explain_behaviour
+from capray.sweep.partition_side_sizes import side_sizes
+
+ALL = 0.95  # a side of which so many were answered counts as answered
+SEEN = 0.01  # a smaller difference between two measures of staleness is none
+MEMBERS = re.compile(r"availability_during_((?:n\d+)+)$")  # a side named by its machines
+GROUPS = LOST, TWO, ONE, BOTH = (  # what stands above the stores, in the figure and in a terminal
+    "Said ok, and threw the write away",
+    "Answered, but with something out of date",
+    "One truth, but some got no answer",
+    "One truth, and everybody answered",
+)
+NONE_DID, THEOREM = "no database.", "That is the CAP theorem."
+
+
+class OutcomeShares(NamedTuple):
+    """What became of requests of one kind. Shares of all that were asked; `wrong`: answered, but
+    out of date or lost, and contained in `answered`."""
+
+    answered: float
+    wrong: float = 0.0
+    asked: bool = True  # whether there was any
+
+
+class SideSummary(NamedTuple):
+    """The machines on one side of the cut, and what became of what was asked there; `measured`: the
+    share that was answered."""
+
+    machines: int
+    measured: Estimate | None
+    writes: OutcomeShares
+    reads: OutcomeShares
+
+    @property
+    def answered(self) -> float | None:
+        """The share that was answered, mean over seeds; None where it was not measured."""
+        return None if self.measured is None else self.measured.mean
+
+
+class DatabaseSummary(NamedTuple):
+    """One store while the network was cut: means over seeds.
+
+    `sides`: the smallest first, a single one where nothing was parted. `old`: the share of its
+    reads that were out of date, `lost`: of the writes that it confirmed, those that were lost.
+    `truth`: could one copy have given all answers, in every trial? None: not known. `why`: it did
+    so. `broke`: its faults beside the cut, in words that follow "with"."""
+
+    label: str
+    name: str
+    policy: str
+    sides: tuple[SideSummary, ...]
+    answered: float
+    before: OutcomeShares
+    old: Estimate | None
+    lost: float
+    truth: bool | None
+    why: str = ""
+    broke: str = ""
+
+    @property
+    def stale(self) -> float:
+        """The share of its reads that were out of date, mean over seeds."""
+        return 0.0 if self.old is None else self.old.mean
+
+    @property
+    def answers_all(self) -> bool:
+        """Whether every side was answered."""
+        return min(side.answered or 0.0 for side in self.sides) >= ALL
+
+    @property
+    def group(self) -> str:
+        """The heading that it stands below: the first of GROUPS that fits."""
+        if self.truth is False:
+            return LOST if self.lost else TWO
+        return BOTH if self.answers_all else ONE
+
+    @property
+    def wrongs(self) -> list[tuple[float, str, str]]:
+        """What was wrong with its answers, the worst first: a share, of what, and how."""
+        both = (self.lost, "of confirmed writes", "lost"), (self.stale, "of reads", "out of date")
+        return [one for one in both if one[0]]
+
+
+class PartitionSummary(NamedTuple):
+    """All stores at one size and one length of the cut, in the order of the figure; `length`:
+    empty where nothing was cut; `forced`: the cut was longer than a client waits."""
+
+    nodes: int
+    length: str
+    forced: bool
+    stores: tuple[DatabaseSummary, ...]
+
+    @property
+    def sides(self) -> tuple[int, ...]:
+        """The machines on each side, where the cut was the same for all stores; else nothing."""
+        sizes = {tuple(side.machines for side in store.sides) for store in self.stores}
+        return sizes.pop() if len(sizes) == 1 else ()
+
+    @property
+    def broke(self) -> str:
+        """What broke beside the cut, in words that follow "with"; empty where nothing did."""
+        own = {store.broke for store in self.stores}
+        return own.pop() if len(own) == 1 else f"faults of their own among {self.nodes} machines"
+
+    @property
+    def shows_theorem(self) -> bool:
+        """Whether several stores were parted for longer than a client waits, and none did both."""
+        tested = self.forced and len(self.stores) > 1 and self.sides != (self.nodes,)
+        return tested and not any(store.group == BOTH for store in self.stores)
+
+
+def summarize_partition(
+    rows: Sequence[Row],
+    nodes: int,
+    length: str,
+    deadline_us: int,
+) -> PartitionSummary:
+    """The stores of that size under cuts of that length."""
+    own = [row for row in rows if row["nodes"] == nodes and row["duration"] == length]
+    lasted = max(float(row["duration_us"]) for row in own)
+    stores = [
+        _store([row for row in own if row["label"] == label], name)
+        for label, name in names_by_label(own).items()
+    ]
+    return PartitionSummary(
+        nodes,
+        length if lasted else "",
+        lasted > deadline_us,
+        tuple(sorted(stores, key=_place)),
+    )
+
+
+def _place(store: DatabaseSummary) -> tuple[int, float, float, str]:
+    """Who lost most first, then who was most out of date, then who answered most."""
+    return GROUPS.index(store.group), -(store.lost or store.stale), -store.answered, store.label
+
+
+def summarize_each_size(
+    rows: Sequence[Row], length: str, deadline_us: int
+) -> list[PartitionSummary]:
+    """The stores under cuts of that length, in clusters of each size that had one."""
+    sizes = sorted({row["nodes"] for row in rows if row["duration"] == length})
+    return [summarize_partition(rows, nodes, length, deadline_us) for nodes in sizes]
+
+
+def durations_by_size(rows: Iterable[Row]) -> dict[int, list[str]]:
+    """The lengths of the cuts at each cluster size, the shortest first; `no cut` stands alone where
+    nothing was cut at that size."""
+    lengths_of: dict[int, dict[str, float]] = {}
+    for row in rows:
+        lengths_of.setdefault(row["nodes"], {})[row["duration"]] = float(row["duration_us"])
+    out = {}
+    for nodes, lengths in sorted(lengths_of.items()):
+        ordered = sorted(lengths, key=lambda text: (lengths[text], text))
+        out[nodes] = [text for text in ordered if lengths[text]] or ordered
+    return out
+
+
+def default_size_and_duration(manifest: Mapping[str, Any], rows: Iterable[Row]) -> tuple[int, str]:
+    """The cluster size and the length of the cut that a page speaks of, while its sweep runs
+    too."""
+    there = {(row["nodes"], row["duration"]): float(row.get("duration_us") or 0) for row in rows}
+    grids = (manifest.get("spec") or {}).get("grids") or ()
+    asked = [
+        (nodes, length, float(duration_us(length)))
+        for grid in grids
+        for nodes in grid["nodes"]
+        for length in grid["durations"]
+        if length[:1].isdigit()  # others are drawn from the field, for each seed anew
+    ]
+    opened = pick_size_and_duration(asked) if asked else (0, "")
+    if opened in there or not there:
+        return opened
+    return pick_size_and_duration([(nodes, length, us) for (nodes, length), us in there.items()])
+
+
+# ---- one store -----------------------------------------------------------------------------------
+def _store(rows: Sequence[Row], name: str) -> DatabaseSummary:
+    """`rows`: its trials at one size and one length."""
+    old = _known(rows, "stale_share_ordered_during", "stale_share_during")
+    verdicts = {row.get("linearizable") for row in rows} - {None}
+    before = _mean(rows, "availability_before")
+    old_before = _mean(rows, "stale_share_ordered_before", "stale_share_before") or 0.0
+    lost = _lost_of_confirmed(rows)
+    whole = 1.0 if before is None else before
+    # a log has no verdict, and may yet have lost records or been read late
+    wrong = "invalid" in verdicts or lost or (old and old.mean) or _mean(rows, "lost_writes")
+    truth = False if wrong else True if verdicts == {"valid"} else None
+    sides = tuple(_side(rows, side, machines, old) for side, machines in _sides(rows))
+    return DatabaseSummary(
+        label=str(rows[0]["label"]),
+        name=name,
+        policy=str(rows[0].get("policy", "")),
+        sides=sides,
+        answered=_mean(rows, "availability_during") or 0.0,
+        before=OutcomeShares(whole, whole * old_before),
+        old=old,
+        lost=lost,
+        truth=truth,
+        why=_why(rows, sides, truth, lost) if len(sides) > 1 else "",
+        broke=str(rows[0].get(BROKE, "")),
+    )
+
+
+def _why(rows: Sequence[Row], sides: Sequence[SideSummary], truth: bool | None, lost: float) -> str:
+    """Why a store did so while the network was cut in parts."""
+    facts = PartitionFacts(
+        truth=truth,
+        smaller=sides[0].answered or 0.0,
+        reads=sides[-1].reads.answered,
+        copies_apart=(_mean(rows, "allowed_availability_read") or 1.0) < 1,
+        lost=lost,
+        no_leader_us=_mean(rows, "no_leader_us") or 0.0,
+        oldest_us=_mean(rows, "staleness_max_ordered_us") or 0.0,
+    )
+    return explain_behaviour(str(rows[0].get("policy", "")), facts)
+
+
+def _known(rows: Sequence[Row], *columns: str) -> Estimate | None:
+    """The first of the columns that has values, over seeds."""
+    estimates = (estimate(rows, column) for column in columns)
+    return next((one for one in estimates if one is not None), None)
+
+
+def _mean(rows: Sequence[Row], *columns: str) -> float | None:
+    known = _known(rows, *columns)
+    return None if known is None else known.mean
+
+
+def _sides(rows: Sequence[Row]) -> list[tuple[str, int]]:
+    """Each side's name in the table's columns, and its machines; the largest comes last."""
+    nodes, sizes = int(rows[0]["nodes"]), side_sizes(str(rows[0]["shape"]), rows[0]["nodes"])
+    if not rows[0]["duration_us"] or not sizes:
+        return [("", nodes)]
+    if _mean(rows, "availability_during_minority") is not None:
+        few = nodes - sizes[-1] if len(sizes) > 1 else _machines_asked(rows, nodes)
+        return [("minority", few), ("majority", nodes - few)]
+    members = {match[1] for row in rows for name in row if (match := MEMBERS.match(name))}
+    named = [
+        (side, side.count("n"))
+        for side in members
+        if _mean(rows, f"availability_during_{side}") is not None
+    ]
+    return sorted(named, key=lambda one: (one[1], one[0])) or [("", nodes)]
+
+
+def _machines_asked(rows: Sequence[Row], nodes: int) -> int:
+    """The machines of the smaller side by its share of all requests, as every machine is asked as
+    often as another."""
+    few, every = (_mean(rows, f"operations_during{side}") or 0.0 for side in ("_minority", ""))
+    return min(nodes - 1, max(1, round(nodes * few / every))) if every else (nodes - 1) // 2
+
+
+def _side(rows: Sequence[Row], side: str, machines: int, of_all: Estimate | None) -> SideSummary:
+    """`of_all`: the share of all reads that were out of date, by the best measure there is."""
+    where = f"during_{side}" if side else "during"
+    old = _mean(rows, f"stale_share_ordered_{where}")
+    if old is None and of_all is not None:  # stored before that was measured
+        history = _mean(rows, "stale_share_during") or 0.0
+        near = abs(of_all.mean - history) < SEEN
+        old = _mean(rows, f"stale_share_{where}") if near else of_all.mean
+    shares = [_mean(rows, f"availability_{where}_{kind}") for kind in ("write", "read")]
+    write, read = (share or 0.0 for share in shares)
+    return SideSummary(
+        machines=machines,
+        measured=_known(rows, f"availability_{where}"),
+        writes=OutcomeShares(write, min(write, _lost(rows, side)), shares[0] is not None),
+        reads=OutcomeShares(read, read * (old or 0.0), shares[1] is not None),
+    )
+
+
+def _lost_of_confirmed(rows: Sequence[Row]) -> float:
+    """The share of the writes answered ok while cut that were lost."""
+    lost = sum(measure_value(row, "lost_writes_during") or 0.0 for row in rows)
+    confirmed = sum(
+        (measure_value(row, "operations_during_write") or 0.0)
+        * (1.0 if (share := measure_value(row, "availability_during_write")) is None else share)
+        for row in rows
+    )
+    return min(1.0, lost / confirmed) if confirmed else 0.0
+
+
+def _lost(rows: Sequence[Row], side: str) -> float:
+    """The share of the writes asked there while cut that were answered ok, and lost."""
+    where = f"during_{side}" if side else "during"
+    lost, asked = _mean(rows, f"lost_writes_{where}"), _mean(rows, f"operations_{where}_write")
+    return lost / asked if lost and asked else 0.0

@@ -1,0 +1,592 @@
+"""Do the simulated policies behave as the real servers did? The measured runs of etcd, ZooKeeper,
+Redis with Sentinel, PostgreSQL and Cassandra, beside the simulation.
+
+The set-up of those runs: 5 servers, a client beside each (20 operations a second, Poisson, half
+reads, 5 keys, 1 s deadline); 10 s healthy; {2 nodes | 3 nodes} cut for --for and 5.5 ms more, the
+time it took to lift a cut in the measured runs; 20 s after heal; a second of quiet; final reads. All
+on one kernel, whose timers tick together. Round trip about 0.2 ms, fdatasync median 2 ms and p99 20
+ms; TCP retransmits first after 200 ms and a round trip, as Linux does.
+
+`leader_cut`: the leader is one of the two; `follower_cut`: it is not; `minority2`: nodes 0 and 1;
+also any shape of `capray run`. Systems by the measured runs' names; also `zookeeper_1s` (one session
+for reads and writes), `zookeeper_sync`, and `cassandra_rf<n>_<level>` or `..._w<level>_r<level>`.
+
+- `published`: the median of the measured runs (1 to 3 of each), of a cut of 10 s; null where nobody
+  published it (other lengths, shapes, settings).
+- `simulated`: the median over seeds; `low` and `high`: its 95 % interval by order statistics, or the
+  range of fewer than 6 seeds.
+- `within`: availability within 3 points, times (s) within 20 % or 0.5 s, or inside the spread of the
+  measured runs; stale reads and lost writes: none or some alike, or inside that spread. Told, not
+  judged: info_applied, for which nobody set a tolerance (a Cassandra has no list of what it applied:
+  there it counts what was newest on some replica), and healthy latencies (p50_*, ms), since the
+  processors' time of five servers on two cores is not simulated.
+- `apart`: interval and spread do not meet, so that it is not for the few seeds and runs alone.
+- `again`: the median of more runs of the same version, where up to three say little, with their
+  number and spread (capray/studies/real_servers_data.py); `again_within`: within the same
+  tolerance of that median alone.
+
+Measures, as in the measured runs:
+
+- av_*: availability by phase (before, dur, after), side and kind;
+- failover: from the cut to the first ok on the majority, *_all: on each of its nodes;
+- maj_gap: longest time without an ok there;
+- min_last_ok: from the cut to the minority's last ok;
+- rec_first_ok: from heal to the slowest node's first ok;
+- rec_last_bad: from heal to the last operation that was not ok;
+- stale: reads of values provably overwritten; lost_acked; info_applied: writes of unknown outcome
+  that were applied.
+
+Why a Cassandra's numbers differ from run to run: docs/measured-servers.md.
+
+    python experiments/real_servers.py --system etcd --variant leader_cut --for 20s --json
+"""
+
+from __future__ import annotations
+
+import re
+from argparse import ArgumentParser, Namespace
+from collections.abc import Sequence
+from decimal import Decimal
+from functools import lru_cache
+from math import comb
+from statistics import median
+from typing import Any, NamedTuple
+
+import plotly.graph_objects as go
+
+from capray.checkers.verdict import NEVER_US
+from capray.errors import duration_us, invalid_value, show_us
+from capray.measures.inputs.phases import is_ok, kind_of
+from capray.record.record import Record
+from capray.report.figures.interactive.style import (
+    FAINT,
+    INK,
+    LineStyle,
+    apply_common_layout,
+    assign_line_styles,
+)
+from capray.scenario.faults import FIELD_DURATIONS
+from capray.scenario.partition_shapes import SHAPES, parse_groups
+from capray.scenario.policy_presets import ONE
+from capray.scenario.scenario import Scenario, from_dict
+from capray.simulation.trial import simulate
+from capray.studies.framework.drawing import make_panels, make_scatter
+from capray.studies.framework.measured_vs_published import (
+    Answer,
+    describe_agreement,
+    group_by,
+    intervals_overlap,
+)
+from capray.studies.framework.page import Page
+from capray.studies.framework.study import Study, all_answers_section
+from capray.studies.real_servers_data import Spread, measured_servers, repeat_measurement
+from capray.sweep.grid import Grid, Sweep, Variant
+from capray.sweep.results import Row
+from capray.sweep.run import build_default_row
+
+SECOND = 1_000_000
+MEASURED, MEASURED_CUT = measured_servers(), "10s"
+# How long a measured cut lasted. The command that cuts returns about 1 ms after it took effect, and
+# D is counted from there; the one that heals takes effect 4 to 6 ms after it is started, but
+# returns only when the kernel's readers are through (RCU), 3 to 35 ms later: that is t_heal, from
+# which the measured runs' script counted recoveries (index.json: t_heal - t_cut - D is 8.8 to 40.6
+# ms, in clusters 10 ms apart; the median is 19.2). Seen with nftables on Linux 6.18, by a probe
+# each .5 ms: on a quiet machine, and in ten runs beside five servers and their clients on a loaded
+# one (medians 1.4 and 5.1 ms, at most 11 and 13). It decides which dials find the path open, as
+# those begin whole seconds after a cut. etcd's follower_cut hangs on it most: 9 s after the cut its
+# members dial for the third time, and send the second SYN at 9.97 to 10.03 s, all of them when the
+# kernel's timers next tick, each 32 ms. Of own runs, two whose cuts lasted 10.0044 and 10.0060 s
+# had SYNs at 10.0046 and 10.0306, and their leaders deposed at once; one of 10.0045 s had them at
+# 10.0039, and its leader deposed by the next dials, 1 s later (simulated: 21 of 60 at once). Away
+# from there both do as the dials say: cut for 9.9 s, deposed .08, .11, .13 s after heal (simulated
+# .07 to .14 s, 16 of 16); for 10.1 s, .90 s after it (.86 to .93); for 1 s, .48 to .49 s after it,
+# 3 of 4 (.47 to .54, 9 of 12).
+LIFTING_US = 5_500
+COUNTED_LATE_US = 13_700  # after heal
+# round trip 0.2 ms in the mean
+LINK = {
+    "floor_us": 60,
+    "latency": {"shape": "exponential", "mean_us": 40},
+    "rto_us": 200_200,
+    "one_kernel": True,
+}
+BASE: dict[str, Any] = {"link": LINK, "disk": "fsync-2ms", "quiet_us": SECOND}
+SHAPE_OF = {"leader_cut": "leader-minority", "follower_cut": "majority", "minority2": "0,1|2,3,4"}
+# of the cut before the measured one, the same for all trials
+EARLIER_SEEDS = range(1_000_000, 1_000_003)
+
+# Where in its tick a measured ZooKeeper's leader was cut was not by chance: the clients began so
+# long after it. Cut leaders served 10.0 to 10.5 s, until a tick (docs/measured-servers.md; one of
+# three won the next election with what it had not committed, so within the others' finalise wait of
+# 0.2 s; the recorded one at 10.29 s): the cut came 1.5 to 2 s after a tick, and a simulated leader
+# begins to serve 0.3 s after time 0. Anywhere in there, as drawn for each trial.
+PHASE = {"tick_phase": "1.8s", "tick_phase_width": "0.5s"}
+
+# system -> policy and settings, from docs/measured-servers.md; what is beside them is what a fresh
+# simulated cluster lacks and the measured one had.
+SYSTEMS: dict[str, tuple[str, dict[str, Any]]] = {
+    "etcd": ("etcd", {"version": "3.4"}),
+    "etcd_ser": ("etcd", {"version": "3.4", "read_consistency": "serializable"}),
+    "zookeeper": ("zookeeper", PHASE),
+    "zookeeper_1s": ("zookeeper", {**PHASE, "sessions": "shared"}),
+    "zookeeper_sync": ("zookeeper", {**PHASE, "read_mode": "sync"}),
+    "redis": ("redis", {"down_after": "5s", "quorum": 3}),
+    "postgres": ("postgres", {}),
+}
+CASSANDRA = re.compile(r"cassandra_rf(\d+)_(?:w([a-z_]+)_r([a-z_]+)|([a-z_]+))")
+# One key in each ring range. The latency percentile that speculative retry waits for is kept for
+# each table and coordinator, and a cluster's runs followed one another: the run before, on the same
+# table, left reads that hung in it (`earlier`). Between its heal and this run's start lay its 20 s
+# after heal, its final reads and the start of five clients: about a minute (20 s to 2 min give the
+# same rows, 3 min slightly higher ones).
+CASSANDRA_SETTINGS = {
+    "partitioner": "key_number",
+    "timestamps": "client",
+    "past_reads": 350,
+    "past_age": "1min",
+}
+# The recorded Cassandras had just started, on two cores for all: in their healthy reads at ONE a
+# coordinator that held no replica answered 1.0 ms later than one that did, at the 5th to 25th
+# percentile, 1.2 ms in the mean. Other variants are of servers as the policy has them.
+JUST_STARTED = {"stage_latency": "2ms"}
+
+
+def options(parser: ArgumentParser) -> None:
+    """Which systems, cuts and settings."""
+    add = parser.add_argument
+    said = f"measured runs' names: {', '.join(SYSTEMS)}, cassandra_rf3_one, ... (default: all that were measured)"
+    add("--system", nargs="+", default=None, help=said)
+    said = "leader_cut, follower_cut, minority2, or a shape such as isolate or 0,1|2,3,4 (default: as measured)"
+    add("--variant", nargs="+", default=None, help=said)
+    said = "how long the cut lasts, with units"
+    add("--for", dest="cut", nargs="+", default=[MEASURED_CUT], help=said)
+    said = "settings of the policy in place of the measured ones; nothing is published for them"
+    add("--set", nargs="+", default=[], metavar="KEY=VALUE", help=said)
+    said = "processor's time that a server takes for each message; nothing is published beside it (default: none)"
+    add("--service", default="0us", help=said)
+
+
+# ---- the set-up ----------------------------------------------------------------------------------
+def resolve_system(name: str) -> tuple[str, dict[str, Any]]:
+    """Policy and settings of a measured system.  Raises InputError."""
+    match = CASSANDRA.fullmatch(name)
+    if name in SYSTEMS:
+        return SYSTEMS[name]
+    if not match:
+        names = ", ".join(dict.fromkeys([*SYSTEMS, *(one for one, _ in MEASURED)]))
+        raise invalid_value("system", name, f"one of {names}, or another cassandra_rf<n>_<level>")
+    factor, write, read, both = match.groups()
+    write, read = (write or both).upper(), (read or both).upper()
+    levels = {"write_consistency": write, "read_consistency": read}
+    return "cassandra", {**CASSANDRA_SETTINGS, "replication_factor": int(factor), **levels}
+
+
+def recorded_configuration(one: str, variant: str) -> tuple[str, dict[str, Any]]:
+    """Policy and settings of a system, as it was when that variant of a cut was recorded."""
+    policy, settings = resolve_system(one)
+    if policy == "cassandra" and (one, variant) in MEASURED:
+        settings = {**settings, **JUST_STARTED}
+    return policy, settings
+
+
+@lru_cache
+def warm_up_read_timeouts(one: str, variant: str) -> dict[str, Any]:
+    """What an earlier cut of the same shape, of 10 s, left at each Cassandra node: how many of the
+    reads at ONE that it coordinated were not answered, in the mean of three fresh clusters; a node
+    draws 0 to twice as many. (ONE is the first of the recorded runs of each replication factor. So
+    n2 of rf3_quorum speculates, as the recorded one did 30 to 50 ms after a request, and n0, n1 and
+    n4 do not; and at RF 5, where no read at ONE hangs, all do.)"""
+    policy, settings = recorded_configuration(one, variant)
+    if policy != "cassandra":
+        return {}
+    cut = {"shape": shape_of(variant), "at_us": 10 * SECOND, "for_us": duration_us(MEASURED_CUT)}
+    load = {"nodes": 5, "duration_us": 20 * SECOND, "faults": [{"kind": "partition", **cut}]}
+    scenario = from_dict({**BASE, "policy": policy, "settings": {**settings, **ONE}, **load})
+    reads = [
+        op for seed in EARLIER_SEEDS for op in simulate(scenario, seed).history if op.f == "read"
+    ]
+    silent = [op.node for op in reads if not is_ok(op) and op.error != "UNAVAILABLE"]
+    return {"past_read_timeouts": [silent.count(node) // len(EARLIER_SEEDS) for node in range(5)]}
+
+
+def shape_of(variant: str) -> str:
+    """A variant's cut.  Raises InputError."""
+    known = (*SHAPE_OF, *SHAPES)
+    if variant not in known and parse_groups(variant) is None:
+        raise invalid_value(
+            "variant", variant, f"one of {', '.join(known)}, or groups such as 0,1|2,3,4"
+        )
+    return SHAPE_OF.get(variant, variant)
+
+
+def systems_and_variants(given: Namespace) -> list[tuple[str, str]]:
+    """The systems and variants asked for: of those measured, or where variants were named, each
+    with each."""
+    systems = list(dict.fromkeys(given.system or [one for one, _ in MEASURED]))
+    if given.variant and given.system:
+        return [(one, variant) for one in systems for variant in dict.fromkeys(given.variant)]
+    pairs = [(one, variant) for one in systems for variant in variants_of(one)]
+    return [pair for pair in pairs if pair[1] in given.variant] if given.variant else pairs
+
+
+def variants_of(one: str) -> list[str]:
+    """Those that a system was measured in; else the one of its kind."""
+    return [variant for name, variant in MEASURED if name == one] or [
+        "minority2" if one.startswith("cassandra") else "leader_cut"
+    ]
+
+
+def sweep_of(given: Namespace) -> Sweep:
+    """Every system with its variants, for every length of the cut.  Raises InputError."""
+    extra = dict(text.partition("=")[::2] for text in given.set)
+    if bare := [text for text in given.set if "=" not in text]:
+        raise invalid_value("set", bare[0], "KEY=VALUE")
+    chosen = systems_and_variants(given)
+    if not chosen:
+        accepts = "a variant that was measured, or a system beside it"
+        raise invalid_value("variant", " ".join(given.variant), accepts)
+    variants = []
+    for one, variant in chosen:
+        policy, settings = recorded_configuration(one, variant)
+        variants.append(
+            Variant(
+                label=f"{one} {variant}",
+                about={"system": one, "variant": variant},
+                policy=policy,
+                settings={**settings, **warm_up_read_timeouts(one, variant), **extra},
+                shape=shape_of(variant),
+            )
+        )
+    name = ["real-servers", *dict.fromkeys(one for one, _ in chosen if given.system)]
+    grid = Grid(
+        nodes=(5,), durations=tuple(dict.fromkeys(pad_partition_duration(cut) for cut in given.cut))
+    )
+    service = duration_us(given.service, "service")
+    base = {**BASE, "service_us": service} if service else BASE
+    return Sweep(
+        name="-".join(name),
+        variants=tuple(variants),
+        grids=(grid,),
+        base=base,
+        at_us=10 * SECOND,
+        after_us=20 * SECOND,
+    )
+
+
+def pad_partition_duration(asked: str) -> str:
+    """How long a cut lasts that was asked for.  Raises InputError."""
+    if asked in FIELD_DURATIONS:
+        return asked
+    us = duration_us(asked, "for")
+    if not us:
+        raise invalid_value("for", asked, "a duration above 0: every measure here is one of a cut")
+    return f"{Decimal(us + LIFTING_US) / SECOND}s"  # exact, and read by people
+
+
+# ---- the measures --------------------------------------------------------------------------------
+COLUMNS = {
+    "av_before": "availability_before",
+    "av_dur_min_r": "availability_during_minority_read",
+    "av_dur_min_w": "availability_during_minority_write",
+    "av_dur_maj_r": "availability_during_majority_read",
+    "av_dur_maj_w": "availability_during_majority_write",
+    "av_after_min": "availability_after_minority",
+    "av_after_maj": "availability_after_majority",
+    "failover_w": "failover_write_us",
+    "failover_w_all": "beside_failover_w_all",
+    "failover_r_all": "beside_failover_r_all",
+    "maj_gap_w": "gap_write_us",
+    "maj_gap_r": "gap_read_us",
+    "min_last_ok_r": "beside_min_last_ok_r",
+    "min_last_ok_w": "beside_min_last_ok_w",
+    "rec_first_ok_r": "recovery_first_read_us",
+    "rec_first_ok_w": "recovery_first_write_us",
+    "rec_last_bad": "recovery_last_us",
+    "stale": "stale_reads",
+    "stale_dur_min": "stale_reads_during_minority",
+    "stale_dur_maj": "stale_reads_during_majority",
+    "stale_after": "stale_reads_after",
+    "stale_max_s": "staleness_max_us",
+    "lost_acked": "lost_writes",
+    "info_applied": "beside_info_applied",
+    "p50_r": "latency_p50_before_read_us",
+    "p50_w": "latency_p50_before_write_us",
+}  # measure -> column of the results
+BESIDE = tuple(column for column in COLUMNS.values() if column.startswith("beside_"))
+
+
+def row_of(scenario: Scenario, record: Record) -> Row:
+    """A trial's measures, and what the measured runs' script told besides."""
+    own = {f"beside_{name}": value for name, value in script_measures(record).items()}
+    return {**build_default_row(scenario, record), **own}
+
+
+def script_measures(record: Record) -> Row:
+    """What the measured runs' script told and a row of a sweep does not: seconds, null where it did
+    not happen."""
+    fault, history = record.faults[0], record.history
+    cut, heal = fault.at, fault.until or record.end
+    sides = sorted(fault.groups, key=len) or [()]
+    row: Row = {"info_applied": None}
+    for kind in ("read", "write"):
+        ended: dict[int | None, list[int]] = {}  # of what was asked since the cut, by node
+        for op in history:
+            if not op.final and is_ok(op) and kind_of(op) == kind and op.invoke >= cut:
+                ended.setdefault(op.node, []).append(op.complete or 0)
+        slowest = max((min(ended.get(node, [NEVER_US])) for node in sides[-1]), default=cut)
+        last = max(
+            (at for node in sides[0] for at in ended.get(node, ()) if at < heal), default=None
+        )
+        row[f"failover_{kind[0]}_all"] = None if slowest == NEVER_US else (slowest - cut) / SECOND
+        row[f"min_last_ok_{kind[0]}"] = None if last is None else (last - cut) / SECOND
+    if record.versions is None:
+        return row
+    # by replica, what became of a write last; `late` was never visible
+    last_of = {(v.node, v.key, v.value): v.kind for v in record.versions if v.kind != "late"}
+    applied = {(key, value) for (_, key, value), kind in last_of.items() if kind == "apply"}
+    unknown = [op for op in history if op.type == "info"]
+    return {**row, "info_applied": sum((op.key, op.value) in applied for op in unknown)}
+
+
+def value_of(row: Row, measure: str) -> float | None:
+    """A trial's value in the unit of the measured runs: seconds, shares, counts; ms for p50."""
+    column = COLUMNS[measure]
+    value = row[column]
+    if measure == "lost_acked" and row.get("beside_lost_writes") is not None:
+        value = row["beside_lost_writes"]  # a row of an earlier version
+    if measure == "stale_max_s" and value is None:
+        return 0.0  # as the measured runs' script has it
+    if value is None or not column.endswith("_us"):
+        return None if value is None else float(value)
+    if measure.startswith("rec_"):
+        value = max(0, value - COUNTED_LATE_US)
+    return float(value) / (1_000 if measure.startswith("p50") else SECOND)
+
+
+# ---- the answers ---------------------------------------------------------------------------------
+def comparable_measurements(sweep: Sweep) -> dict[tuple[str, str], dict[str, Spread]]:
+    """(system and variant, cut) -> measure -> the measured runs; nothing of those whose settings
+    were changed, or whose processors are simulated."""
+    spreads = {}
+    for variant in sweep.variants if "service_us" not in sweep.base else ():
+        one, cut = variant.about["system"], variant.about["variant"]
+        settings = {name: x for name, x in variant.settings.items() if name != "past_read_timeouts"}
+        if (one, cut) in MEASURED and settings == recorded_configuration(one, cut)[1]:
+            spreads[variant.label, MEASURED_CUT] = MEASURED[one, cut]
+    return spreads
+
+
+def answers(sweep: Sweep, rows: Sequence[Row]) -> list[Answer]:
+    """An answer for each measure of each system, variant and length of the cut."""
+    known, about = comparable_measurements(sweep), {one.label: one.about for one in sweep.variants}
+    groups = group_by(
+        rows, lambda row: (str(row["label"]), unpad_partition_duration(row["duration"]))
+    )
+    return [
+        answer_of(about[label], cut, measure, group, known.get((label, cut), {}).get(measure))
+        for (label, cut), group in groups.items()
+        for measure in COLUMNS
+    ]
+
+
+def unpad_partition_duration(lasts: str) -> str:
+    """How long a cut was asked for, from how long it lasts."""
+    return lasts if lasts in FIELD_DURATIONS else show_us(duration_us(lasts) - LIFTING_US)
+
+
+def answer_of(
+    about: dict[str, Any] | str, cut: str, measure: str, rows: list[Row], published: Spread | None
+) -> Answer:
+    """One measure of one system and variant under cuts of one length."""
+    if isinstance(about, str):  # a label
+        system, _, variant = about.partition(" ")
+    else:
+        system, variant = about["system"], about["variant"]
+    values = sorted(value for row in rows if (value := value_of(row, measure)) is not None)
+    middle, (low, high) = median(values) if values else None, median_interval(values)
+    apart = False
+    if published and low is not None and high is not None:
+        apart = not intervals_overlap(low, high, published.least, published.most)
+    return Answer(
+        measure=measure,
+        published=published and published.median,
+        simulated=middle,
+        low=low,
+        high=high,
+        within=published and is_within_tolerance(measure, middle, published),
+        place=f"{system} {variant}, cut {cut}",
+        about={
+            "published_low": published and published.least,
+            "published_high": published and published.most,
+            "system": system,
+            "variant": variant,
+            "cut": cut,
+            "apart": apart,
+            "trials": len(values),
+            **repeat_run_columns(system, variant, measure, middle, published is not None),
+        },
+    )
+
+
+def repeat_run_columns(
+    one: str, variant: str, measure: str, simulated: float | None, comparable: bool
+) -> dict[str, Any]:
+    """What further runs of the real servers said, null where there are none."""
+    names = ("again", "again_low", "again_high", "again_runs", "again_within")
+    measured = repeat_measurement(one, variant, measure) if comparable else None
+    if measured is None:
+        return dict.fromkeys(names)
+    runs, again = measured
+    return dict(
+        zip(
+            names,
+            (*again, runs, is_within_tolerance(measure, simulated, Spread(*[again.median] * 3))),
+        )
+    )
+
+
+def median_interval(ordered: list[float]) -> tuple[float | None, float | None]:
+    """The 95 % interval of the median by order statistics (the narrowest pair of equal ranks from
+    both ends that covers as much); fewer than 6: the range."""
+    n, rank, tail = len(ordered), 0, 0
+    while rank < n // 2 and 40 * (tail + comb(n, rank)) <= 2**n:
+        tail += comb(n, rank)
+        rank += 1
+    rank = max(rank - 1, 0)
+    return (ordered[rank], ordered[-1 - rank]) if n > 1 else (None, None)
+
+
+def is_within_tolerance(measure: str, simulated: float | None, published: Spread) -> bool | None:
+    """Does it agree, by the tolerances above?  Null for what it has none for."""
+    middle, least, most = published
+    if measure.startswith("p50") or measure == "info_applied":
+        return None
+    if simulated is None:
+        return False
+    if least <= simulated <= most:
+        return True
+    if measure.startswith(("stale", "lost")) and measure != "stale_max_s":
+        return (simulated > 0) == (middle > 0)
+    tolerance = 0.03 + 1e-9 if measure.startswith("av_") else max(0.5, 0.2 * middle)
+    return abs(simulated - middle) <= tolerance
+
+
+# ---- the page ------------------------------------------------------------------------------------
+PANELS = {
+    "av_dur_min_r": "minority's reads, in the cut",
+    "av_dur_min_w": "minority's writes, in the cut",
+    "av_dur_maj_r": "majority's reads, in the cut",
+    "av_dur_maj_w": "majority's writes, in the cut",
+    "av_after_min": "minority, after heal",
+    "av_after_maj": "majority, after heal",
+    "failover_w": "failover, writes, s",
+    "maj_gap_w": "longest gap, writes, s",
+    "min_last_ok_r": "minority's last read, s",
+    "rec_first_ok_w": "first writes after heal, s",
+    "rec_last_bad": "last failure after heal, s",
+    "stale_max_s": "oldest stale read, s",
+    "stale": "stale reads",
+    "lost_acked": "acknowledged writes lost",
+    "info_applied": "unknown writes applied",
+}
+READING = """
+<p>Each line is a system and where its leader stood in the cut; each panel a measure. Above stands what
+the real servers did: the median of their runs, and their spread. Below stands the simulation, with the
+95 % interval of its median. A cross lies outside of the tolerance: 3 points of a share, 20 % or half a
+second of a time; of stale reads and lost writes, whether there are any.</p>"""
+
+
+def page(sweep: Sweep, rows: Sequence[Row], answers: Sequence[Answer]) -> Page:
+    """What the page says."""
+    return Page(
+        answer=describe_agreement(one.within for one in answers),
+        figures={"real_servers": figure(answers, 3)},
+        narrow={"real_servers": figure(answers, 1)},
+        parts=[all_answers_section(answers)],
+        reading=READING,
+    )
+
+
+class MarkerKind(NamedTuple):
+    """One kind of mark: its legend, the field that it shows, its look, how far above its line it
+    stands, and which answers it is for (by `within`; None: all)."""
+
+    name: str
+    field: str
+    look: LineStyle
+    aside: float
+    outside: bool | None = None
+
+
+FITS, APART = assign_line_styles(["within", "not within"]).values()
+BAR = "line-ns-open"
+KINDS = (
+    MarkerKind(
+        "measured: median and spread of the runs", "published", LineStyle(INK, BAR, ""), 0.17
+    ),
+    MarkerKind("further runs of the same version", "again", LineStyle(FAINT, BAR, ""), 0),
+    MarkerKind("simulated: median and its interval", "simulated", FITS, -0.17, False),
+    MarkerKind(
+        "simulated, not within tolerance", "simulated", APART._replace(marker="x"), -0.17, True
+    ),
+)
+
+
+def figure(answers: Sequence[Answer], across: int) -> go.Figure:
+    """A panel for each measure, a line for each system: measured above, simulated below."""
+    several = len({answer["cut"] for answer in answers}) > 1
+    names = list(dict.fromkeys(name_of(answer, several) for answer in answers))[::-1]
+    height = 150 + -(-len(PANELS) // across) * (90 + 30 * len(names))
+    room = {"horizontal_spacing": 0.03, "vertical_spacing": 66 / height}
+    drawn, places = make_panels(list(PANELS.values()), across, shared_yaxes=True, **room)
+    lines = {"tickvals": list(range(len(names))), "ticktext": names}
+    for measure, at in zip(PANELS, places):
+        for kind in KINDS:
+            own = [
+                answer
+                for answer in answers
+                if answer.measure == measure
+                and answer[kind.field] is not None
+                and kind.outside in (None, answer.within is False)
+            ]
+            y = [names.index(name_of(answer, several)) + kind.aside for answer in own]
+            drawn.add_trace(_marks(kind, own, y), **at)
+        share = [-0.04, 1.06] if measure.startswith("av_") else None
+        drawn.update_xaxes(range=share, rangemode="tozero", **at)
+        drawn.update_yaxes(**lines, range=[-0.6, len(names) - 0.4], **at)
+    for kind in KINDS:
+        marker = _marks(kind, [], []).marker
+        drawn.add_scatter(x=[None], y=[None], mode="markers", name=kind.name, marker=marker)
+    trials = max(answer["trials"] for answer in answers)
+    said = f"{trials} seeds; 1 to 3 runs of each real system, where it was measured"
+    said += "; 5 nodes, two of them cut off"
+    apply_common_layout(drawn, "Real servers under a real cut, and their simulation", said, height)
+    return drawn.update_xaxes(linecolor=FAINT)
+
+
+def _marks(kind: MarkerKind, own: Sequence[Answer], y: list[float]) -> go.Scatter:
+    """The marks of one kind in one panel, each with its interval or spread."""
+    before = "" if kind.field == "simulated" else f"{kind.field}_"
+    x = [(one[kind.field], one[f"{before}low"], one[f"{before}high"]) for one in own]
+    line, hover = {"width": 2, "color": kind.look.colour}, f"{kind.field}: %{{x:.4g}}"
+    return make_scatter(None, x, y, kind.look, marker={"line": line}, hover=hover, showlegend=False)
+
+
+def name_of(answer: Answer, several: bool) -> str:
+    """What a line is called, with the length of the cut where there are several."""
+    system = answer["system"].replace("cassandra_", "cassandra ")
+    name = f"{system}, {answer['variant'].replace('_', ' ')}"
+    return f"{name}, {answer['cut']}" if several else name
+
+
+STUDY = Study(
+    question="Do the simulated policies behave as the real servers did?",
+    sweep=sweep_of,
+    options=options,
+    row_of=row_of,
+    beside=BESIDE,
+    answers=answers,
+    page=page,
+    # Cassandra's reads scatter by 6 to 10 points a trial
+    seeds={"ci": 3, "default": 16, "full": 40},
+)

@@ -1,0 +1,91 @@
+"""What the answer says of settings whose runs are given here, and not run."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+from typing import Any
+
+from support.candidate_rows import row
+
+from capray.choose.elimination_race import Standing, race
+from capray.choose.jitter import describe_jitter_effect, jitter_us, with_jitter
+from capray.choose.question import TuningQuestion, enumerate_candidates, fill_question_defaults
+from capray.choose.ranking import Findings
+from capray.choose.recommended_settings import Recommendation, build_recommendation
+from capray.choose.trials import CandidateTrials
+from capray.commands.choose import question_of
+
+Runs = Callable[[Mapping[str, str]], dict[str, Any]]  # a setting's values -> each of its rows
+
+
+def ask(*what: str, move: tuple[str, ...] = (), require: tuple[str, ...] = ()) -> TuningQuestion:
+    own = {"fear": [], "require": list(require), "move": list(move)}
+    return fill_question_defaults(question_of(what, {"nodes": 3}, [], own, 0))
+
+
+def raced(question: TuningQuestion, runs: Runs) -> tuple[CandidateTrials, Standing]:
+    trials = CandidateTrials(question, enumerate_candidates(question))
+
+    def run(wanted: Any) -> None:
+        for setting, seed in wanted:
+            trials.rows[setting][seed] = runs(trials.settings[setting].moved)
+
+    *_, last = race(len(trials.settings), 0, run, trials.rows, lambda: trials.all_counts)
+    return trials, last
+
+
+def answered(question: TuningQuestion, runs: Runs) -> Recommendation:
+    return build_recommendation(*raced(question, runs))
+
+
+def test_the_value_that_grants_a_wish_is_named_and_what_all_lines_share():
+    def runs(own: Mapping[str, str]) -> dict[str, Any]:
+        quick = own["reconnect_attempts"] == "3"
+        return row(0.9 if quick else 0.7, 0.2 * quick, 9 * (own["synchronous"] == "false"))
+
+    answer = answered(ask("postgres", require=("lost_writes=0",)), runs)
+    assert answer.said == (
+        "Confirm only what a standby has (synchronous true). Then you have lost_writes=0."
+    )
+    assert len(answer.lines) == 2 and answer.shared == "All with synchronous true."
+    assert "synchronous_standby_names = '*'" in answer.to_copy[0].files["postgresql.conf"]
+
+
+def test_of_settings_that_did_the_same_the_safer_one_is_taken_and_that_is_said():
+    answer = answered(ask("redis", move=("appendonly=no,always,everysec",)), lambda _: row(0.9))
+    assert [line.name for line in answer.lines] == ["always", "everysec", "no"]
+    assert answer.remark.startswith("appendonly always, everysec and no did the same: these fears")
+    assert answer.remark.endswith("always is safer in other troubles.")
+    assert answer.lines[0].cells == ("90%", "0")  # a table has numbers, also where all are alike
+    timed = answered(ask("redis", move=("down_after=9s,4s",)), lambda _: row(0.9))
+    assert timed.lines[0].name == "9s" and "safer" not in timed.remark
+
+
+def test_nobody_is_said_to_be_least_where_another_has_a_little_less():
+    runs = {"1": row(1.0, 0.2), "2": row(0.8, 0.02), "3": row(0.7, 0.0)}
+    answer = answered(ask("dynamo", move=("w=1,2,3",)), lambda own: runs[own["w"]])
+    assert "then it is out of date in only 2% of reads. No setting does both." in answer.said
+    assert [one.files for one in answer.to_copy] == [
+        {"riak.conf": [f"buckets.default.w = {w}"]} for w in (1, 2)
+    ]
+
+
+def test_files_stand_beside_each_other_and_distances_alone_are_tried_with_jitter(tmp_path):
+    for name, far in (("near", "20ms"), ("far", "70ms")):
+        link = f'link = {{ regions = [["0ms", "{far}"], ["{far}", "0ms"]] }}'
+        (tmp_path / f"{name}.toml").write_text(f'policy = "zookeeper"\n{link}\n')
+    question = ask(str(tmp_path / "near.toml"), str(tmp_path / "far.toml"))
+    assert [fear.name for fear in question.fears] == ["region-crash"]
+    calm = raced(question, lambda own: row(0.9 if own["cluster"] == "near" else 0.5))
+    answer = build_recommendation(*calm)
+    assert answer.said.startswith("Take near. ") and "far.toml" in answer.lines[1].command
+    assert jitter_us(calm[0].settings) == 7_000
+    rough = with_jitter(question, 7_000)
+    assert jitter_us(enumerate_candidates(rough)) == 0
+    same = raced(rough, lambda own: row(0.8 if own["cluster"] == "near" else 0.5))
+    said = describe_jitter_effect(Findings(*calm), Findings(*same), 7_000)
+    assert said.endswith('mean = "7ms" }) the advice is the same: answered 80% in place of 90%.')
+    other = raced(rough, lambda own: row(0.4 if own["cluster"] == "near" else 0.5))
+    assert "is another: Take far. " in describe_jitter_effect(
+        Findings(*calm), Findings(*other), 7_000
+    )

@@ -1,0 +1,65 @@
+"""What the scripts under experiments/ share: each request has a directory of its own."""
+
+import pytest
+from support.doc_pages import PAGES, blocks
+
+from capray.commands.support.experiment_script_cli import (
+    apply_script_options,
+    engine_config_from_args,
+    parser,
+)
+from capray.engines.engine import EngineConfig
+from capray.errors import InputError
+from capray.sweep.grid import Grid, Sweep, Variant
+
+
+def place(*words: str, seeds: int = 3) -> tuple[str, str]:
+    """The name and the directory of what a script with one option of its own is asked."""
+    options = parser("What?")
+    options.add_argument("--range", nargs="+", default=["150-300"])
+    given = options.parse_args(list(words))
+    variants = tuple(Variant(label=name, policy="abd") for name in given.range)
+    sweep = Sweep(name="mine", variants=variants, grids=(Grid(nodes=(3,), durations=("0s",)),))
+    sweep, directory = apply_script_options(sweep, given)
+    return sweep.name, str(directory)
+
+
+def test_a_scripts_own_question_keeps_its_name_however_it_is_run():
+    assert place() == ("mine", "results/mine")
+    assert place("--engine", "local", "--json", "--in-flight", "4", "--fresh") == place()
+    assert place("--range", "150-300") == place()
+
+
+def test_another_question_has_another_directory_and_finds_it_again():
+    asked = [("--range", "25-50"), ("--range", "12-24"), ("--until-interval", "availability=0.1")]
+    names = {place(*words) for words in asked}
+    assert len({place(), place("--scale", "full"), *names}) == 5
+    assert {place(*words) for words in asked} == names
+    assert all(name.startswith("mine-") for name, _ in names)
+
+
+@pytest.mark.parametrize("words", [(), ("--range", "25-50")])
+def test_a_directory_that_is_named_is_taken(words):
+    assert place(*words, "--out", "here") == ("mine", "here")
+
+
+def test_a_script_takes_the_options_of_a_sweep_as_they_are_declared_there():
+    given = parser("What?", engine="local").parse_args(["--json", "--max-seeds", "7"])
+    assert (given.engine, given.json, given.max_seeds, given.fresh) == ("local", True, 7, False)
+    assert engine_config_from_args(given) == EngineConfig(engine="local") and not hasattr(
+        given, "grid"
+    )
+    with pytest.raises(InputError, match="--scale: invalid choice"):
+        parser("What?").parse_args(["--scale", "huge"])
+
+
+def test_a_job_that_is_sent_to_a_cluster_shows_the_token():
+    """Ray 2.60 sends it with RAY_AUTH_MODE=token only, and a head with a token refuses all others."""
+    (page,) = [one for one in PAGES if one.name == "results.md"]
+    sent = [
+        line
+        for block in blocks(page)
+        for line in block.text.splitlines()
+        if "ray job submit" in line
+    ]
+    assert sent and all(line.startswith("RAY_AUTH_MODE=token ray job submit") for line in sent)
