@@ -12,8 +12,8 @@
 
 A store of your own is written with `capray.replica`, and tried with `capray.replica.testing`.
 
-The public API consists of `capray.__all__`, `capray.replica`, the imports that the manual shows, and
-the command line (docs/public-api.md). docs/contributing.md lists the layers of the package.
+The public API consists of `capray.__all__`, `capray.replica`, the imports that the manual shows,
+and the command line (docs/public-api.md). docs/contributing.md lists the layers of the package.
 """
 
 from typing import TYPE_CHECKING, Any

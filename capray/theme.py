@@ -1,4 +1,5 @@
-"""How capray looks and speaks: theme.toml, the one table of colours, people, marks, words and names.
+"""How capray looks and speaks: theme.toml, the one table of colours, people, marks, words and
+names.
 
 Decides: how that table is read, and how shares, times and requests are shown.
 May not know: what is drawn or said with it.

@@ -47,7 +47,8 @@ def place(path: Path) -> str:
 
 
 def layer(path: Path) -> str:
-    """Return `policies` for `capray/policies/common/ring.py`, and `errors` for `capray/errors.py`."""
+    """Return `policies` for `capray/policies/common/ring.py`, and `errors` for
+    `capray/errors.py`."""
     return path.relative_to(PACKAGE).parts[0].removesuffix(".py")
 
 

@@ -2,8 +2,9 @@
 digest of an undisturbed one whatever is killed.
 
 A long check: processes are killed at random moments (node actors, network actors, task workers, the
-driver, by SIGKILL and by Ctrl-C), and whole machines. tests/engines/actors/test_actors.py kills one of each
-actor in every run of the suite. Starting the cluster takes most of the time, so one serves the module.
+driver, by SIGKILL and by Ctrl-C), and whole machines. tests/engines/actors/test_actors.py kills one
+of each actor in every run of the suite. Starting the cluster takes most of the time, so one serves
+the module.
 
     CAPRAY_FULL=1 python -m pytest -n 0 -s tests/test_survival.py
 """

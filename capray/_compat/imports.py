@@ -85,7 +85,8 @@ class OldPathLoader:
 
     @staticmethod
     def get_code(name: str) -> CodeType | None:
-        """Return the code that `python -m` runs for an old path, which starts the current module."""
+        """Return the code that `python -m` runs for an old path, which starts the current
+        module."""
         if name not in MOVED:
             return None
         source = f"import runpy; runpy.run_module({MOVED[name]!r}, None, '__main__', True)"
@@ -149,7 +150,8 @@ class ModuleWithAliases(ModuleType):
     """A module that holds some of its definitions under an old name as well as the current name."""
 
     def __setattr__(self, name: str, value: Any) -> None:
-        """Set an attribute. Setting an old name, as `mock.patch` does, also sets the current name."""
+        """Set an attribute. Setting an old name, as `mock.patch` does, also sets the current
+        name."""
         current = ALIASES.get(self.__name__, {}).get(name)
         if current is not None:
             if isinstance(value, ModuleType) and f"{self.__name__}.{name}" in OLD_PATHS:

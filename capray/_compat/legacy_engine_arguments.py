@@ -18,8 +18,8 @@ T = TypeVar("T")
 
 
 def parts_too(*places: str) -> Callable[[Callable[..., T]], Callable[..., T]]:
-    """Decorate a function that has an argument `where`: it also takes the fields of a EngineConfig one by
-    one, by name or (as in earlier versions) at these `places` from `where` on."""
+    """Decorate a function that has an argument `where`: it also takes the fields of a EngineConfig
+    one by one, by name or (as in earlier versions) at these `places` from `where` on."""
 
     def decorated(function: Callable[..., T]) -> Callable[..., T]:
         arguments = signature(function).parameters

@@ -1,4 +1,5 @@
-"""Constants of the built-in partition sweep that only programs written for released versions read."""
+"""Constants of the built-in partition sweep that only programs written for released versions
+read."""
 
 from __future__ import annotations
 

@@ -3,8 +3,8 @@
 
 Decides: the points.
 
-- Each is the workload of capray.benchmarks.simpy_ray_baselines on engine `local`, all its trials alive at once
-  and advanced in turn.
+- Each is the workload of capray.benchmarks.simpy_ray_baselines on engine `local`, all its trials
+  alive at once and advanced in turn.
 - Time is processor time. Memory is what the trials hold at their end, traced in a run of its own, for
   tracing slows what it watches.
 - A client's request and its answer count as messages: in a small cluster they are a fifth of all.

@@ -1,7 +1,8 @@
 """Locks that are keys with a time to live, as redis-py's Lock and Cassandra recipes have them.
 
 Decides: how often a lock is asked for, when it is renewed, until when its holder may count on it.
-May not know: which server is asked, what a server makes of it (capray/policies/common/expiring_keys.py).
+May not know: which server is asked, what a server makes of it
+(capray/policies/common/expiring_keys.py).
 - A lock that another holds is asked for again after `retry`.
 - Its holder renews it each third of its time, and counts that time from when it asked, by its own
   clock ("validity time" of the Redlock algorithm). If no renewal succeeds, it gives the lock up

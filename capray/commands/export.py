@@ -1,8 +1,8 @@
 """Histories and traces out of runs and results directories: JSON Lines, EDN, ShiViz's log.
 
 Decides: which trial is exported, and what is said where it cannot be.
-May not know: the formats themselves (capray.record.history_files, capray.record.shiviz). A sweep keeps
-measurements, not histories: a trial's history is made again, and its digest compared with the
+May not know: the formats themselves (capray.record.history_files, capray.record.shiviz). A sweep
+keeps measurements, not histories: a trial's history is made again, and its digest compared with the
 row's.
 """
 

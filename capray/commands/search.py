@@ -64,8 +64,8 @@ def search_and_print(
     as_json: bool,
     **asked: Any,
 ) -> None:
-    """Search around a scenario, and print each find when it is there. Raises TrialsFailed where there are
-    any."""
+    """Search around a scenario, and print each find when it is there. Raises TrialsFailed where
+    there are any."""
     policy = raw.get("policy", Scenario().policy)
     story = story_from_dict(raw)
     asked |= {

@@ -1,8 +1,9 @@
 """`capray sweep`: declare the command's options and start the sweep.
 
 The scripts under experiments/ build their own options from this signature
-(`commands/support/experiment_script_cli.py`). `sweep_progress_and_report.py` runs the sweep and shows its progress. The command imports
-that module only when it runs, so that `capray --help` starts quickly.
+(`commands/support/experiment_script_cli.py`). `sweep_progress_and_report.py` runs the sweep and
+shows its progress. The command imports that module only when it runs, so that `capray --help`
+starts quickly.
 """
 
 from __future__ import annotations

@@ -46,8 +46,8 @@ def relax_gc() -> None:
 def attempt_trial(
     scenario: Scenario, seed: int, then: Then | None = None, tell: Tell | None = None
 ) -> Outcome:
-    """A trial's record (or what `then` makes of it), or its TrialFailure. `scenario` must be resolved.
-    A `then` with a method `whole` runs the trial itself, to look into it on its way."""
+    """A trial's record (or what `then` makes of it), or its TrialFailure. `scenario` must be
+    resolved. A `then` with a method `whole` runs the trial itself, to look into it on its way."""
     try:
         if (whole := getattr(then, "whole", None)) is not None:
             return whole(scenario, seed)

@@ -14,7 +14,8 @@
 - `eventual`: after the quiet period every node's last read of a key answers the same (Vogels,
   "Eventually consistent", CACM 2009); of a counter or a set, all acknowledged updates and nothing that
   was never asked (Shapiro et al., SSS 2011).
-- Counters and sets are judged as such (capray.checkers.weak.commuting): of them nothing is overwritten.
+- Counters and sets are judged as such (capray.checkers.weak.commuting): of them nothing is
+  overwritten.
 
 A read that answers siblings, a list where a register has one value, breaks `linearizable`, `sequential`
 and `regular`. Elsewhere it counts so:

@@ -3,7 +3,8 @@
 
 Decides: what a well-formed history is.
 May not know: models, checkers, engines.
-The way of a file: record/importers/read_any_format.py makes a table of it, record/importers/column_roles.py gives its columns our names, record/importers/jepsen_events.py
+The way of a file: record/importers/read_any_format.py makes a table of it,
+record/importers/column_roles.py gives its columns our names, record/importers/jepsen_events.py
 makes operations of events. Lines that are written as ours are read at once.
 """
 

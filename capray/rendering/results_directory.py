@@ -1,7 +1,7 @@
 """Render the HTML report and the figures of a results directory from the files in it.
 
-`capray report`, every command that writes results, and `capray.draw` use this module. It chooses the
-kind of page for the directory, replays the trials that the page shows in detail, and stores a
+`capray report`, every command that writes results, and `capray.draw` use this module. It chooses
+the kind of page for the directory, replays the trials that the page shows in detail, and stores a
 script's own figures. The figures themselves are drawn in `capray.report`.
 """
 
@@ -204,9 +204,9 @@ def draw(
     known: dict[str, Record] | None = None,
     ended: Callable[[], None] = lambda: None,
 ) -> Path:
-    """Draw the figures and the report of a results directory. `known`: as `replay_featured_trials` has it;
-    `ended` returns when the manifest has the digest of a sweep whose trials are there. Returns the
-    page's path.
+    """Draw the figures and the report of a results directory. `known`: as `replay_featured_trials`
+    has it; `ended` returns when the manifest has the digest of a sweep whose trials are there.
+    Returns the page's path.
 
     >>> draw("results/mine").name
     'report.html'

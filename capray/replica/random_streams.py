@@ -19,7 +19,8 @@ from mypy_extensions import i64
 MASK = 0xFFFFFFFFFFFFFFFF
 GAMMA = 0x9E3779B97F4A7C15
 COMPILED: Final = not __file__.endswith(".py")
-# In a browser plain Python stands in for numpy (browser/runtime/numpy_shim): nothing is drawn in blocks.
+# In a browser plain Python stands in for numpy (browser/runtime/numpy_shim): nothing is drawn in
+# blocks.
 ONE_BY_ONE: Final = not hasattr(np, "__version__")
 IN_BLOCKS: Final = not (COMPILED or ONE_BY_ONE)
 

@@ -98,9 +98,9 @@ def retransmission_at(
     sent: int, not_before: int, first: int = RTO_FIRST_US, boot: int = 0, alone: bool = False
 ) -> int:
     """When a segment sent at `sent` and unanswered since is next retransmitted, at or after
-    `not_before`; `first` is the first time-out, `boot` as in `timer_expires_at`. `alone`: no other was sent
-    before that; such a one is sent once more before the first time-out begins (tcp_output.c, tail
-    loss probe)."""
+    `not_before`; `first` is the first time-out, `boot` as in `timer_expires_at`. `alone`: no other
+    was sent before that; such a one is sent once more before the first time-out begins
+    (tcp_output.c, tail loss probe)."""
     return _next_try(sent, first, RTO_MAX_US, not_before, boot, int(alone))
 
 

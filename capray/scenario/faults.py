@@ -40,8 +40,8 @@ class Fault(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=Tru
     user's own, with its `settings`. A partition and a `link` take `shape`: a shape's name, groups
     written out (`0,1|2,3,4`) or links (`0-3, 1>2`; in TOML also `links = ["0-3", "1>2"]`).
     `nodes`: numbers, regions (`dc:virginia`) or `leader`. `period_us`: it is there and gone by
-    turns, so long each. `on`: not at `at_us` but one lookahead after an event (fault_triggers.py), the
-    `nth` from `at_us` on, at whichever node or at `on_node`. `on_role = "leader"` is `on =
+    turns, so long each. `on`: not at `at_us` but one lookahead after an event (fault_triggers.py),
+    the `nth` from `at_us` on, at whichever node or at `on_node`. `on_role = "leader"` is `on =
     "role:leader"`.
     """
 

@@ -193,8 +193,8 @@ def withstands(
     schedules: int = 100,
     **more: Any,
 ) -> None:
-    """Raise ClaimViolation, an AssertionError, where one of so many schedules breaks a claim, with the
-    smallest that does. `more`: as for `search`. A seed tries the same schedules each time."""
+    """Raise ClaimViolation, an AssertionError, where one of so many schedules breaks a claim, with
+    the smallest that does. `more`: as for `search`. A seed tries the same schedules each time."""
 
     def fail(find: Counterexample) -> None:
         raise ClaimViolation(find)

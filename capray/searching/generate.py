@@ -117,7 +117,8 @@ def parse_scenario_quietly(raw: Raw) -> Scenario:
 def build_search_space(
     policy: type[Replica], base: Raw, kinds: Sequence[str], for_good: bool = False, **loads: int
 ) -> SearchSpace:
-    """What is drawn for a policy with these settings; `loads`: `locks` and `transacts` of a SearchSpace.
+    """What is drawn for a policy with these settings; `loads`: `locks` and `transacts` of a
+    SearchSpace.
     Raises InputError where no cluster takes them."""
     plan = replace(_plan_for(policy, base, kinds, for_good), **loads)
     given = base.get("settings", {})

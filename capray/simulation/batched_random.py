@@ -1,9 +1,9 @@
 """Latencies, disks' times and requests drawn ahead: many at once, by numpy, the same as one by one.
 
-Decides: nothing; the rules for one draw (`Lane.draw`, `InverseCdf.drawn`, `Client.next_request`) are applied
-to a run of outputs.
-Trials that share a seed meet the same noise on the same link, whatever their policy and faults: what
-was drawn for one of them is kept for the others of this process.
+Decides: nothing; the rules for one draw (`Lane.draw`, `InverseCdf.drawn`, `Client.next_request`)
+are applied to a run of outputs. Trials that share a seed meet the same noise on the same link,
+whatever their policy and faults: what was drawn for one of them is kept for the others of this
+process.
 """
 
 from __future__ import annotations

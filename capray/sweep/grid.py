@@ -114,7 +114,8 @@ class Sweep(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=Tru
     until: SeedStoppingRule | None = (
         None  # add seeds to a point until its interval is narrow enough
     )
-    # the study that measures the trials and draws the page (capray/studies/framework/study.py); empty:
+    # the study that measures the trials and draws the page (capray/studies/framework/study.py);
+    # empty:
     # capray.measures and the ordinary report
     study: str = ""
     measures: tuple[str, ...] = ()  # of one's own, each `module:function`

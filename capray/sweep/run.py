@@ -51,8 +51,8 @@ TRACED_US = (300_000, 900_000)  # of a trial that is shown: before and after its
 
 
 def make_row_builder(sweep: Sweep) -> Callable[[Scenario, Record], Row]:
-    """What makes a trial's row: a study's own function, else `build_default_row`; and measures of the user's
-    own."""
+    """What makes a trial's row: a study's own function, else `build_default_row`; and measures of
+    the user's own."""
     if not sweep.study:
         return add_user_measures(build_default_row, sweep.measures)
     return RowBuilder(load_study(sweep.study).row_of, load_user_measures(sweep.measures))

@@ -3,7 +3,8 @@
 Decides: how such a function is named and found, what it may answer, how its mistakes are told.
 May not know: how trials are run, what capray measures.
 
-A function goes to other processes as a policy of the user's own does (capray.engines.pickle_by_value).
+A function goes to other processes as a policy of the user's own does
+(capray.engines.pickle_by_value).
 """
 
 from __future__ import annotations

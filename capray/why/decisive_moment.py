@@ -1,7 +1,8 @@
 """Where a trial's bad end was decided: by its schedule of faults, or by luck, and at which event.
 
 Decides: from which moments runs go on, how many, and what counts as a turn.
-May not know: how a run goes on (reseeded_trial_forks.py), the words of the answer (describe_findings.py).
+May not know: how a run goes on (reseeded_trial_forks.py), the words of the answer
+(describe_findings.py).
 
 First the whole schedule is run under other seeds. Where most of these end so too, the schedule
 decides, and the question is which of its faults: runs leave just before and just after one, and meet

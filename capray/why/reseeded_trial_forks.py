@@ -5,8 +5,8 @@ that a policy may hold.
 May not know: which moments are of interest.
 
 Up to that moment all is as it was, to the byte. From then on every stream of random numbers is
-another one (simulation/reseed.py), and no fault begins that had not begun: so the line also shows what
-each fault did. Runs of the whole schedule under other seeds keep theirs.
+another one (simulation/reseed.py), and no fault begins that had not begun: so the line also shows
+what each fault did. Runs of the whole schedule under other seeds keep theirs.
 """
 
 from __future__ import annotations

@@ -9,8 +9,8 @@ tells it from the sound policy.
 Two bugs that were tried have no schedule, since no client of a register can see them. Sessions that
 ZooKeeper never expires: a session's order, which is all that a register's client is promised by it,
 is kept by a live session too; expiry frees what a vanished client holds (ephemeral nodes, locks),
-and there is none here (tests/policies/zookeeper/test_policy_zookeeper.py holds that it comes). A hint window that
-Cassandra ignores: more hints are kept than `max_hint_window` allows, so that replicas agree where
-they would otherwise need a repair; the window promises disks an end, not clients anything
-(tests/policies/cassandra/test_cassandra_hints.py holds it).
+and there is none here (tests/policies/zookeeper/test_policy_zookeeper.py holds that it comes). A
+hint window that Cassandra ignores: more hints are kept than `max_hint_window` allows, so that
+replicas agree where they would otherwise need a repair; the window promises disks an end, not
+clients anything (tests/policies/cassandra/test_cassandra_hints.py holds it).
 """

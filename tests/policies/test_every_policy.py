@@ -1,6 +1,6 @@
 """Every policy of the table, with its strictest setting of the disk, withstands a search: it keeps
-what its documentation promises (capray/searching/default_claims.py), loses nothing that was read, tells the
-record what it holds, and answers again. With CAPRAY_FULL=1 more schedules are tried."""
+what its documentation promises (capray/searching/default_claims.py), loses nothing that was read,
+tells the record what it holds, and answers again. With CAPRAY_FULL=1 more schedules are tried."""
 
 from __future__ import annotations
 

@@ -126,7 +126,8 @@ def find_program(name: str) -> str:
 
 
 def run(command: Sequence[str], failed: str) -> None:
-    """Run a program. Raises EngineBuildError with `failed`, and the line in which the program says why."""
+    """Run a program. Raises EngineBuildError with `failed`, and the line in which the program says
+    why."""
     try:
         done = subprocess.run(
             command,

@@ -98,9 +98,9 @@ class Model(NamedTuple):
     takes effect (ILLEGAL where taking effect would change nothing: then it may as well never
     happen). `prepare` drops from a call what `step` does not look at, so that equal calls are seen
     to be equal, and makes its values canonical (hashable). `pure(call)`: it can never change any
-    state. `shape(call)`: see CallTransition. `lost(state, call)`: from `state`, this pure call can become
-    legal only after some `reset(other)` with `revives(other, call)`. `problem(call)` says why a
-    call, as it was recorded, is none of this model's ("" where it is): a read of a list that
+    state. `shape(call)`: see CallTransition. `lost(state, call)`: from `state`, this pure call can
+    become legal only after some `reset(other)` with `revives(other, call)`. `problem(call)` says
+    why a call, as it was recorded, is none of this model's ("" where it is): a read of a list that
     answers a number, say. `packed()`: a model that behaves alike, with smaller states, for one
     search. `judge(operations, initial, consistency)`: the verdict on a whole history, where that
     takes no search.

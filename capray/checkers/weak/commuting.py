@@ -22,11 +22,12 @@ not seen: after).
 | sessions | Terry's, by what was seen |
 | regular | what was acknowledged before the read began was seen |
 
-Where elements are removed, an answer does not tell why one is not in it: see set_consistency_levels.py, which has all
-levels. A counter tells a total only. `witness` says which updates each read saw; it is verified,
-not believed: they are of that key, asked before the read was over, and add up to its answer. What
-holds by it is valid; what does not is left to checkers/linearizability/counter_total_bounds.py. Updates that failed are none; an `info`
-update that no read saw may never have happened.
+Where elements are removed, an answer does not tell why one is not in it: see
+set_consistency_levels.py, which has all levels. A counter tells a total only. `witness` says which
+updates each read saw; it is verified, not believed: they are of that key, asked before the read was
+over, and add up to its answer. What holds by it is valid; what does not is left to
+checkers/linearizability/counter_total_bounds.py. Updates that failed are none; an `info` update
+that no read saw may never have happened.
 """
 
 from __future__ import annotations

@@ -7,11 +7,11 @@ Sources: Lamport 1979; Attiya and Welch 1994 (it does not compose, so keys are s
 Gibbons and Korach 1997 (NP-complete).
 
 In this order: a linearizable history is sequential (unless a process begins at the instant of its
-own former completion); for distinct values, capray.checkers.weak.sequential_by_write_order tells what the reads force on
-the writes (a cycle refutes) and tries to complete that to an order of the writes (a witness). What
-is left is a search over the processes' heads: an enabled legal pure operation is taken at once; a
-write waits until nobody has the present value still to read. An `info` operation may take effect at
-any time after what its process had done before it, or never.
+own former completion); for distinct values, capray.checkers.weak.sequential_by_write_order tells
+what the reads force on the writes (a cycle refutes) and tries to complete that to an order of the
+writes (a witness). What is left is a search over the processes' heads: an enabled legal pure
+operation is taken at once; a write waits until nobody has the present value still to read. An
+`info` operation may take effect at any time after what its process had done before it, or never.
 """
 
 from __future__ import annotations
@@ -112,8 +112,8 @@ def ties_in_a_process(ops: Sequence[Operation]) -> bool:
 def version_order(
     ops: Sequence[Operation], orders: Mapping[tuple[str | None, Any], Any]
 ) -> list[Any]:
-    """For `check_sequential`'s `order`: what each write's (key, value) was ordered by, from a table such
-    as a record's versions give."""
+    """For `check_sequential`'s `order`: what each write's (key, value) was ordered by, from a table
+    such as a record's versions give."""
     return [orders.get((op.key, op.value)) if op.f == "write" else None for op in ops]
 
 

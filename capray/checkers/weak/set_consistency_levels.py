@@ -16,7 +16,8 @@ then ask what causal consistency asks.
 - A level says what must have been visible. Where that has the add of an element that the answer
   lacks, a remove of it must have been seen, of those asked before the read was over.
 - No remove can have been: the level is broken. One can: it was, and what it makes visible, too. Of
-  several one is guessed, and taken back where it contradicts the answers (set_visibility_solver.py).
+  several one is guessed, and taken back where it contradicts the answers
+  (set_visibility_solver.py).
 - So `valid` has a witness, and `invalid` has tried all. Past a bound of guesses taken back the
   verdict is `unknown`.
 - A remove observed the add if its own process had read or added the element before; in causal order

@@ -3,8 +3,8 @@
 Decides: whether there is a way to have seen what every read answered that keeps a rule.
 May not know: which levels there are (set_consistency_levels.py), replicas.
 Source: Burckhardt, "Principles of eventual consistency", 2014, 4.3.2 (an observed-remove set
-answers the elements of which an add is visible and no visible remove saw that add); set_consistency_levels.py beside
-this file says how it is used.
+answers the elements of which an add is visible and no visible remove saw that add);
+set_consistency_levels.py beside this file says how it is used.
 """
 
 from __future__ import annotations
@@ -361,8 +361,8 @@ def _forced(rule: VisibilityRule, read: int, effective: int) -> list[list[int]]:
 
 def candidate_removes(rule: VisibilityRule, read: int, effective: int) -> list[list[int]]:
     """For each element that the read had an add of and does not answer, and no remove that was seen
-    explains it: the removes that may. Raises Contradiction where there is none, or one was seen of what it
-    answers."""
+    explains it: the removes that may. Raises Contradiction where there is none, or one was seen of
+    what it answers."""
     story, seen, gone = rule.story, rule.seen[read], 0
     adds, present = story.adds.get(story.ops[read].key, 0), story.present[read]
     for remove in iter_set_bits(seen & ~adds & effective):

@@ -91,8 +91,8 @@ def print_story_summary(
 
 
 def raise_if_unexpected(told: NarratedStory, incident: Incident | None) -> None:
-    """Raises TrialsFailed where a story did not come as it expects; where an incident was changed, only
-    if something is still wrong."""
+    """Raises TrialsFailed where a story did not come as it expects; where an incident was changed,
+    only if something is still wrong."""
     if not told.failed():
         return
     if incident is None or not incident.changes:

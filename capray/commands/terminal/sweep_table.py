@@ -1,7 +1,8 @@
 """What `capray sweep` ends with: the answer, and the rows of the main figure under its headings.
 
 Decides: the columns, and what gives way in a narrow terminal.
-May not know: how anything is counted or grouped (capray.report.summary_by_database), what a sentence says.
+May not know: how anything is counted or grouped (capray.report.summary_by_database), what a
+sentence says.
 """
 
 from __future__ import annotations

@@ -3,8 +3,8 @@
 Decides: where a line may be broken, and that progress is wiped before anything else is printed.
 May not know: what lines say.
 
-A command just prints. Within `fit_output_to_terminal`, which every command runs in, what goes to a terminal is
-broken at words. What goes to a file or a pipe stays as it is, and so does JSON.
+A command just prints. Within `fit_output_to_terminal`, which every command runs in, what goes to a
+terminal is broken at words. What goes to a file or a pipe stays as it is, and so does JSON.
 """
 
 from __future__ import annotations

@@ -1,6 +1,7 @@
 """A node of the simulated cluster as a Ray actor.
 
-Decides: that a policy which never ends is stopped. What a turn holds is in simulation/host_turn_scheduler.py.
+Decides: that a policy which never ends is stopped. What a turn holds is in
+simulation/host_turn_scheduler.py.
 May not know: how orders travel (channels.py), links, other nodes.
 """
 

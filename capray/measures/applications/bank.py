@@ -1,6 +1,7 @@
 """What became of money, of doctors on call, and of those who asked, where there are transactions.
 
-Decides: which of the store's books (measures/inputs/transaction_ledger.py) and of its clients' history each is read from.
+Decides: which of the store's books (measures/inputs/transaction_ledger.py) and of its clients'
+history each is read from.
 May not know: policies.
 
 money_created: by how much the accounts together hold more in the end than at first

@@ -97,7 +97,8 @@ class _Line:
 
 def build_visibility_witness(record: Record) -> dict[int, list[int]]:
     """For each ok read the updates that its node's replica had included when it answered. A witness
-    for capray.checkers.weak.commuting, to be verified; reads that no state explains are left out."""
+    for capray.checkers.weak.commuting, to be verified; reads that no state explains are left
+    out."""
     asked = {
         (op.key, canonical(op.value)): i for i, op in enumerate(record.history) if is_update(op)
     }

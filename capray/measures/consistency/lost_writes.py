@@ -4,8 +4,8 @@ Decides: what became of single writes, from the versions that replicas applied.
 May not know: phases, sides, how replicas came to hold what they hold.
 
 - A write is kept where a client could still read it, or what replaced it, from those who serve at
-  the end (capray.measures.inputs.surviving_writes). They keep what they hold, also `late`, and what any of that
-  replaced as newest on some replica that has not discarded it, step by step.
+  the end (capray.measures.inputs.surviving_writes). They keep what they hold, also `late`, and what
+  any of that replaced as newest on some replica that has not discarded it, step by step.
 - A replica that was told only of a write's successor has seen that write too, if the successor
   replaced it where it was first applied.
 - Two writes are in conflict where each was applied somewhere before it was acknowledged, and no
@@ -51,7 +51,8 @@ BLOCK = 512  # pairs are compared in blocks of so many writes, so that memory st
 
 
 def measure(seen: TrialData) -> Row:
-    """`measure_acknowledged_writes`, of a trial, and by side what was lost of the writes due during its faults."""
+    """`measure_acknowledged_writes`, of a trial, and by side what was lost of the writes due during
+    its faults."""
     row = _acknowledged(seen)
     known = row["lost_writes"] is not None
     return {**row, **lost_by_side(seen, lost_operations(seen) if known else None)}

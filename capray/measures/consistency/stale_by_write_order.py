@@ -11,8 +11,8 @@ A write is overtaken when the first write that comes after it is acknowledged. A
   out of date as soon as the other side confirms something newer, also where the store will keep
   both as siblings, or lose one of them.
 
-The last is all that a history proves by itself (capray.measures.consistency.staleness). It finds less: of a
-side that is cut off and writes in vain each read might be of the newest write.
+The last is all that a history proves by itself (capray.measures.consistency.staleness). It finds
+less: of a side that is cut off and writes in vain each read might be of the newest write.
 
 A read of siblings is stale if one of them was replaced, or if a write came after all of them. Two
 siblings that were written at once are a conflict, and neither makes the other stale.

@@ -11,7 +11,8 @@ All need distinct written values, else they are None.
 A delete is an operation that overwrites, and that is lost where what it deleted is read again. A
 read that finds nothing does not say which delete it is of. So it counts as a read of the last
 possible delete: results are lower bounds there, Gamma and Delta None.
-What is stale by the store's own order, which finds more, is in capray.measures.consistency.stale_by_write_order.
+What is stale by the store's own order, which finds more, is in
+capray.measures.consistency.stale_by_write_order.
 """
 
 from __future__ import annotations
@@ -161,8 +162,9 @@ def stale_reads(ops: Sequence[Operation], initial: Any = None) -> list[StaleRead
 
 
 def possibly_stale_reads(ops: HistoryColumns, found: ValueClusters) -> list[tuple[int, int]]:
-    """The reads, as in `ValueClusters.reads`, that may be stale or break a session's order: before each
-    began, something of its key was over that was written after something of its own cluster was.
+    """The reads, as in `ValueClusters.reads`, that may be stale or break a session's order: before
+    each began, something of its key was over that was written after something of its own cluster
+    was.
 
     All others are neither stale nor, where processes ask one by one and no read came before its
     write, out of order: whatever a guarantee makes visible to a read was over when it began."""
@@ -180,7 +182,8 @@ def filter_stale_reads(
 
 def sibling_reads(ops: Sequence[Operation], found: ValueClusters) -> list[tuple[int, int]]:
     """The reads that returned several written values at once, each with the cluster of that which
-    was completed last. So `filter_stale_reads` finds those that lack a write later than all of them."""
+    was completed last. So `filter_stale_reads` finds those that lack a write later than all of
+    them."""
     reads = []
     for i in found.thin:
         op = ops[i]

@@ -1,6 +1,7 @@
 """The times in which each node announced that it led.
 
-Decides: when a node's reign begins and ends. Others may not follow it (capray.measures.service.leaders).
+Decides: when a node's reign begins and ends. Others may not follow it
+(capray.measures.service.leaders).
 May not know: policies, measures.
 """
 

@@ -6,8 +6,8 @@ Sources: yield, Fox and Brewer 1999; CAP availability, Gilbert and Lynch 2002 (e
 received by a non-failing node must result in a response); open loop, Schroeder et al. 2006.
 
 Final reads are no part of the workload: they are left out of everything here. So is what a trial's
-clients asked while its cluster booted (`find_boot_ends`): waiting for a first election says nothing of the
-store that then serves. Counts are exact; a share is one division of integers.
+clients asked while its cluster booted (`find_boot_ends`): waiting for a first election says nothing
+of the store that then serves. Counts are exact; a share is one division of integers.
 
 availability: requests answered ok in time / requests due, final reads left out [yield: Fox & Brewer
     1999]

@@ -1,1 +1,2 @@
-"""Render the static site of `capray gallery`. Start with `gallery.py`, which writes its first page."""
+"""Render the static site of `capray gallery`. Start with `gallery.py`, which writes its first
+page."""

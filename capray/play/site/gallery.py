@@ -85,8 +85,10 @@ def index_page(
     met: str = "",
     touch: bool = False,
 ) -> str:
-    """`cards`: by incident; `lesson`: of capray.play.site.front_demo, or pictures by `render_svg_versions`; `met`: what
-    a cut did to the people of capray.play.site.sample_policy, in a sentence; `touch`: the site has own.html."""
+    """`cards`: by incident; `lesson`: of capray.play.site.front_demo, or pictures by
+    `render_svg_versions`; `met`: what a cut did to the people of capray.play.site.sample_policy, in
+    a sentence; `touch`: the site has
+    own.html."""
     kinds = _IS.findall("".join(cards.values()))
     order = dict.fromkeys([*(name for name in featured_incidents() if name in cards), *cards])
     code = (

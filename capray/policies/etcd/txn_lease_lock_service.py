@@ -6,8 +6,8 @@ Decides: what such a command does to the store, and when a lock is granted.
 May not know: how a client chooses its member (capray/clients/etcd.py).
 - A command travels in the log as a write does, as a list in place of a value: every member carries
   it out on the same state.
-- A lock is a line of leases (policies/common/distributed_locks.py); its place is the revision at which a lease joined.
-  A lease that is revoked leaves all lines.
+- A lock is a line of leases (policies/common/distributed_locks.py); its place is the revision at
+  which a lease joined. A lease that is revoked leaves all lines.
 - A key that ends is put with a lease of its own, which nobody renews; at its end the key is deleted
   through the log. A lease lasts as long as two elections at least (server.go, MinLeaseTTL).
 - Simplified: that lease is granted by the entry that puts the key, where the real client asks

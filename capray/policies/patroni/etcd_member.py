@@ -6,7 +6,8 @@ Decides: what a member answers to Patroni, and when a lease is revoked.
 May not know: what the keys mean, PostgreSQL.
 
 - It sends and dials as the node it is on. Its records have a name of their own there.
-- Commands go through Raft. A lease is renewed by the leader alone, without it (policies/etcd/lease_renewals.py).
+- Commands go through Raft. A lease is renewed by the leader alone, without it
+  (policies/etcd/lease_renewals.py).
 - A watcher is told of each change as this member applies it, however far behind it is.
 """
 

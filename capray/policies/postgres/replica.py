@@ -15,7 +15,8 @@ May not know: who is reachable.
 - A new standby, or one whose disk was lost, copies the primary (backup.py) and streams from there
   on (27.2.5; repmgr standby clone, register). A primary whose disk was lost waits until another
   leads.
-- Clients on all nodes name all hosts and want one that takes writes (capray/policies/common/sql_driver.py).
+- Clients on all nodes name all hosts and want one that takes writes
+  (capray/policies/common/sql_driver.py).
 
 Simplified: no cascading replication.
 """

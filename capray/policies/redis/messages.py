@@ -2,8 +2,8 @@
 
 Sources: Redis 7.0 replication.c (PSYNC, REPLCONF ACK), sentinel.c (PING, INFO, hello,
 is-master-down-by-addr, SLAVEOF); clients' messages are those of any database driver
-(capray/policies/common/sql_driver.py). A Redis node is named by its number; offsets count writes (and pings),
-not bytes.
+(capray/policies/common/sql_driver.py). A Redis node is named by its number; offsets count writes
+(and pings), not bytes.
 """
 
 from __future__ import annotations

@@ -11,7 +11,8 @@ A session is created and closed by a transaction.
 - The leader closes it when nothing was heard of its client for its time-out. Its server closes the
   connection as soon as it has applied that.
 - A session that comes back is shown to the leader, which knows whether it lives.
-- A lock is asked for once, and answered when the session is first in its line (policies/common/distributed_locks.py).
+- A lock is asked for once, and answered when the session is first in its line
+  (policies/common/distributed_locks.py).
 
 A node's own application has a client library beside its server, and speaks to that server only.
 - Before the first connection it waits, as kazoo's start() does. Later, what is asked without a

@@ -419,9 +419,9 @@ def numbered_nodes(names: Iterable[str]) -> dict[str, int]:
 
 
 def format_edn_history(ops: Sequence[Operation]) -> str:
-    """The operations as Jepsen's EDN, a map a line, in time's order; `events_to_operations` gives them back.
-    At one instant invocations come before completions, except behind their own process's former
-    event; those say `:at`, or their order would move them up."""
+    """The operations as Jepsen's EDN, a map a line, in time's order; `events_to_operations` gives
+    them back. At one instant invocations come before completions, except behind their own process's
+    former event; those say `:at`, or their order would move them up."""
     explicit = _needs_keys(ops)
     ends = _event_ends(ops)
     rows: list[tuple[int, int, int, dict[str, Any]]] = []

@@ -1,8 +1,9 @@
 """An invalid history as a figure: who asked what when, and what contradicts the rest.
 
-Decides: colours, marks, the axis. `draw_violation` is what `capray check --figure` writes, a row for
-each request: left to right stands what came first, and not how long it took, so that a millisecond
-and a minute can be read side by side. `timeline` has the formal window on an axis of seconds.
+Decides: colours, marks, the axis. `draw_violation` is what `capray check --figure` writes, a row
+for each request: left to right stands what came first, and not how long it took, so that a
+millisecond and a minute can be read side by side. `timeline` has the formal window on an axis of
+seconds.
 May not know: how the window was found (checkers/linearizability/evidence.py), the command line.
 """
 

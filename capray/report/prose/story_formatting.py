@@ -1,6 +1,7 @@
 """A told story on paper: its lines, and how they are printed.
 
-Decides: how a story reads.  May not know: how it was run (capray.commands.support.narrate_story tells it).
+Decides: how a story reads.  May not know: how it was run (capray.commands.support.narrate_story
+tells it).
 """
 
 from __future__ import annotations

@@ -8,8 +8,8 @@ lines, empty columns and lines that begin with # are passed over, as is a spread
 first line of names may tell the unit: `rtt_ms`, `rtt (ms)`, `rttMillis`, `ms`; also one that begins
 with #, as numpy's savetxt writes it, or that has the units in a line of their own.
 
-What tools print is read as it is (benchmark_output.py). A line of totals is no measurement, and neither is
-one of a message that was lost: both are passed over, and that is said.
+What tools print is read as it is (benchmark_output.py). A line of totals is no measurement, and
+neither is one of a message that was lost: both are passed over, and that is said.
 """
 
 from __future__ import annotations

@@ -5,8 +5,8 @@ Decides: how long the next message takes. It also keeps what waits on it; when t
 decides.
 
 Latencies come from the lane's own stream. In plain Python those of a busy lane are drawn ahead, at a
-sixth of the cost: `PresampledLatencies` has all of that, and its draws are those that `Lane.draw` would give one
-by one.
+sixth of the cost: `PresampledLatencies` has all of that, and its draws are those that `Lane.draw`
+would give one by one.
 """
 
 from __future__ import annotations
@@ -84,8 +84,9 @@ class Lane:
         self.soonest = 0
 
     def draw(self, kind: int) -> int:
-        """The latency of the next message, from this lane's own stream (capray.replica.random_streams). Each
-        output serves three messages with 21 bits; `spare` keeps the rest under a sentinel bit."""
+        """The latency of the next message, from this lane's own stream
+        (capray.replica.random_streams). Each output serves three messages with 21 bits; `spare`
+        keeps the rest under a sentinel bit."""
         spare: i64 = self.spare
         if spare == 1:
             self.state = after(self.state)

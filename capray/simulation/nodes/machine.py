@@ -2,8 +2,8 @@
 
 Decides: what is up, paused, slow or skewed; what a crash loses and what a restart finds; what a
 node's clock shows, and how long a timer on it takes; how long a synced write waits.
-May not know: events and their order (capray.simulation.nodes.node), links, other nodes, what a record in
-the journal says, Ray.
+May not know: events and their order (capray.simulation.nodes.node), links, other nodes, what a
+record in the journal says, Ray.
 
 The clock is an offset and a drift against virtual time, in integers. The disk is one queue: syncs
 that come while one is under way share the next (group commit, as ZooKeeper, etcd and PostgreSQL

@@ -1,9 +1,10 @@
 """What a node knows of its connections.
 
 Decides: which news of a connection is news to a replica, and which messages it still takes.
-May not know: what a connection is like right now. The network knows that (simulation/net/sockets.py), and a node
-learns it later, by a `Notice` that travels as messages do. So both count a pair's connections (its
-epoch) and how often a node hung up: news that bears another count is of an earlier connection.
+May not know: what a connection is like right now. The network knows that
+(simulation/net/sockets.py), and a node learns it later, by a `Notice` that travels as messages do.
+So both count a pair's connections (its epoch) and how often a node hung up: news that bears another
+count is of an earlier connection.
 """
 
 from __future__ import annotations

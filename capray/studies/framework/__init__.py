@@ -1,1 +1,2 @@
-"""What all studies share: the `Study` type, answers, figures and the page. Start with `study.py`."""
+"""What all studies share: the `Study` type, answers, figures and the page. Start with
+`study.py`."""

@@ -1,1 +1,2 @@
-"""The study of which consistency level each policy reaches under each fault. Start with `study.py`."""
+"""The study of which consistency level each policy reaches under each fault. Start with
+`study.py`."""

@@ -103,7 +103,7 @@ FAULTS = tuple(
     for name, group, words in table_lines(_WORDS)
 )
 
-# ---- what is promised ----------------------------------------------------------------------------
+# ---- why each configuration behaves as it does ---------------------------------------------------
 
 # Why each line looks as it does: what a reader who knows the system expects to see, and where it
 # drops. The page shows it with the line.

@@ -1,7 +1,7 @@
 """The stand-in for numpy: it has what capray asks on a page's way, and gives the same results.
 
-Where a test here fails since new code asks more of numpy, add that to capray/browser/runtime/numpy_shim/.
-With CAPRAY_FULL=1 all incidents are compared, else a few.
+Where a test here fails since new code asks more of numpy, add that to
+capray/browser/runtime/numpy_shim/. With CAPRAY_FULL=1 all incidents are compared, else a few.
 """
 
 from __future__ import annotations

@@ -1,6 +1,6 @@
 """Raft's figure 2 (Ongaro and Ousterhout, ATC 2014, extended version), rule by rule where
-tests/policies/etcd/test_policy_etcd.py does not hold it, and etcd's "Failure modes" (etcd.io, operations guide),
-each sentence quoted."""
+tests/policies/etcd/test_policy_etcd.py does not hold it, and etcd's "Failure modes" (etcd.io,
+operations guide), each sentence quoted."""
 
 from __future__ import annotations
 

@@ -47,7 +47,8 @@ def plot_sweep_figures(
 
 
 class SweepFigures(dict[str, go.Figure]):
-    """A sweep's figures by name, with the rows and the client deadline that they were drawn from."""
+    """A sweep's figures by name, with the rows and the client deadline that they were drawn
+    from."""
 
     def __init__(self, drawn: dict[str, go.Figure], rows: Sequence[Row], deadline_us: int) -> None:
         super().__init__(drawn)
