@@ -68,9 +68,9 @@ def capray_digest() -> str:
     """The digest of the code that decides results."""
     package = Path(__file__).parents[1]
     state = hashlib.blake2b(digest_size=8)
-    for folder in DECIDING:
-        for path in sorted((package / folder).rglob("*.py")):
-            state.update(path.relative_to(package).as_posix().encode() + b"\0" + path.read_bytes())
+    paths = [path for folder in DECIDING for path in sorted((package / folder).rglob("*.py"))]
+    for path in (*paths, package / "plain_tables.py"):  # Studies read their tables with that file.
+        state.update(path.relative_to(package).as_posix().encode() + b"\0" + path.read_bytes())
     return state.hexdigest()
 
 
