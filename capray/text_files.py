@@ -13,6 +13,7 @@ neither UTF-8 nor marked is refused, for a legacy code page cannot be told from 
 from __future__ import annotations
 
 import codecs
+import csv
 import gzip
 import os
 import re
@@ -20,11 +21,14 @@ import zlib
 from collections.abc import Iterable, Sequence
 from contextlib import suppress
 from functools import lru_cache
+from io import StringIO
 from pathlib import Path
 from typing import Any
 
 from capray.errors import InputError
 
+# A spreadsheet evaluates a cell that starts with one of these characters (OWASP, "CSV Injection").
+FORMULA_START = r"[=+@\t\r-]"
 _GZIP = b"\x1f\x8b"
 # How files begin that hold no text, and what they are.
 _BINARY = (
@@ -302,3 +306,21 @@ def bare_column_name(name: str) -> str:
     words = normalize_column_name(name)
     found = _UNIT_OF_NAME.search(words)
     return re.sub(r"[\W_]", "", words[: found.start()] if found and found.start() else words)
+
+
+def escape_formula(text: str) -> str:
+    """Put an apostrophe before text that a spreadsheet would otherwise evaluate as a formula."""
+    return f"'{text}" if re.match(FORMULA_START, text) else text
+
+
+def format_csv(rows: Iterable[Iterable[object]]) -> str:
+    """Return rows as CSV in which text stays text when a spreadsheet opens the file.
+
+    >>> format_csv([("=1+1", -2)])
+    "'=1+1,-2\\n"
+    """
+    text = StringIO()
+    csv.writer(text, lineterminator="\n").writerows(
+        [escape_formula(cell) if isinstance(cell, str) else cell for cell in row] for row in rows
+    )
+    return text.getvalue()

@@ -6,6 +6,7 @@ import resource
 import stat
 import subprocess
 import sys
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 
 import pytest
@@ -80,4 +81,40 @@ def test_nothing_else_writes_a_file_in_place():
         for node in ast.walk(ast.parse(text))
         if isinstance(node, ast.Attribute) and node.attr in ("write_text", "write_bytes")
     }
-    assert writers == {"atomic_write.py"}
+    assert not writers
+
+
+def test_standard_output_keeps_what_the_shell_appends_to(tmp_path):
+    log = tmp_path / "log"
+    log.write_text("first\n")
+    with log.open("a") as appended:
+        replace_file(f"/dev/fd/{appended.fileno()}", "second\n")
+    assert log.read_text() == "first\nsecond\n"
+
+
+def test_a_file_of_the_user_that_ends_in_part_survives(tmp_path):
+    (tmp_path / "plot.svg.part").write_text("a download in progress")
+    replace_file(tmp_path / "plot.svg", "<svg/>")
+    assert (tmp_path / "plot.svg.part").read_text() == "a download in progress"
+
+
+def test_a_new_file_gets_the_usual_permissions(tmp_path):
+    (tmp_path / "usual").touch()
+    replace_file(tmp_path / "new", "")
+    assert (tmp_path / "new").stat().st_mode == (tmp_path / "usual").stat().st_mode
+
+
+def test_concurrent_writers_do_not_disturb_each_other(tmp_path):
+    shared = tmp_path / "shared"
+
+    def write(letter):
+        own = tmp_path / (letter + "x" * 80)
+        for _ in range(15):
+            replace_file(shared, letter * 20_000)
+            replace_file(own, letter * 20_000)
+            assert own.read_text() == letter * 20_000
+            assert shared.read_text() in {other * 20_000 for other in "abc"}
+
+    with ThreadPoolExecutor(3) as pool:
+        list(pool.map(write, "abc"))
+    assert len(list(tmp_path.iterdir())) == 4

@@ -1,17 +1,19 @@
-"""The rows of a results directory as table.csv and table.parquet.
+"""Export the rows of a results directory as table.csv and table.parquet.
 
-Decides: the order and the types of their columns.
-May not know: what a column means.
+A sweep calls `write_tables` when it is complete. The rows are converted in batches, so that memory
+does not grow with the number of trials.
 """
 
 from __future__ import annotations
 
 import errno
 import os
-import shutil
 from collections.abc import Sequence
 from pathlib import Path
 from typing import Any
+
+from capray.atomic_write import temporary_folder
+from capray.text_files import FORMULA_START, escape_formula
 
 BATCH = 500  # rows held at once
 TABLES = ("table.csv", "table.parquet")
@@ -19,38 +21,40 @@ Row = dict[str, Any]
 
 
 def write_tables(rows: Sequence[Row], directory: Path, wanted: Sequence[str] = TABLES) -> None:
-    """table.parquet and table.csv, a batch of rows at a time; both whole, or as they were."""
+    """Write the tables named in `wanted` atomically. Raise OSError if that fails."""
+    import polars
+
+    try:
+        with temporary_folder(directory) as parts:
+            _write_both_tables(rows, parts)
+            for name in wanted:
+                os.replace(parts / name, directory / name)
+    except polars.exceptions.PolarsError as error:  # This is how polars reports a full disk.
+        raise OSError(errno.EIO, str(error).splitlines()[0]) from None
+
+
+def _write_both_tables(rows: Sequence[Row], folder: Path) -> None:
     import polars
 
     schema = schema_of(rows)
-    parts = directory / ".parts"
-    shutil.rmtree(parts, ignore_errors=True)
-    try:
-        parts.mkdir()
-        for number, start in enumerate(range(0, len(rows), BATCH)):
-            frame = polars.DataFrame(
-                [{name: row.get(name) for name in schema} for row in rows[start : start + BATCH]],
-                schema=schema,
-                strict=False,
-            )
-            frame.write_parquet(parts / f"{number:06d}.parquet")
-        if not len(rows):
-            polars.DataFrame(schema=schema).write_parquet(parts / "000000.parquet")
-        # glob=False: a `[` in the directory's name is one
-        table = polars.scan_parquet(sorted(parts.glob("*.parquet")), glob=False)
-        table.sink_csv(parts / "table.csv")
-        table.sink_parquet(parts / "table.parquet")
-        for name in wanted:
-            os.replace(parts / name, directory / name)
-    except polars.exceptions.PolarsError as error:  # a full disk, in its own words
-        raise OSError(errno.EIO, str(error).splitlines()[0]) from None
-    finally:
-        shutil.rmtree(parts, ignore_errors=True)
+    for number, start in enumerate(range(0, len(rows), BATCH)):
+        frame = polars.DataFrame(
+            [{name: row.get(name) for name in schema} for row in rows[start : start + BATCH]],
+            schema=schema,
+            strict=False,
+        )
+        frame.write_parquet(folder / f"{number:06d}.parquet")
+    if not len(rows):
+        polars.DataFrame(schema=schema).write_parquet(folder / "000000.parquet")
+    # Without glob=False, a `[` in the directory's name would start a pattern.
+    table = polars.scan_parquet(sorted(folder.glob("*.parquet")), glob=False)
+    escaped = polars.col(polars.String).str.replace(f"^({FORMULA_START})", "'$1")
+    table.with_columns(escaped).rename(escape_formula).sink_csv(folder / "table.csv")
+    table.sink_parquet(folder / "table.parquet")
 
 
 def schema_of(rows: Sequence[Row]) -> dict[str, Any]:
-    """The columns in the order in which they first appear, each with the one type that holds all
-    its values."""
+    """Return the columns in order of first appearance, each with a type that fits all its values."""
     import polars
 
     kinds: dict[str, set[type]] = {}

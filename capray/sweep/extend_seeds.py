@@ -17,7 +17,7 @@ from typing import TYPE_CHECKING, Any
 
 import msgspec
 
-from capray.atomic_write import replace_file
+from capray.atomic_write import replace_file, temporary_folder
 from capray.sweep.provenance import code_digest
 
 if TYPE_CHECKING:
@@ -61,17 +61,15 @@ def reuse_trials_of_fewer_seeds(manifest: Mapping[str, Any], directory: Path) ->
     if not begun:
         return None
     source = begun[max(begun)]
-    new = directory.with_name(f"{directory.name}.part")
-    shutil.rmtree(new, ignore_errors=True)
-    new.mkdir()
     there = json.loads((source / "manifest.json").read_text(encoding="utf-8"))
     there.update(name=manifest["name"], digest="", trials=0)
     there["spec"]["name"] = manifest["spec"]["name"]
     there["spec"].pop("until", None)
-    replace_file(new / "manifest.json", json.dumps(there, indent=1) + "\n")
-    if (source / "trials.jsonl").exists():
-        shutil.copyfile(source / "trials.jsonl", new / "trials.jsonl")
-    os.replace(new, directory)
+    with temporary_folder(directory.parent) as new:
+        replace_file(new / "manifest.json", json.dumps(there, indent=1) + "\n")
+        if (source / "trials.jsonl").exists():
+            shutil.copyfile(source / "trials.jsonl", new / "trials.jsonl")
+        os.replace(new, directory)
     return source
 
 

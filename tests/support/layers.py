@@ -22,7 +22,7 @@ MAY_IMPORT = {
     "measures": "errors record checkers",
     "guarantees": "plain_tables record scenario checkers measures",
     "sweep": "errors text_files atomic_write record replica scenario simulation engines measures",
-    "report": "errors atomic_write theme record checkers measures sweep",
+    "report": "errors text_files atomic_write theme record checkers measures sweep",
     "studies": "errors plain_tables text_files atomic_write theme record replica scenario simulation engines checkers measures guarantees sweep report",
     "benchmarks": "errors atomic_write record replica scenario simulation engines checkers sweep report studies",
     "why": "errors atomic_write theme record replica scenario simulation measures sweep report",

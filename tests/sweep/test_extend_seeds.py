@@ -129,3 +129,12 @@ def test_a_sweep_that_has_all_of_its_trials_changes_no_file(tmp_path):
     digest, _ = run_sweep(of_seeds(1), tmp_path / "a", "local", command="another")
     assert digest == first and (tmp_path / "a/table.csv").exists()
     assert {path: path.stat().st_mtime_ns for path in before} == before
+
+
+def test_a_folder_of_the_user_that_ends_in_part_survives(tmp_path):
+    run_sweep(SWEEP, tmp_path / "few", "local")
+    (tmp_path / "many.part").mkdir()
+    (notes := tmp_path / "many.part/notes.txt").write_text("mine")
+    manifest = manifest_of(msgspec.structs.replace(SWEEP, seeds=3), "local", "")
+    assert reuse_trials_of_fewer_seeds(manifest, tmp_path / "many") == tmp_path / "few"
+    assert notes.read_text() == "mine" and (tmp_path / "many/trials.jsonl").exists()

@@ -208,7 +208,7 @@ def test_a_disk_that_fills_up_at_the_end_leaves_old_files_or_none(tmp_path, monk
     monkeypatch.undo()
     assert {
         path.name: path.read_bytes() for path in results.path.iterdir() if path.is_file()
-    } == before and not (results.path / ".parts").exists()
+    } == before and not list(results.path.glob(".capray-*"))
 
 
 def test_another_fault_than_a_full_disk_is_not_called_one(tmp_path):
@@ -309,3 +309,14 @@ def test_a_data_frame_begins_with_where_a_trial_stands_and_what_is_looked_at_fir
     assert results.frame("conflicts").columns == ["label", "nodes", "duration", "seed", "conflicts"]
     with pytest.raises(InputError, match="measure: 'stale' is not accepted; .*stale_share"):
         results.frame("stale")
+
+
+def test_text_that_looks_like_a_formula_stays_text_in_the_csv_table(tmp_path):
+    import polars
+
+    labels = ["=A1*2", "+1", "-x", "@cell", "a=b", None]
+    store.write_tables([{"label": label, "=own": -1} for label in labels], tmp_path)
+    table = polars.read_csv(tmp_path / "table.csv")
+    assert table["label"].to_list() == ["'=A1*2", "'+1", "'-x", "'@cell", "a=b", None]
+    assert table["'=own"].to_list() == [-1] * 6
+    assert polars.read_parquet(tmp_path / "table.parquet")["label"].to_list() == labels

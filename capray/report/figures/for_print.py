@@ -6,9 +6,7 @@ May not know: how a figure becomes a file.
 
 from __future__ import annotations
 
-import csv
 from collections.abc import Mapping, Sequence
-from io import StringIO
 from typing import Any
 
 from capray.report.figures.interactive.sweep_figures import plot_sweep_figures
@@ -37,6 +35,7 @@ from capray.report.summary_by_database import (
     durations_by_size,
     summarize_partition,
 )
+from capray.text_files import format_csv
 from capray.theme import LIGHT
 
 NARROW_PX = 500  # a figure that has less room takes its narrow form
@@ -100,9 +99,7 @@ def build_print_figures(
 def as_csv(rows: Sequence[Row], columns: Sequence[str]) -> str:
     """A line for each store, size, length of the cut and measure: its mean over seeds, its 95%
     interval, and how many trials that is."""
-    out = StringIO()
-    table = csv.writer(out, lineterminator="\n")
-    table.writerow(HEAD)
+    table: list[Sequence[object]] = [HEAD]
     for nodes in sizes(rows):
         stores = names_by_label(row for row in rows if row["nodes"] == nodes)
         for label, name in stores.items():
@@ -110,5 +107,5 @@ def as_csv(rows: Sequence[Row], columns: Sequence[str]) -> str:
                 for column in columns:
                     if estimate := best_estimate(point.rows, column):
                         place = (name, label, nodes, point.duration, column)
-                        table.writerow((*place, *estimate))
-    return out.getvalue()
+                        table.append((*place, *estimate))
+    return format_csv(table)

@@ -6,16 +6,15 @@ May not know: any study.
 
 from __future__ import annotations
 
-import csv
 import html
 import json
 from collections.abc import Callable, Hashable, Iterable, Sequence
-from io import StringIO
 from typing import Any, TypeVar
 
 import msgspec
 
 from capray.sweep.stats import Summary, summarize
+from capray.text_files import format_csv
 
 T = TypeVar("T")
 Key = TypeVar("Key", bound=Hashable)
@@ -168,11 +167,8 @@ def print_answers(answers: Sequence[Answer], columns: Sequence[str], as_json: bo
 
 def as_csv(answers: Sequence[Answer]) -> str:
     """The answers as CSV, a line each."""
-    text = StringIO()
-    lines = csv.writer(text, lineterminator="\n")
-    lines.writerow(("where", *FIRST))
-    lines.writerows((answer.place, *(answer[name] for name in FIRST)) for answer in answers)
-    return text.getvalue()
+    rows = [(answer.place, *(answer[name] for name in FIRST)) for answer in answers]
+    return format_csv([("where", *FIRST), *rows])
 
 
 def answers_table(answers: Sequence[Answer]) -> str:
