@@ -270,5 +270,11 @@ VALUES: dict[str, dict[str, object]] = {
             "partial": "capray.studies.partial.trials",
         }
     },
+    "capray.sweep.provenance": {
+        "DECIDING": (
+            *("record", "replica", "policies", "scenario", "simulation", "checkers", "measures"),
+            *("guarantees", "sweep", "studies"),
+        )
+    },
     "capray.sweep.results": {"LATER": ("leader_changes", "no_leader")},
 }

@@ -29,19 +29,9 @@ from capray.sweep.study_registry import module_of
 from capray.sweep.user_measures import load_user_measure
 from capray.sweep.user_sources import MAIN_FILE, sources_from, sources_of_main
 
-# the folders whose code decides what a row holds
-DECIDING = (
-    "record",
-    "replica",
-    "policies",
-    "scenario",
-    "simulation",
-    "checkers",
-    "measures",
-    "guarantees",
-    "sweep",
-    "studies",
-)
+# These folders only display results, so a change in them cannot change a row. Every other file of
+# the package is part of capray's digest, which therefore covers a new folder by default.
+DISPLAY_ONLY = ("benchmarks", "browser", "choose", "commands", "play", "rendering", "report", "why")
 PLAIN = (tokenize.COMMENT, tokenize.NL, tokenize.ENCODING, tokenize.ENDMARKER)
 Row = Mapping[str, Any]
 
@@ -68,9 +58,10 @@ def capray_digest() -> str:
     """The digest of the code that decides results."""
     package = Path(__file__).parents[1]
     state = hashlib.blake2b(digest_size=8)
-    paths = [path for folder in DECIDING for path in sorted((package / folder).rglob("*.py"))]
-    for path in (*paths, package / "plain_tables.py"):  # Studies read their tables with that file.
-        state.update(path.relative_to(package).as_posix().encode() + b"\0" + path.read_bytes())
+    for path in sorted(package.rglob("*.py")):
+        name = path.relative_to(package)
+        if name.parts[0] not in DISPLAY_ONLY:
+            state.update(name.as_posix().encode() + b"\0" + path.read_bytes())
     return state.hexdigest()
 
 
@@ -115,14 +106,18 @@ def changed_sources(there: Mapping[str, str], now: Mapping[str, str]) -> list[st
     return sorted(name for name in names if there.get(name) != now.get(name))
 
 
-def cheapest_trial_per_policy(rows: Iterable[Row]) -> list[Row]:
-    """The trial of each policy that costs least, one with a cut where there is any."""
-    chosen: dict[str, Row] = {}
+def cheapest_trial_per_configuration(rows: Iterable[Row]) -> list[Row]:
+    """Return the cheapest trial of each configuration, preferring a trial with a partition.
+
+    One trial per policy would not be enough, because two configurations of one policy can run
+    different code, for example different client libraries.
+    """
+    chosen: dict[tuple[str, str], Row] = {}
     for row in rows:
-        policy = str(row.get("policy"))
-        if policy not in chosen or _cost(row) < _cost(chosen[policy]):
-            chosen[policy] = row
-    return [chosen[policy] for policy in sorted(chosen)]
+        configuration = str(row.get("policy")), str(row.get("label"))
+        if configuration not in chosen or _cost(row) < _cost(chosen[configuration]):
+            chosen[configuration] = row
+    return [chosen[configuration] for configuration in sorted(chosen)]
 
 
 def _cost(row: Row) -> tuple[int, bool, int, str]:

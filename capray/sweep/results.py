@@ -37,7 +37,7 @@ from typing import TYPE_CHECKING, Any, overload
 import msgspec
 
 from capray._compat.manifests import as_of_today
-from capray.atomic_write import replace_file
+from capray.atomic_write import TEMPORARY, remove_temporary_files, replace_file
 from capray.errors import UNWRITABLE, InputError, invalid_value
 from capray.measures.measure import current_name, downgrade_row, upgrade_column_names
 from capray.scenario.links import inline_sample_files
@@ -46,7 +46,7 @@ from capray.sweep.export_tables import TABLES, schema_of, write_tables
 from capray.sweep.extend_seeds import with_more_seeds
 from capray.sweep.provenance import (
     changed_sources,
-    cheapest_trial_per_policy,
+    cheapest_trial_per_configuration,
     code_digest,
     first_change,
 )
@@ -336,6 +336,7 @@ class Results:
         self.refuse_other(manifest)
         if not self.manifest_path.exists():
             self.write_manifest(manifest)
+        remove_temporary_files(self.path)
         self._mend()
 
     def refuse_other(self, manifest: dict[str, Any]) -> None:
@@ -346,7 +347,8 @@ class Results:
         elif self.path.exists() and not self.path.is_dir():
             raise self._refused("a directory, and this is a file")
         elif self.path.exists() and any(
-            p.name not in (".lock", "manifest.json.part", SOURCES) for p in self.path.iterdir()
+            p.name not in (".lock", "manifest.json.part", SOURCES) and not p.match(TEMPORARY)
+            for p in self.path.iterdir()
         ):
             raise self._refused("an empty or new directory, or one that this sweep began")
 
@@ -389,7 +391,7 @@ class Results:
                 return
             said = f"version there is {there.get('version')!r}, not {manifest.get('version')!r}"
             raise self._refused(ANEW, said)
-        for row in cheapest_trial_per_policy(LazyRows(self.trials_path, index)):
+        for row in cheapest_trial_per_configuration(LazyRows(self.trials_path, index)):
             self.refuse_changed(row, again(dict(row)))
 
     def refuse_changed(self, there: Mapping[str, Any], now: Row) -> None:

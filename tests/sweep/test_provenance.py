@@ -192,3 +192,35 @@ def test_anew_touches_nothing_that_is_not_caprays(measured):
     with pytest.raises(InputError, match="empty or new directory"):
         sweep = sweep_from_dict(read_toml(measured / "measured.toml"), "measured")
         run_sweep(sweep, measured / "other", "local", fresh=True)
+
+
+@pytest.mark.parametrize(
+    ("folder", "decides"), [("clients", True), ("a_new_folder", True), ("report", False)]
+)
+def test_the_digest_of_capray_covers_every_folder_that_can_change_a_row(
+    tmp_path, monkeypatch, folder, decides
+):
+    monkeypatch.setattr(provenance, "__file__", str(tmp_path / "sweep/provenance.py"))
+    (tmp_path / folder).mkdir()
+    digests = set()
+    for text in ("retries = 1", "retries = 2"):
+        (tmp_path / folder / "module.py").write_text(text)
+        digests.add(provenance.capray_digest.__wrapped__())
+    assert (len(digests) == 2) == decides
+
+
+def test_every_configuration_of_a_policy_is_run_again():
+    rows = [
+        {"key": f"{label}/{nodes}", "policy": "abd", "label": label, "nodes": nodes}
+        for label in ("local clients", "load balancer")
+        for nodes in (5, 3)
+    ]
+    chosen = provenance.cheapest_trial_per_configuration(rows)
+    assert [row["key"] for row in chosen] == ["load balancer/3", "local clients/3"]
+
+
+def test_a_sweep_removes_the_temporary_file_of_a_killed_writer(measured):
+    (measured / "out").mkdir()
+    (left := measured / "out/.capray-0123.part").write_text("{")
+    run(measured)
+    assert not left.exists()

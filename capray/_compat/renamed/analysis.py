@@ -296,7 +296,7 @@ RENAMED: dict[str, dict[str, str]] = {
     "capray.sweep.planned_faults": {"faults_asked": "planned_fault_windows"},
     "capray.sweep.provenance": {
         "made_of": "build_provenance",
-        "one_of_each": "cheapest_trial_per_policy",
+        "one_of_each": "cheapest_trial_per_configuration",
     },
     "capray.sweep.replay_command": {"toml": "format_toml"},
     "capray.sweep.results": {
