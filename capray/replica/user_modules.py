@@ -1,12 +1,19 @@
-"""A module of the user's own, named on the command line or in a file."""
+"""Import and name the user's own code: policies, faults, claims, metrics and studies.
+
+Files and the command line refer to such code as `module:attribute`. Python programs can also pass
+functions directly, and `name_functions` then gives each function a name of that form.
+"""
 
 from __future__ import annotations
 
+from collections.abc import Callable, Iterable
+from functools import partial
 from importlib import import_module
 from importlib.util import find_spec
 from types import ModuleType
+from typing import Any
 
-from capray.errors import InputError, describe_user_exception
+from capray.errors import InputError, describe_user_exception, invalid_value
 
 MAIN = "__main__"  # what a script and a notebook call themselves
 KEPT_MAIN = "capray_main"  # a colleague's `__main__`, as kept in the results' sources
@@ -27,3 +34,45 @@ def import_user_module(field: str, name: str, module: str) -> ModuleType:
     except Exception as error:  # noqa: BLE001  whatever a user's own module raises
         what = describe_user_exception(error)
     raise InputError(f"{field}: {name!r} is not accepted; its module cannot be imported ({what})")
+
+
+def name_functions(
+    field: str,
+    functions: Iterable[str | Callable[..., Any]],
+    registry: dict[str, Callable[..., Any]],
+) -> list[str]:
+    """Return a name for each function, and store the functions in `registry` under those names.
+
+    A string is already a name. Two lambdas, or two functions from one factory, have the same
+    `module:qualname`, so the second function gets the suffix `<2>`. Raises InputError, naming
+    `field`, for an item that is neither a string nor callable.
+    """
+    items = list(functions)
+    taken: dict[str, object] = {item: item for item in items if isinstance(item, str)}
+    names = []
+    for item in items:
+        if isinstance(item, str):
+            names.append(item)
+            continue
+        if not callable(item):
+            raise invalid_value(field, item, "a name or a function")
+        function = _with_qualified_name(item)
+        name = first_choice = f"{function.__module__}:{function.__qualname__}"
+        number = 1
+        while taken.setdefault(name, item) != item:
+            number += 1
+            name = f"{first_choice}<{number}>"
+        registry[name] = function
+        names.append(name)
+    return names
+
+
+def _with_qualified_name(function: Callable[..., Any]) -> Callable[..., Any]:
+    """Wrap a `partial` or a callable object so that it has the module and name of its code."""
+    if hasattr(function, "__qualname__"):
+        return function
+    inner: Any = function.func if isinstance(function, partial) else function
+    origin = inner if hasattr(inner, "__qualname__") else type(inner)
+    wrapper: Any = partial(function)
+    wrapper.__module__, wrapper.__qualname__ = origin.__module__, f"{origin.__qualname__}.<call>"
+    return wrapper  # type: ignore[no-any-return]

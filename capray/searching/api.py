@@ -15,7 +15,8 @@ from capray.engines.engine import Engine, EngineConfig
 from capray.errors import InputError, TrialFailure, duration_us, invalid_value
 from capray.policies import load
 from capray.replica.replica import Replica
-from capray.searching.claims import name_of
+from capray.replica.user_modules import name_functions
+from capray.searching.claims import OWN
 from capray.searching.counterexample import (
     Counterexample,
     make_counterexample,
@@ -47,13 +48,13 @@ Tell = Callable[[int, Search], None]  # told after each trial how many there wer
 
 def search(
     policy: str | type[Replica],
-    claims: Sequence[Claimed] = (),
+    claims: Claimed | Sequence[Claimed] = (),
     budget: str = "1min",
     *,
     schedules: int = 0,
     faults: Sequence[str] = (),
-    also: Sequence[Claimed] = (),
-    against: str = "",
+    also: Claimed | Sequence[Claimed] = (),
+    against: str | type[Replica] = "",
     seed: int = 0,
     where: EngineConfig | str = "local",
     out: str | Path | None = None,
@@ -75,8 +76,12 @@ def search(
     >>> search("abd", ["linearizable"], schedules=3)
     []
     """
-    names = [name_of(claim) for claim in claims]
-    judge, state = _begun(policy, (names, [*map(name_of, also)]), faults, against, seed, scenario)
+    named = _as_list(claims)
+    every_name = name_functions("claim", [*named, *_as_list(also)], OWN)
+    names, extra = every_name[: len(named)], every_name[len(named) :]
+    judge, state = _begun(
+        policy, (names, extra), _as_list(faults), _policy_name(against), seed, scenario
+    )
     if schedules < 0:
         raise invalid_value(
             "schedules", schedules, "a whole number, or 0: as many as there is time for"
@@ -102,6 +107,15 @@ def search(
     if not finds:
         _refuse_unmeasured(state)
     return finds
+
+
+def _as_list(items: Any) -> list[Any]:
+    """Treat a single name or function as a list with one item."""
+    return [items] if isinstance(items, str) or callable(items) else list(items)
+
+
+def _policy_name(policy: str | type[Replica]) -> str:
+    return policy if isinstance(policy, str) else f"{policy.__module__}:{policy.__qualname__}"
 
 
 def _find(
@@ -137,7 +151,7 @@ def _begun(
     scenario: Raw,
 ) -> tuple[ClaimChecker, Search]:
     """What a search judges by, and what it draws from.  Raises InputError."""
-    name = policy if isinstance(policy, str) else f"{policy.__module__}:{policy.__qualname__}"
+    name = _policy_name(policy)
     base = {"settings": {}, **scenario, "policy": name}
     for field in {"duration", "quiet"}.intersection(base):
         base[f"{field}_us"] = duration_us(base.pop(field), field)
@@ -185,10 +199,14 @@ class ClaimViolation(AssertionError):
         super().__init__(f"{find}\n{shown}\n\n{format_toml(humanize_durations(find.scenario))}")
         self.find = find
 
+    def __reduce__(self) -> tuple[Any, ...]:
+        """Support pickling, because process pools pass errors between processes that way."""
+        return type(self), (self.find,)
+
 
 def withstands(
     policy: str | type[Replica],
-    claims: Sequence[Claimed] = (),
+    claims: Claimed | Sequence[Claimed] = (),
     *,
     schedules: int = 100,
     **more: Any,

@@ -47,7 +47,7 @@ from capray.measures.inputs.trial_data import TrialData
 from capray.measures.measure import measure
 from capray.record.record import Operation, Record
 from capray.replica.replica import Replica
-from capray.replica.user_modules import import_user_module
+from capray.replica.user_modules import import_user_module, name_functions
 from capray.scenario.links import disk_preset, link_preset
 from capray.scenario.membership_changes import CHANGES
 from capray.scenario.scenario import Scenario
@@ -393,12 +393,13 @@ OWN: dict[str, Callable[[Any], object]] = {}  # functions that were given as suc
 
 
 def name_of(claim: str | Callable[[Any], object]) -> str:
-    """A claim's name; a function's own says where it is."""
-    if isinstance(claim, str):
-        return claim
-    name = f"{claim.__module__}:{claim.__qualname__}"
-    OWN[name] = claim
-    return name
+    """Return a claim's name, and register the claim if it is a function."""
+    return name_functions("claim", [claim], OWN)[0]
+
+
+def is_importable_name(name: str) -> bool:
+    """Return whether `name` has the form `module:function`, which another process can import."""
+    return re.fullmatch(r"[\w.]+:\w+", name) is not None
 
 
 def claim_named(name: str) -> tuple[Claim, Invariant | None]:
@@ -408,7 +409,7 @@ def claim_named(name: str) -> tuple[Claim, Invariant | None]:
         return CLAIMS[name], None
     if name in INVARIANTS:
         return lambda ended: ended.noticed.get(name, ""), INVARIANTS[name]
-    if name in OWN or re.fullmatch(r"[\w.]+:\w+", name):
+    if name in OWN or is_importable_name(name):
         return _own(name)
     if any(form.fullmatch(name) for form, _ in story_expectations.FORMS):
         return lambda ended: check_expectation(ended.record, name), None
@@ -421,7 +422,7 @@ def _own(name: str) -> tuple[Claim, Invariant | None]:
     """A function of the user's own, by what it takes."""
     module, _, attribute = name.partition(":")
     function = OWN.get(name) or getattr(import_user_module("claim", name, module), attribute, None)
-    takes = list(inspect.signature(function).parameters) if callable(function) else []
+    takes = _required_parameters(function) if callable(function) else []
     if function is None or takes not in (["record"], ["replicas"], ["trial"]):
         raise invalid_value(
             "claim", name, "a function of yours: of `record`, of `replicas` or of `trial`"
@@ -431,6 +432,16 @@ def _own(name: str) -> tuple[Claim, Invariant | None]:
     if takes == ["record"]:
         return lambda ended: call_user_claim(function, ended.record), None
     return lambda ended: call_user_claim(function, _again(ended)), None
+
+
+def _required_parameters(function: Callable[..., object]) -> list[str]:
+    """Return the first parameter's name, and the names of the others that have no default."""
+    parameters = inspect.signature(function).parameters.values()
+    return [
+        parameter.name
+        for position, parameter in enumerate(parameters)
+        if position == 0 or parameter.default is parameter.empty
+    ]
 
 
 def _again(ended: FinishedTrial) -> Trial:

@@ -25,6 +25,7 @@ from capray.searching.claims import (
     check_consistency_level,
     checkable_history,
     claim_named,
+    is_importable_name,
     needs_quiescence,
 )
 from capray.searching.evaluate import REST_US, RUNS, ClaimChecker, run, run_and_check_claim
@@ -251,8 +252,9 @@ def write_counterexample(find: Counterexample, folder: Path, drawn: bool = True)
     """Write a find's story, and its figure where that is to be `drawn`; in place of what was written
     of it before.  Raises InputError where they cannot be written."""
     said = name_nodes_by_letter(find.complaint.splitlines()[0])
-    # an error fails a run by itself, and a function that was handed over has no name to be found by
-    claim = "" if find.claim == RUNS or ("<" in find.claim and find.claim in OWN) else find.claim
+    # The story needs no claim if the policy raises an error, and it cannot name a lambda.
+    is_anonymous = find.claim in OWN and not is_importable_name(find.claim)
+    claim = "" if find.claim == RUNS or is_anonymous else find.claim
     text = ""
     try:
         story = story_of(Schedule(find.scenario, find.seed), said, (), claim)

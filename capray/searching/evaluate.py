@@ -12,6 +12,7 @@ from typing import Any
 import msgspec
 
 from capray.checkers.value_equality import canonical
+from capray.engines.pickle_by_value import make_portable
 from capray.engines.watchdog import watch_for_stall
 from capray.errors import InputError, error_text, show_us, summarize_traceback
 from capray.record.record import Record
@@ -21,6 +22,7 @@ from capray.scenario.scenario import Scenario
 from capray.scenario.workload import LEADER
 from capray.searching.claims import (
     INVARIANTS,
+    OWN,
     Invariant,
     MissingMeasureError,
     claim_named,
@@ -70,6 +72,16 @@ class ClaimChecker:
         self.done: set[str] = set()  # claims that are not looked at any more
         for name in (*claims, *also):
             claim_named(name)
+
+    def __getstate__(self) -> tuple[dict[str, Any], dict[str, Any]]:
+        """Include the user's claim functions, because a Ray worker cannot import a lambda."""
+        names = OWN.keys() & {*self.named, *self.also}
+        return self.__dict__, {name: make_portable(OWN[name]) for name in names}
+
+    def __setstate__(self, state: tuple[dict[str, Any], dict[str, Any]]) -> None:
+        attributes, functions = state
+        self.__dict__.update(attributes)
+        OWN.update(functions)
 
     def claims(self, scenario: Scenario) -> list[str]:
         """What must hold of a trial."""

@@ -21,7 +21,7 @@ from capray.engines.pickle_by_value import make_portable
 from capray.errors import InputError, invalid_value
 from capray.measures.measure import definition_of
 from capray.record.record import Record
-from capray.replica.user_modules import import_user_module
+from capray.replica.user_modules import import_user_module, name_functions
 from capray.scenario.scenario import Scenario
 
 Row = dict[str, Any]
@@ -112,15 +112,8 @@ def is_user_measure(column: str) -> bool:
 
 
 def register_user_measures(functions: Iterable[Function | str]) -> tuple[str, ...]:
-    """What functions are called in a sweep; a text is such a name already."""
-    names = []
-    for one in functions:
-        if not isinstance(one, str):
-            name = f"{one.__module__}:{one.__qualname__}"
-            _given[name] = one
-            one = name
-        names.append(one)
-    return tuple(names)
+    """Return the names under which a sweep can load these functions. A string is already a name."""
+    return tuple(name_functions("measure", functions, _given))
 
 
 def load_user_measure(name: str) -> Function:

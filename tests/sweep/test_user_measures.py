@@ -6,6 +6,7 @@ import msgspec
 import pytest
 from support.tiny_sweep import TINY
 
+import capray
 from capray.errors import InputError, TrialsFailed
 from capray.report.pages.labels_and_captions import select_measure_columns
 from capray.sweep.compare import default_measures
@@ -124,3 +125,19 @@ def test_a_module_that_cannot_be_read_names_its_line(mine):
     (mine / "unreadable.py").write_text("x = 1\ny = x / 0\n")
     with pytest.raises(InputError, match="division by zero, .*unreadable.py:2"):
         load_user_measure("unreadable:f")
+
+
+def test_two_measures_from_one_factory_both_get_their_column(tmp_path):
+    def constant(column, value):
+        return lambda record: {column: value}
+
+    sweep = capray.Sweep(
+        name="factory",
+        seeds=1,
+        after_us=100_000,
+        variants=(capray.Variant(label="register", policy="abd"),),
+        grids=(capray.Grid(nodes=(3,), durations=("0s",)),),
+    )
+    measures = [constant("three", 3), constant("four", 4)]
+    _, rows = capray.run_sweep(sweep, tmp_path / "out", "local", measures=measures)
+    assert (rows[0]["three"], rows[0]["four"]) == (3, 4)
