@@ -1,25 +1,17 @@
 """Every module, function and class of the last release imports under the name that it had there."""
 
 import re
-import subprocess
 from importlib import import_module
 
-import pytest
-from support.doc_pages import ROOT
+from support.releases import git_grep
 
 RELEASE = "e2e06731"
 
 
 def search_release(pattern):
     """Return the lines of the release's modules that match `pattern`, each as `path:line`."""
-    command = ["git", "grep", "-E", pattern, RELEASE, "--", "capray/*.py", ":!*/exercises/*"]
-    try:
-        done = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, check=False)
-    except FileNotFoundError:
-        pytest.skip("git is not installed")
-    if done.stderr:
-        pytest.skip(f"this clone lacks the commit {RELEASE}")
-    return [line.removeprefix(f"{RELEASE}:") for line in done.stdout.splitlines()]
+    found = git_grep(RELEASE, ["-E", pattern], ["capray/*.py", ":!*/exercises/*"])
+    return [line.removeprefix(f"{RELEASE}:") for line in found.splitlines()]
 
 
 def test_every_module_function_and_class_imports():

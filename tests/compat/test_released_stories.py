@@ -4,12 +4,12 @@ They are kept beside this file, since a clone may lack the commits. One that is 
 with the same expectations is run by tests/commands/test_incidents.py, and not again here.
 """
 
-import subprocess
 import tomllib
 from pathlib import Path
 
 import pytest
 from support.doc_pages import ROOT, blocks
+from support.releases import git_grep
 
 from capray.commands.support.narrate_story import narrate_story
 from capray.measures.measure import measure
@@ -51,14 +51,7 @@ def test_it_ends_as_it_did(name):
 
 @pytest.mark.parametrize("version", ["06f9115", "437b333", "c73122d", "56f84b6"])
 def test_every_incident_of_a_version_is_kept_as_it_was(version):
-    command = ["git", "grep", "-h", "-e", "", version, "--", f"{INCIDENTS}/*.toml"]
-    try:
-        shown = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, check=False)
-    except FileNotFoundError:
-        pytest.skip("git is not installed")
-    if shown.stderr:
-        pytest.skip(f"this clone lacks {version}")
-    left = shown.stdout
+    left = git_grep(version, ["-h", "-e", ""], [f"{INCIDENTS}/*.toml"])
     for text in sorted(RELEASED.values(), key=len, reverse=True):
         left = left.replace(text, "")
     assert not left

@@ -14,7 +14,7 @@ import html
 from argparse import ArgumentParser, Namespace
 from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
-from typing import Any, NamedTuple, cast
+from typing import Any, NamedTuple
 
 from capray._compat.variant_labels import with_coordinates
 from capray.errors import InputError, invalid_value
@@ -97,7 +97,10 @@ class Study(NamedTuple):
 def study_named(name: str) -> Study:
     """A study by its name, or one of the user's own as `module:STUDY`. Raises InputError where there
     is none."""
-    return cast(Study, load_study(name))
+    study = load_study(name)
+    if not isinstance(study, Study):
+        raise invalid_value("study", name, "a module with a value STUDY, which is a Study")
+    return study
 
 
 def backfill_study_columns(study: Study, manifest: dict[str, Any], row: Row) -> Row:
