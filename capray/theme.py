@@ -1,8 +1,7 @@
-"""How capray looks and speaks: theme.toml, the one table of colours, people, marks, words and
-names.
+"""The colours, marks, words and display names that every figure, page and message uses.
 
-Decides: how that table is read, and how shares, times and requests are shown.
-May not know: what is drawn or said with it.
+This module reads them from theme.toml, and formats percentages, durations and the dots that stand
+for requests. It draws nothing itself.
 
 >>> LIGHT["answered"], terminal_symbol("stale"), terminal_symbol("stale", ascii=True)
 ('#0b5c9c', '◐', '!')
@@ -41,6 +40,7 @@ class Theme(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     lines: Mapping[str, str]
     words: Mapping[str, str]
     names: Mapping[str, str]
+    plain_names: Mapping[str, str] = {}
 
 
 _UNIT = re.compile(r"(\d) (m?s|min)\b")
@@ -158,27 +158,70 @@ def make_units_nonbreaking(said: str) -> str:
     return _UNIT.sub("\\1\u00a0\\2", said)
 
 
-def policy_name(policy: str, nodes: int) -> str:
-    """What people call a policy on so many machines, whatever its settings.
+def policy_name(policy: str, nodes: int, plain: bool = False) -> str:
+    """Return the display name of a policy, whatever its settings are. With `plain`, return the
+    name in plain words, which the lesson and the `play` pages use.
 
-    >>> policy_name("postgres", 3), policy_name("write-all", 5), policy_name("mine", 3)
-    ('PostgreSQL', 'A database writing to all 5 machines', 'mine')
+    >>> policy_name("redis", 3), policy_name("write-all", 5, plain=True), policy_name("mine", 3)
+    ('Redis Sentinel', 'A database writing to all 5 machines', 'mine')
     """
-    return LOOK.names.get(policy.replace("_", "-"), policy).format(nodes=nodes)
+    names = LOOK.plain_names if plain else LOOK.names
+    name = names.get(policy.replace("_", "-"))
+    return policy if name is None else name.format(nodes=nodes)
 
 
-def database_name(policy: str, settings: Mapping[str, Any], nodes: int) -> str:
-    """What people call a policy with these settings on so many machines.
+def database_name(policy: str, settings: Mapping[str, Any], nodes: int, plain: bool = False) -> str:
+    """Return the display name of a configuration: the policy's name, followed by the settings
+    that an operator would mention. With `plain`, return the name in plain words.
 
-    >>> database_name("cassandra", {"write_consistency": "QUORUM", "read_consistency": "QUORUM"}, 3)
-    'Cassandra, 2 machines must agree'
+    >>> quorum = {"write_consistency": "QUORUM", "read_consistency": "QUORUM"}
+    >>> database_name("cassandra", quorum, 5), database_name("cassandra", quorum, 5, plain=True)
+    ('Cassandra QUORUM, RF=3', 'Cassandra, 2 machines must agree')
     """
+    if plain:
+        return _plain_database_name(policy, settings, nodes)
+    return f"{policy_name(policy, nodes)} {_describe_settings(policy, settings, nodes)}".strip()
+
+
+def _describe_settings(policy: str, settings: Mapping[str, Any], nodes: int) -> str:
+    """Return the settings that follow a policy's name, such as `acks=1`, or an empty string."""
+    if policy == "cassandra":
+        write, read = (settings.get(f"{kind}_consistency", "ONE") for kind in ("write", "read"))
+        levels = write if write == read else f"{write} writes, {read} reads"
+        return f"{levels}, {_describe_replication_factor(settings, nodes)}"
+    if policy == "kafka":
+        unclean = settings.get("unclean_leader_election_enable")
+        suffix = ", unclean leader election" if unclean else ""
+        return f"acks={settings.get('acks', 'all')}{suffix}"
+    if policy == "mongodb":
+        concern = settings.get("w", "default")
+        parts = [] if concern == "default" else [f"w:{concern}"]
+        if settings.get("read_concern") == "linearizable":
+            parts.append("linearizable reads" if parts else "with linearizable reads")
+        return ", ".join(parts)
+    if policy == "patroni":
+        return "sync" if settings.get("synchronous_mode") else "async"
+    return ""
+
+
+def _describe_replication_factor(settings: Mapping[str, Any], nodes: int) -> str:
+    """Return Cassandra's replication factor, such as `RF=3` or `RF=3 per data centre`."""
+    per_centre = (
+        settings.get("strategy") == "network_topology" and (settings.get("datacenters") or 1) > 1
+    )
+    centre_size = -(-nodes // settings["datacenters"]) if per_centre else nodes
+    factor = settings.get("replication_factor") or min(3, centre_size)
+    return f"RF={factor} per data centre" if per_centre else f"RF={factor}"
+
+
+def _plain_database_name(policy: str, settings: Mapping[str, Any], nodes: int) -> str:
+    """Return the name of a configuration from the table `plain_names`."""
     write, read = (settings.get(f"{kind}_consistency", "ONE") for kind in ("write", "read"))
     copies = min(nodes, settings.get("replication_factor") or 3)
     key = policy.replace("_", "-")
     if policy == "cassandra":
         exact = f"cassandra {write} {read}"
-        key = exact if exact in LOOK.names else "cassandra {write} {read}"
+        key = exact if exact in LOOK.plain_names else "cassandra {write} {read}"
     if policy == "kafka":
         any_leads = " unclean" * bool(settings.get("unclean_leader_election_enable"))
         key = f"kafka {settings.get('acks', 'all')}{any_leads}"
@@ -188,7 +231,7 @@ def database_name(policy: str, settings: Mapping[str, Any], nodes: int) -> str:
         if settings.get("read_concern") == "linearizable" and confirms != "alone":
             confirms = "linearizable"
         key = f"mongodb {confirms}".strip()
-    return LOOK.names.get(key, policy).format(
+    return LOOK.plain_names.get(key, policy).format(
         nodes=nodes, majority=copies // 2 + 1, write=write, read=read
     )
 

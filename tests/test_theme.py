@@ -43,3 +43,28 @@ def test_what_a_machine_holds_can_be_read_and_its_edge_seen():
         ):
             assert contrast(ink, ground) >= 4.5, name
             assert contrast(edge, paper) >= 3, name
+
+
+@pytest.mark.parametrize(
+    ("policy", "settings", "name"),
+    [
+        ("kafka", {}, "Kafka acks=all"),
+        ("kafka", {"acks": "0", "unclean_leader_election_enable": True}, "Kafka acks=0, unclean leader election"),
+        ("mongodb", {"w": 2}, "MongoDB w:2"),
+        ("mongodb", {"w": "majority", "read_concern": "linearizable"}, "MongoDB w:majority, linearizable reads"),
+        ("cassandra", {"replication_factor": 7}, "Cassandra ONE, RF=7"),
+        ("cassandra", {"write_consistency": "ALL"}, "Cassandra ALL writes, ONE reads, RF=3"),
+        ("cassandra", {"strategy": "network_topology", "datacenters": 4}, "Cassandra ONE, RF=2 per data centre"),
+        ("patroni", {"synchronous_mode": True}, "PostgreSQL, Patroni sync"),
+        ("write_all", {}, "Read-one/write-all (2PC)"),
+    ],
+)  # fmt: skip
+def test_a_configuration_is_named_after_the_settings_that_an_operator_types(policy, settings, name):
+    assert theme.database_name(policy, settings, 8) == name
+
+
+def test_every_display_name_also_exists_in_plain_words():
+    assert theme.LOOK.names.keys() <= theme.LOOK.plain_names.keys()
+    assert (
+        theme.database_name("kafka", {"acks": "1"}, 3, plain=True) == "Kafka, the leader confirms"
+    )

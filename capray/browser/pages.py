@@ -62,7 +62,9 @@ def _touch_page(tasks: Sequence[Exercise]) -> str:
         + "</optgroup>"
         for chapter in chapters()
     ]
-    names = {name: theme.policy_name(name, 3).replace("all 3", "all") for name in POLICIES}
+    names = {
+        name: theme.policy_name(name, 3, plain=True).replace("all 3", "all") for name in POLICIES
+    }
     lesson = build_stage_from_file(None, [], [], {}).show()
     body = Template(_text("touch.html")).substitute(
         STORIES="".join(stories),

@@ -1,133 +1,228 @@
-"""The main job: what does each database give up while the network is cut, and for how long?
+"""The built-in partition sweep: what does each database give up during a network partition?
 
-Set-ups x lengths of the cut x cluster sizes x seeds. One cut for all: a clean one, with the leader,
-where there is one, among the (n - 1) / 2 nodes that are cut off. The same as `capray sweep`. Its
-page opens with a minute, for after 20 s Redis and PostgreSQL have no new leader, and lose nothing.
+The sweep runs database configurations x partition durations x cluster sizes x seeds, and is the
+same as `capray sweep`. Every configuration meets a complete partition that isolates (n - 1) / 2
+nodes, including the leader if there is one. The report opens with the 60 s partition, because Redis
+and PostgreSQL have not failed over after 20 s and therefore lose no writes yet.
 
-`default` has what that page shows, and takes less than a minute on two cores. A point gets 3 seeds,
-and up to 8 where the 95 % interval of the share of requests that were answered during the cut is
-wider than 30 points: mostly short cuts, which meet few requests. `ci` is a part of it. `full` has
-further set-ups, sizes and lengths; 43 s and 90 s are incidents at GitHub (2018 and 2012).
+At the `default` scale a point gets 3 seeds. It gets up to 8 if the 95% confidence interval of its
+availability is wider than 30 percentage points, which mostly happens in short partitions with few
+requests. The `ci` scale is a subset of `default`. The `full` scale adds configurations, cluster
+sizes and durations, including the 43 s and 90 s of GitHub's incidents in 2018 and 2012.
 
     python experiments/partition_sweep.py --scale ci
 """
 
 from __future__ import annotations
 
-from typing import Any
+from typing import Any, NamedTuple
 
 from capray.errors import invalid_value
-from capray.plain_tables import parse_named_entries
 from capray.scenario.policy_presets import ONE, QUORUM
 from capray.studies.framework.study import Study
 from capray.sweep.adaptive_seeds import SeedStoppingRule
 from capray.sweep.grid import Grid, Sweep, Variant
 
 PATRONI = "patroni, primary in minority"
-# What theory says of each, and what comes out as built; RING stands before Cassandra's with RF 3.
-_NOTES = """
-RING: Theory: with three replicas of each key, who is answered depends on where the ring puts them
-  ('What ring and cut allow'). Writes go to all replicas and reach that bound. Reads stay below it:
-  the coordinator asks only as many replicas as the level needs, in its dynamic snitch's order, and
-  until the failure detector convicts the other side (some 20 s after the cut) a read sent across
-  the cut hangs until its client gives up; the first time-outs, at 5 s, re-rank the replicas.
-redis: Theory: neither C nor A. The old leader goes on confirming, since it waits for no copy. As
-  built: the Sentinels of the larger side wait down-after-milliseconds, 30 s, and then promote a
-  replica. After heal the old leader becomes a replica, and all that it confirmed meanwhile is gone.
-kafka, leader confirms: Theory: with acks=1 the old leader confirms what no other broker has. As
-  built: the controller gives the partition to another one once the broker's session is over, and
-  the old leader cuts its log back after heal.
-kafka, all confirm: Theory, CP for writes: the old leader confirms nothing that its in-sync replicas
-  lack, so nothing is lost. As built: readers beside it are still answered, and hear nothing new.
-mongodb, w=1: Theory: AP for as long as the old primary takes itself for one. As built: it steps
-  down when it has had no news of a majority for 10 s, and the member beside it passes on old news
-  for 10 s more. What it confirmed until then is rolled back after heal.
-etcd: Theory, CP: reads and writes need a majority. So it is: the smaller side answers nobody, and
-  the larger one has a new leader after an election time-out.
-patroni, synchronous: Theory, CP: a commit waits for the synchronous standby, and only that one may
-  be promoted. As built: where it is cut off with the primary, the larger side has nobody to promote
-  and answers nobody until heal.
-rdbms, server in majority: Theory, CA: one copy, always consistent, available only to those who
-  reach it: the server's side loses nothing, the other side everything. A statement that was under
-  way when the cut came is unknown until its deadline.
-rdbms, server in minority: Theory, CA: one copy, always consistent, and the majority is cut off from
-  it. Being many does not help where there is one server.
-zookeeper, leader in majority: Theory, CP: the majority goes on, the minority gives up. As built:
-  the minority's writes stop at once, but its local reads go on, stale, until it has heard nothing
-  from the leader for syncLimit x tickTime = 10 s; so its availability falls with longer cuts, and
-  the age of what it reads is bounded by about that time. Trials are not linearizable because reads
-  are local, as ZooKeeper's documentation says. After heal the minority returns the later the longer
-  it was cut: what it sent into the cut is retransmitted with a time-out that doubles (TCP's, and
-  the election's notifications).
-zookeeper, leader in minority: Theory, CP: the majority goes on, the minority gives up. As built:
-  for syncLimit x tickTime = 10 s nobody notices, so
-  writes stop on both sides; a cut shorter than that causes no election and its writes are applied
-  after heal. After a longer one the majority elects a leader and serves, the old leader steps down;
-  reads of the majority are not stale, for nothing was written meanwhile. A trial in which a local
-  read came just after a write elsewhere is not linearizable either, cut or no cut.
-write-all: Theory, the thought experiment's C choice: every write is refused while any node is cut
-  off, on both sides; reads go on at every node. As built: a read of a key with a prepared write
-  waits for its coordinator, so the keys in doubt at the cut are not readable, and availability lies
-  below the share of reads. Always linearizable.
-cassandra QUORUM, RF 3: At QUORUM two of the three must be on the client's side: no stale reads.
-cassandra ONE, RF n: Theory, AP: every node answers alone, reads are stale, writes conflict, and
-  after heal hints and read repair bring the replicas together. So it is. Where few requests come,
-  with one deviation: the dynamic snitch has too few latencies to put the coordinator's own replica
-  first, so until the other side is convicted (some 20 s) some reads are sent across the cut and
-  hang. Conflicts end by the highest timestamp: nothing is lost from the order, the rest is
-  overwritten.
-cassandra QUORUM, RF n: Theory, CP: the minority has no quorum. Its requests hang before conviction
-  and are refused as UNAVAILABLE after it. The majority has one: its writes all succeed, its reads
-  only where the replicas asked, plus one by speculative retry, are all on its side; time-outs
-  re-rank them. No stale reads: read and write quorums intersect.
-patroni, primary in minority: The primary is on the smaller side, and all clients ask it. Theory:
-  the majority elects another, and what the old one acknowledged alone is lost, for replication is
-  asynchronous. As built: the old primary goes on until its Patroni has missed etcd for
-  retry_timeout, 10 to 20 s after the cut, and the larger side has none until the leader key's lease
-  is over, some 30 s after it. So a cut of 20 s stops both sides and loses nothing: the old primary
-  waits with its shutdown until its standbys have all of its log. In a longer one the larger side's
-  first reads lack what was lost.
-"""
-NOTES = dict(parse_named_entries(_NOTES))
-RING = NOTES["RING"]
-
+STANDBY_IN_MAJORITY = "patroni, synchronous, standby in majority"
 EVERY_NODE = {"replication_factor": "nodes"}
+RING = (
+    "With three replicas of each key, availability depends on where the ring places the replicas "
+    "(`allowed_availability_read` and `allowed_availability_write` give the bound). Writes go to "
+    "all replicas and reach that bound. Reads stay below the bound, because the coordinator asks "
+    "only as many replicas as the consistency level requires, in the order of the dynamic snitch. "
+    "A read that crosses the partition times out until the failure detector marks the other side "
+    "down, after about 20 s. The first timeouts, after 5 s, re-rank the replicas."
+)
+
+
+class Note(NamedTuple):
+    """What theory predicts for a configuration, and what the simulated system does."""
+
+    theory: str
+    as_built: str
+
+    def __str__(self) -> str:
+        return f"Theory: {self.theory} As built: {self.as_built}"
+
+
+NOTES = {
+    "redis": Note(
+        theory="Redis is neither consistent nor available. The old primary keeps acknowledging "
+        "writes, because it does not wait for any replica.",
+        as_built="The Sentinels in the majority wait for down-after-milliseconds (30 s) and then "
+        "promote a replica. After the partition heals, the old primary becomes a replica, and "
+        "every write that it acknowledged in the meantime is lost.",
+    ),
+    "kafka, leader confirms": Note(
+        theory="With acks=1, the old leader acknowledges records that no other broker has.",
+        as_built="The controller moves the topic partition to another broker when the old leader's "
+        "session expires. The old leader truncates its log after the network partition heals.",
+    ),
+    "kafka, all confirm": Note(
+        theory="Writes are CP. The old leader acknowledges only records that all in-sync replicas "
+        "have, so no acknowledged record is lost.",
+        as_built="Consumers in the minority receive no new records. They still read a prefix of "
+        "the log, so they have consumer lag but no stale reads.",
+    ),
+    "mongodb, w=1": Note(
+        theory="MongoDB is AP for as long as the old primary considers itself the primary.",
+        as_built="The old primary steps down after 10 s without news of a majority, and the "
+        "secondary beside it passes on outdated heartbeats for another 10 s. The writes that the "
+        "old primary acknowledged until then are rolled back after the partition heals.",
+    ),
+    "mongodb": Note(
+        theory="w:majority is the default since MongoDB 5.0. The old primary cannot acknowledge a "
+        "write, so no acknowledged write is lost.",
+        as_built="Until the old primary steps down, it still serves reads at the default read "
+        "concern (local). These reads can be stale, and can return writes that are later rolled "
+        "back.",
+    ),
+    "etcd": Note(
+        theory="etcd is CP, because both reads and writes need a majority.",
+        as_built="No request succeeds in the minority. The majority has a new leader after one "
+        "election timeout.",
+    ),
+    "patroni, synchronous": Note(
+        theory="Synchronous mode is CP. A commit waits for the synchronous standby, and only that "
+        "standby may be promoted.",
+        as_built="This is the worst placement. On 5 or more nodes the synchronous standby is in "
+        "the minority with the primary, so the majority has no standby to promote and is "
+        "unavailable until the partition heals. On 3 nodes the primary is isolated alone.",
+    ),
+    STANDBY_IN_MAJORITY: Note(
+        theory="Synchronous mode is CP, and the majority can promote the synchronous standby if "
+        "that standby is on its side. This is the case in three of the four ways to isolate the "
+        "primary with one standby.",
+        as_built="Commits on the old primary block at once. The majority promotes the synchronous "
+        "standby when the leader key expires, about 30 s into the partition, and no acknowledged "
+        "write is lost. Trials can still violate linearizability. A commit that its client cancels "
+        "becomes visible on the old primary, and is then discarded by the failover.",
+    ),
+    "rdbms, server in majority": Note(
+        theory="A single server is CA. It is always consistent, and available only to the clients "
+        "that can reach it.",
+        as_built="Every request succeeds on the server's side, and none on the other side. The "
+        "outcome of a statement that was in flight when the partition began is unknown.",
+    ),
+    "rdbms, server in minority": Note(
+        theory="A single server is CA. It is always consistent, and available only to the clients "
+        "that can reach it.",
+        as_built="The majority cannot reach the server, so none of its requests succeed.",
+    ),
+    "zookeeper, leader in majority": Note(
+        theory="ZooKeeper is CP. The majority stays available and the minority does not.",
+        as_built="Writes in the minority stop at once. Its servers keep serving stale local reads "
+        "until they have not heard from the leader for syncLimit x tickTime (10 s), which also "
+        "bounds the staleness. Trials are not linearizable because reads are local, as ZooKeeper's "
+        "documentation says. The minority takes longer to rejoin after a longer partition, because "
+        "TCP and the leader election both retransmit with exponential backoff.",
+    ),
+    "zookeeper, leader in minority": Note(
+        theory="ZooKeeper is CP. The majority stays available and the minority does not.",
+        as_built="No server notices the partition for syncLimit x tickTime (10 s), so writes stop "
+        "on both sides. A shorter partition causes no election, and its writes are applied after "
+        "it heals. In a longer partition the old leader steps down and the majority elects a new "
+        "leader. Reads in the majority are not stale, because nothing was written in the meantime. "
+        "A local read just after a write on another server can violate linearizability even "
+        "without a partition.",
+    ),
+    "write-all": Note(
+        theory="Read-one/write-all chooses consistency. Every write is rejected on both sides "
+        "while any node is unreachable, and every node keeps serving reads.",
+        as_built="A read of a key with a prepared write waits for the coordinator. Keys that are "
+        "in doubt when the partition begins are therefore unreadable, and availability is lower "
+        "than the fraction of reads. Every trial is linearizable.",
+    ),
+    "cassandra QUORUM, RF 3": Note(
+        theory="A request succeeds if two of the key's three replicas are on the client's side, so "
+        "each side can serve some keys. Read and write quorums intersect, so no read is stale.",
+        as_built=RING,
+    ),
+    "cassandra ONE, RF 3": Note(
+        theory="A request succeeds if any of the key's three replicas is on the client's side. "
+        "Reads can be stale.",
+        as_built=RING,
+    ),
+    "cassandra ONE, RF n": Note(
+        theory="Cassandra at ONE is AP. Every node serves requests alone, so reads are stale and "
+        "writes conflict. Hinted handoff and read repair make the replicas converge after the "
+        "partition heals.",
+        as_built="At a low request rate the dynamic snitch has too few latency samples to rank the "
+        "coordinator's own replica first. Some reads therefore cross the partition and time out "
+        "until the failure detector marks the other side down, after about 20 s. The highest "
+        "timestamp wins a conflict, so the other writes count as overwritten and not as lost.",
+    ),
+    "cassandra QUORUM, RF n": Note(
+        theory="Cassandra at QUORUM is CP, because the minority has no quorum. Read and write "
+        "quorums intersect, so no read is stale.",
+        as_built="Requests in the minority time out until the failure detector marks the other "
+        "side down, and are rejected as UNAVAILABLE afterwards. In the majority every write "
+        "succeeds. A read succeeds only if enough of the replicas that the coordinator asks, "
+        "including one speculative retry, are in the majority. Timeouts re-rank the replicas.",
+    ),
+    PATRONI: Note(
+        theory="The majority promotes a standby. Replication is asynchronous, so writes that only "
+        "the old primary has are lost.",
+        as_built="The old primary serves requests until Patroni has missed etcd for retry_timeout, "
+        "10 to 20 s into the partition. The majority has no primary until the leader key expires, "
+        "after about 30 s. A 20 s partition therefore stops both sides but loses nothing, because "
+        "the old primary delays its shutdown until the standbys have its whole log. After a longer "
+        "partition, the first reads in the majority miss the lost writes.",
+    ),
+}
 
 
 def _set_up(
     label: str, name: str, policy: str, shape: str = "leader-minority", **settings: Any
 ) -> Variant:
-    """A line of the figure. `name`: what people read; its note, if it has one, stands above."""
-    note = f"{RING if label.endswith('RF 3') else ''} {NOTES.get(label, '')}".strip()
+    """Return one configuration. Result rows carry its `label`, and people read its `name`."""
+    note = str(NOTES.get(label, ""))
     return Variant(label=label, policy=policy, settings=settings, shape=shape, note=note, name=name)
 
 
 SET_UPS = (
-    _set_up("redis", "Redis with Sentinel", "redis"),
-    _set_up("kafka, leader confirms", "Kafka, the leader confirms", "kafka", acks="1"),
-    _set_up("mongodb, w=1", "MongoDB, the leader confirms", "mongodb", w=1),
-    _set_up(PATRONI, "PostgreSQL under Patroni", "patroni"),
-    _set_up("cassandra ONE, RF n", "Cassandra, one machine may answer", "cassandra", "majority", **ONE, **EVERY_NODE),
-    _set_up("kafka, all confirm", "Kafka, all in sync confirm", "kafka"),
+    _set_up("redis", "Redis Sentinel", "redis"),
+    _set_up("kafka, leader confirms", "Kafka acks=1", "kafka", acks="1"),
+    _set_up("mongodb, w=1", "MongoDB w:1", "mongodb", w=1),
+    _set_up(PATRONI, "PostgreSQL, Patroni async", "patroni"),
+    _set_up("cassandra ONE, RF n", "Cassandra ONE, RF={nodes}", "cassandra", "majority", **ONE, **EVERY_NODE),
+    _set_up("kafka, all confirm", "Kafka acks=all", "kafka"),
     _set_up("zookeeper, leader in minority", "ZooKeeper", "zookeeper"),
     _set_up("etcd", "etcd", "etcd"),
-    _set_up("cassandra QUORUM, RF n", "Cassandra, {majority} machines must agree", "cassandra", "majority", **QUORUM, **EVERY_NODE),
-    _set_up("rdbms, server in minority", "A single server", "rdbms"),
-    _set_up("patroni, synchronous", "PostgreSQL, a copy must confirm", "patroni", synchronous_mode=True),
+    _set_up("cassandra QUORUM, RF n", "Cassandra QUORUM, RF={nodes}", "cassandra", "majority", **QUORUM, **EVERY_NODE),
+    _set_up("rdbms, server in minority", "Single server", "rdbms"),
+    _set_up("patroni, synchronous", "PostgreSQL, Patroni sync, worst case", "patroni", synchronous_mode=True),
+    _set_up("mongodb", "MongoDB w:majority", "mongodb"),
+    _set_up("cassandra QUORUM, RF 3", "Cassandra QUORUM, RF=3", "cassandra", "majority", **QUORUM),
+    # Patroni chooses node 1 as the synchronous standby, and `leader-minority` isolates exactly that
+    # node with the primary. This configuration isolates node 2 instead, so it is for 5 nodes only.
+    _set_up(STANDBY_IN_MAJORITY, "PostgreSQL, Patroni sync", "patroni", "leader,2|rest", synchronous_mode=True),
 )  # fmt: skip
-FURTHER = (  # at the full scale
-    _set_up("rdbms, server in majority", "A single server on the larger side", "rdbms", "majority"),
-    _set_up("zookeeper, leader in majority", "ZooKeeper led from the larger side", "zookeeper", "majority"),
-    _set_up("mongodb", "MongoDB, most must confirm", "mongodb"),
-    _set_up("mongodb, linearizable", "MongoDB, most must confirm reads", "mongodb", read_concern="linearizable"),
-    _set_up("write-all", "A database writing to all {nodes} machines", "write-all", "majority"),
-    _set_up("cassandra ONE, RF 3", "Cassandra on 3 of {nodes}, one may answer", "cassandra", "majority", **ONE),
-    _set_up("cassandra QUORUM, RF 3", "Cassandra on 3 of {nodes}, 2 must agree", "cassandra", "majority", **QUORUM),
+FURTHER = (  # These configurations run only at the full scale.
+    _set_up("rdbms, server in majority", "Single server, in the majority", "rdbms", "majority"),
+    _set_up("zookeeper, leader in majority", "ZooKeeper, leader in the majority", "zookeeper", "majority"),
+    _set_up("mongodb, linearizable", "MongoDB w:majority, linearizable reads", "mongodb", read_concern="linearizable"),
+    _set_up("write-all", "Read-one/write-all (2PC)", "write-all", "majority"),
+    _set_up("cassandra ONE, RF 3", "Cassandra ONE, RF=3", "cassandra", "majority", **ONE),
 )  # fmt: skip
 VARIANTS = (*SET_UPS, *FURTHER)
-LARGE = ("rdbms", "zookeeper", "write-all", "cassandra")  # policies that are tried on 25 nodes too
+LARGE = ("rdbms", "zookeeper", "write-all", "cassandra")  # These policies also run on 25 nodes.
 AT_ALL_SIZES = tuple(variant.label for variant in VARIANTS if variant.policy in LARGE)
 ALL_DURATIONS = ("0s", "1s", "2s", "5s", "10s", "20s", "43s", "60s", "90s")
+# The configurations that also run on 9 nodes at the `ci` and `default` scales.
+CORE = (
+    "redis",
+    "cassandra ONE, RF n",
+    "zookeeper, leader in minority",
+    "etcd",
+    "cassandra QUORUM, RF n",
+    "rdbms, server in minority",
+)
+# On 3 nodes, RF=3 is the same as RF=n, and the primary is alone in the minority.
+_FIVE_NODES_ONLY = ("cassandra QUORUM, RF 3", STANDBY_IN_MAJORITY)
+_ON_THREE_NODES = tuple(each.label for each in SET_UPS if each.label not in _FIVE_NODES_ONLY)
+_ON_ANY_SIZE = tuple(each.label for each in VARIANTS if each.label != STANDBY_IN_MAJORITY)
 
 
 def _grid(nodes: tuple[int, ...], *lengths: str, rate: float = 5, **more: Any) -> Grid:
@@ -136,23 +231,33 @@ def _grid(nodes: tuple[int, ...], *lengths: str, rate: float = 5, **more: Any) -
     )
 
 
-# Trials are run in this order. A minute on five nodes is last: the early page runs that by itself.
+# Trials run in this order. The 60 s partition on 5 nodes comes last, because the early preview of
+# the report runs that point separately.
 GRIDS: dict[str, tuple[Grid, ...]] = {
-    "ci": (_grid((3,), "60s"), _grid((5,), "0s", "20s", "60s")),
-    "default": (_grid((3,), "5s", "60s"), _grid((5,), "0s", "5s", "20s", "60s")),
+    "ci": (
+        _grid((3,), "60s", labels=_ON_THREE_NODES),
+        _grid((9,), "60s", labels=CORE),
+        _grid((5,), "0s", "20s", "40s", "60s"),
+    ),
+    "default": (
+        _grid((3,), "5s", "60s", labels=_ON_THREE_NODES),
+        _grid((9,), "60s", labels=CORE),
+        _grid((5,), "0s", "5s", "20s", "40s", "60s"),
+    ),
     "full": (
-        _grid((3, 5, 9), *ALL_DURATIONS, rate=20),
+        _grid((3, 5, 9), *ALL_DURATIONS, rate=20, labels=_ON_ANY_SIZE),
+        _grid((5,), *ALL_DURATIONS, rate=20, labels=(STANDBY_IN_MAJORITY,)),
         _grid((25,), "0s", "5s", "20s", "90s", rate=4, labels=AT_ALL_SIZES),
     ),
 }
 SEEDS = {"ci": 3, "default": 8, "full": 20}
-FIRST_SEEDS = 3  # of each point at the default scale
+FIRST_SEEDS = 3  # Every point gets at least this many seeds at the default scale.
 ENOUGH = SeedStoppingRule(measure="availability_during", width=0.3, max_seeds=SEEDS["default"])
 
 
 def build_partition_sweep(scale: str, seeds: int | None = None) -> Sweep:
-    """The sweep at a scale; `seeds`: each point gets so many. Raises InputError for an unknown
-    one."""
+    """Return the sweep at the given scale. If `seeds` is given, every point gets exactly that many
+    seeds. Raises InputError if the scale is unknown."""
     if scale not in GRIDS:
         raise invalid_value("scale", scale, "one of " + ", ".join(GRIDS))
     names = {"ci": "ci-partition-sweep", "full": "partition-sweep-full"}
@@ -170,7 +275,7 @@ def build_partition_sweep(scale: str, seeds: int | None = None) -> Sweep:
 
 
 STUDY = Study(
-    question="What does each database give up while the network is cut, and for how long?",
+    question="What does each database give up during a network partition, and for how long?",
     sweep=lambda given: build_partition_sweep(
         given.scale, None if given.own_question else given.seeds
     ),

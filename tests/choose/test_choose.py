@@ -62,7 +62,7 @@ def test_the_plain_run_of_each_line_gives_its_numbers(answer, monkeypatch, capsy
 def test_it_is_printed_with_what_each_gives_up(answer, paused, capsys):
     print_answer(answer)
     said = capsys.readouterr().out
-    assert said.startswith("Redis with Sentinel, 3 machines, and the leader stands still for 3 s.")
+    assert said.startswith("Redis Sentinel, 3 machines, and the leader stands still for 3 s.")
     assert "\n  gives up writes for 3 s\n  capray run --nodes 3 --rate 8" in said
     print_answer(build_recommendation(*paused, every=True))
     assert "95% sure" in (said := capsys.readouterr().out) and "no better than 5" in said

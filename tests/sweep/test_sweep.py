@@ -28,6 +28,7 @@ from capray.sweep.grid import (
 )
 from capray.sweep.results import Results
 from capray.sweep.run import run_sweep
+from capray.theme import database_name
 
 TESTS = str(Path(__file__).parents[1])
 
@@ -207,7 +208,25 @@ def test_the_page_of_the_main_job_opens_with_every_store(scale):
     job = points(build_partition_sweep(scale))
     opened = pick_size_and_duration((p.nodes, p.duration, duration_us(p.duration)) for p in job)
     there = [p.variant for p in job if (p.nodes, p.duration) == opened]
-    assert opened == (5, "60s") and there[: len(SET_UPS)] == list(SET_UPS) and len(there) >= 10
+    assert opened == (5, "60s") and all(variant in there for variant in SET_UPS)
+
+
+@pytest.mark.parametrize("scale", ["ci", "default"])
+def test_the_main_job_has_a_40_second_partition_and_six_configurations_on_9_nodes(scale):
+    job = points(build_partition_sweep(scale))
+    assert [p.variant for p in job if (p.nodes, p.duration) == (5, "40s")] == list(SET_UPS)
+    assert [p.duration for p in job if p.nodes == 9] == ["60s"] * 6
+    assert all(p.nodes == 5 for p in job if p.variant.label == "cassandra QUORUM, RF 3")
+
+
+def test_the_main_job_names_each_configuration_after_its_settings():
+    sweep = build_partition_sweep("full")
+    for point in (p for p in points(sweep) if p.duration == "5s" and p.nodes < 25):
+        settings = msgspec.structs.asdict(scenario_of(sweep, point, 0).policy_settings)
+        if settings.get("w") == "default":
+            settings["w"] = "majority"
+        expected = database_name(point.variant.policy, settings, point.nodes)
+        assert point.variant.name_at(point.nodes).startswith(expected)
 
 
 FAILS = msgspec.structs.replace(

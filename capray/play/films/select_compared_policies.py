@@ -102,7 +102,10 @@ def _by_what_differs(stores: list[Store]) -> list[Store]:
     scenarios = [store.story.scenario() for store in stores]
     if len(stores) < 2 or len({one.policy for one in scenarios}) > 1:
         return stores
-    names = [database_name(one.policy, asdict(one.policy_settings), one.nodes) for one in scenarios]
+    names = [
+        database_name(one.policy, asdict(one.policy_settings), one.nodes, plain=True)
+        for one in scenarios
+    ]
     if len(set(names)) == len(stores):
         return [replace(store, title=name) for store, name in zip(stores, names)]
     values = [_settings_of(one) for one in scenarios]
@@ -119,7 +122,7 @@ def _by_what_differs(stores: list[Store]) -> list[Store]:
         else:
             shown = show_us(value) if name.endswith("_us") and isinstance(value, int) else value
             said = f"with {said} {shown}"
-        title = f"{policy_name(scenario.policy, scenario.nodes)} {said}"
+        title = f"{policy_name(scenario.policy, scenario.nodes, plain=True)} {said}"
         titled.append(replace(store, title=title))
     return titled if len({one.title for one in titled}) == len(stores) else stores
 
@@ -176,7 +179,7 @@ def _store(name: str, plain: dict[str, Any]) -> Store:
         )
     settings = ", ".join(f"{key}={value}" for key, value in story.setup.get("settings", {}).items())
     return Store(
-        title=policy_name(name, story.nodes),
+        title=policy_name(name, story.nodes, plain=True),
         about=settings,
         story=story,
         decides=DECIDES.get(plain.get("policy", "zookeeper"), ""),

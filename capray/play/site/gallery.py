@@ -149,7 +149,9 @@ def incident_card(told: StoryPresentation) -> str:
         for one in chapter.incidents
         if one.file == told.name
     )
-    database = re.split(", | with | under ", policy_name(told.policy, len(film.names)))[0]
+    database = re.split(", | with | under ", policy_name(told.policy, len(film.names), plain=True))[
+        0
+    ]
     return CARD.format(
         name=told.name,
         still=still - first,

@@ -69,7 +69,7 @@ def render_share_card(told: StoryPresentation) -> str:
         key = "" if is_busy(film) else moment.key
         machines = draw_machines(film, key, cell.at, cast, make_literal_colours())
         drawing.moment(EDGE + i * (wide + GAP), top, wide, moment, machines)
-    name = policy_name(told.policy, len(film.names))
+    name = policy_name(told.policy, len(film.names), plain=True)
     drawing.text(EDGE, 598, f"{name}, simulated", 22, "faint")
     if told.title:
         drawing.text(WIDTH - EDGE, 598, f"capray play {told.name}", 22, "ink", 700, "end")

@@ -40,7 +40,7 @@ def printed(
         ({}, "etcd. 5 machines, nothing broke: everybody", ["all 15 s"]),
         (
             {"policy": "cassandra", "faults": [CUT]},
-            "Cassandra, one machine may answer. 2 of 5 machines were cut off for 5 s: ",
+            "Cassandra ONE, RF=3. 2 of 5 machines were cut off for 5 s: ",
             ["while cut", "  2 machines", "  3 machines", "after it"],
         ),
         (

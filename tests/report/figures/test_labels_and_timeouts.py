@@ -116,4 +116,4 @@ def test_a_single_runs_page_calls_its_store_as_the_terminal_does() -> None:
     rows = add_display_names(
         [{"label": "cassandra", "nodes": 5}], {"kind": "run", "spec": {"scenario": ran}}
     )
-    assert rows[0]["name"] == "Cassandra, one machine may answer"
+    assert rows[0]["name"] == "Cassandra ONE, RF=3"
