@@ -30,6 +30,7 @@ if TYPE_CHECKING:
     from capray.record.history_files import write_history as write_history
     from capray.record.record import Operation as Operation
     from capray.record.record import Record as Record
+    from capray.rendering.curves_file import plot_curves as plot_curves
     from capray.rendering.results_directory import draw as draw
     from capray.rendering.results_directory import save_figures as save_figures
     from capray.report.figures.interactive.spacetime import spacetime as spacetime
@@ -67,6 +68,7 @@ _FACE = {
     "check": "checkers.check",
     "draw": "rendering.results_directory",
     "measure": "measures.measure",
+    "plot_curves": "rendering.curves_file",
     "read_history": "record.history_files",
     "run_sweep": "sweep.run",
     "search": "searching.api",

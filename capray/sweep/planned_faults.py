@@ -1,16 +1,32 @@
-"""The faults that a point of a sweep has beside its cut, as a record would have them.
+"""Read the workload and the additional faults of a sweep from its specification.
 
-Decides: nothing that a trial could see.
-May not know: how they are told.
+The rows of a sweep hold neither, so captions and headlines get them from this module.
 """
 
 from __future__ import annotations
 
+from collections.abc import Mapping
+from typing import Any
+
+import msgspec
+
 from capray.errors import InputError
 from capray.record.record import FaultWindow
 from capray.scenario.scenario import from_dict
-from capray.scenario.workload import LEADER
-from capray.sweep.grid import Point, Sweep, raw_scenario
+from capray.scenario.workload import LEADER, Workload
+from capray.sweep.grid import Point, Sweep, points, raw_scenario, sweep_of
+
+
+def planned_workloads(manifest: Mapping[str, Any]) -> set[Workload]:
+    """Return the distinct workloads of a sweep, or an empty set if they are not known."""
+    if manifest.get("kind") != "sweep":
+        return set()
+    sweep = sweep_of(dict(manifest))
+    tables = [raw_scenario(sweep, point, 0).get("workload", {}) for point in points(sweep)]
+    try:
+        return {msgspec.convert(table, Workload) for table in tables}
+    except msgspec.ValidationError:
+        return set()
 
 
 def planned_fault_windows(sweep: Sweep, point: Point) -> list[FaultWindow]:

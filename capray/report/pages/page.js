@@ -70,6 +70,16 @@
     });
   }
 
+  // ---- the legend of the curves: a button shows or hides a configuration in every panel
+  async function toggleLine(button) {
+    const box = $('fig-curves'), visible = button.getAttribute('aria-pressed') !== 'true';
+    button.setAttribute('aria-pressed', visible);
+    await now(box); await plotly();
+    const traces = box.data.flatMap((trace, i) => trace.legendgroup === button.dataset.line ? [i] : []);
+    if (traces.length) Plotly.restyle(box, {visible}, traces);
+  }
+  for (const button of document.querySelectorAll('[data-line]')) button.onclick = () => toggleLine(button);
+
   // ---- one length of the cut and one cluster size for the sentence, the figures and the numbers
   const length = $('length'), size = $('size');
   let cuts, wanted = length && length.value;  // the length that was chosen last, at whatever size
@@ -208,7 +218,7 @@
     return words.includes(value) ? value : words.filter(word => value.startsWith(word)).sort((a, b) => b.length - a.length)[0] || '';
   }
   function clicked(data) {
-    if (!Array.isArray(data) || data.length < 3 || typeof data[0] !== 'string') return;
+    if (!Array.isArray(data) || data.length < 3 || typeof data[0] !== 'string' || !$('trials')) return;
     now($('trials')); reset();
     state.pick.label = known('label', data[0]); state.pick.nodes = String(data[1]);
     if (data[2] === 'healthy' || data[2] === 'partitioned') state.cut = data[2]; else if (data[2]) state.pick.duration = String(data[2]);

@@ -1,0 +1,119 @@
+"""Write the curves figure of a sweep to a file. This module provides `capray.plot_curves`."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping, Sequence
+from difflib import get_close_matches
+from pathlib import Path
+from typing import Any
+
+from capray.atomic_write import write_file
+from capray.errors import invalid_value, require_writable
+from capray.measures.measure import current_name
+from capray.report.curve_axes import line_label
+from capray.report.curves import (
+    AVAILABILITY,
+    TITLE,
+    Curves,
+    build_curves,
+    curves_as_csv,
+    metric_for,
+)
+from capray.report.figures.files import resolve_file_format, write_svg_or_html
+from capray.report.figures.static.curves_svg import draw_curves_svg
+from capray.report.pages.curves_html import curves_as_page
+from capray.report.pages.sweep_page import add_display_names, variants_of
+from capray.report.plot_series import Row, normalize_rows, sort_rows
+from capray.sweep.results import LazyRows, Results
+from capray.theme import DARK, LIGHT, join_names
+
+ResultsSource = str | Path | Results | Iterable[Row]
+
+
+def plot_curves(
+    results: ResultsSource,
+    path: str | Path,
+    *,
+    metrics: Sequence[str] = (),
+    labels: Sequence[str] = (),
+    title: str = "",
+    dark: bool = False,
+) -> Path:
+    """Plot a sweep's metrics against every axis that the sweep varies.
+
+    The figure has one row of panels for the partition duration, one for the cluster size and one
+    for each setting in `Grid.over`. Each point is a mean over seeds with its 95% confidence
+    interval. The numbers are written beside the figure, in a file that ends in `.csv`.
+
+    Args:
+        results: A results directory, or the rows that `run_sweep` returns.
+        path: The file to write. The formats `.html` (interactive) and `.svg` need nothing else,
+            and `.pdf` and `.png` need the extra `png`.
+        metrics: The result columns to plot side by side. The default is availability, stale
+            reads and lost writes during the partition.
+        labels: The configurations to plot. The default is all of them.
+        title: The title of the figure.
+        dark: Whether a picture is drawn for a dark background. A page follows its browser.
+
+    Returns:
+        The path of the figure.
+
+    Raises:
+        InputError: There are no results, a metric or a label is unknown, or the file cannot be
+            written.
+
+    >>> plot_curves("results/mine", "curves.svg").name
+    'curves.svg'
+    """
+    path = Path(path)
+    kind = resolve_file_format(path, "path", drawn_here=True)
+    require_writable(path=path)
+    curves = load_curves(results, metrics, labels, title)
+    if kind == "html":
+        write_file("path", path, curves_as_page(curves))
+    else:
+        write_svg_or_html(draw_curves_svg(curves, colours=DARK if dark else LIGHT), path, "path")
+    write_file("path", path.with_suffix(".csv"), curves_as_csv(curves))
+    return path
+
+
+def load_curves(
+    results: ResultsSource, metrics: Sequence[str] = (), labels: Sequence[str] = (), title: str = ""
+) -> Curves:
+    """Read the results and compute their curves. The arguments are those of `plot_curves`."""
+    rows, manifest = _read(results)
+    rows = normalize_rows(add_display_names(sort_rows(rows, variants_of(manifest)), manifest))
+    labels, metrics = ([names] if isinstance(names, str) else names for names in (labels, metrics))
+    known_labels = list(dict.fromkeys(map(line_label, rows)))
+    for label in labels:
+        if label not in known_labels:
+            raise invalid_value("labels", label, "one of " + "; ".join(known_labels))
+    chosen = [metric_for(_numeric_column(name, rows)) for name in metrics]
+    default_title = join_names([metric.title for metric in chosen]) if chosen else TITLE
+    curves = build_curves(rows, manifest, chosen, title or default_title, labels)
+    if not curves.panels:
+        columns = ", ".join(metrics) or AVAILABILITY.column
+        raise invalid_value("metrics", columns, "metrics that the plotted trials have values for")
+    return curves
+
+
+def _read(results: ResultsSource) -> tuple[list[Row], Mapping[str, Any]]:
+    """Return the rows and their manifest, which is empty for rows without a directory."""
+    if isinstance(results, LazyRows):
+        results = results.path.parent
+    if isinstance(results, str | Path):
+        results = Results(results)
+    manifest = results.manifest() if isinstance(results, Results) else {}
+    rows = list(results.ordered() if isinstance(results, Results) else results)
+    if not rows or not all(isinstance(row, dict) for row in rows):
+        given = str(results.path) if isinstance(results, Results) else type(results).__name__
+        raise invalid_value("results", given, "a directory or rows with at least one trial")
+    return rows, manifest
+
+
+def _numeric_column(name: str, rows: Sequence[Row]) -> str:
+    numeric = {key for row in rows for key, value in row.items() if isinstance(value, int | float)}
+    if current_name(name) not in numeric:
+        similar = get_close_matches(name, sorted(numeric), 4) or ["availability_during"]
+        raise invalid_value("metrics", name, "a column with numbers, such as " + ", ".join(similar))
+    return current_name(name)

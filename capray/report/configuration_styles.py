@@ -1,0 +1,83 @@
+"""Give each configuration the same colour, marker and dash in every figure.
+
+A line's style follows from its policy and its label, so etcd is blue in the report, in a
+comparison and in the README, no matter which other configurations a sweep contains. The
+configurations of one product share a colour where the palette is too small to separate them.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+
+from capray.report.figures.interactive.style import COLOURS, DASHES, MARKERS, LineStyle
+from capray.theme import LINES
+
+MOST_SHOWN = 6  # lines that a panel opens with
+CORE_LABELS = (  # the configurations of the built-in partition sweep that are shown first
+    "cassandra ONE, RF n",
+    "redis",
+    "cassandra QUORUM, RF n",
+    "zookeeper, leader in minority",
+    "etcd",
+    "rdbms, server in minority",
+)
+GREY = "#6e7781"
+# For each policy: text that the label contains, and the style. The first match applies.
+PREFERRED_STYLES: dict[str, dict[str, LineStyle]] = {
+    "cassandra": {
+        "quorum, rf 3": LineStyle(LINES["teal"], "triangle-up", "dashdot"),
+        "one, rf 3": LineStyle(LINES["orange"], "pentagon", "dashdot"),
+        "quorum": LineStyle(LINES["sky"], "triangle-up", "dash"),
+        "": LineStyle(LINES["orange"], "triangle-down", "solid"),
+    },
+    "redis": {"": LineStyle(LINES["red"], "square", "solid")},
+    "zookeeper": {"": LineStyle(LINES["green"], "diamond", "dash")},
+    "etcd": {"": LineStyle(LINES["blue"], "circle", "dash")},
+    "rdbms": {"": LineStyle(GREY, "x", "dot")},
+    "kafka": {
+        "all": LineStyle(LINES["purple"], "hexagram", "dash"),
+        "": LineStyle(LINES["pink"], "star", "solid"),
+    },
+    "mongodb": {
+        "w=1": LineStyle(LINES["olive"], "pentagon", "solid"),
+        "w:1": LineStyle(LINES["olive"], "pentagon", "solid"),
+        "": LineStyle(LINES["olive"], "bowtie", "dash"),
+    },
+    "patroni": {
+        "async": LineStyle(LINES["wine"], "cross", "solid"),
+        "standby in majority": LineStyle(LINES["indigo"], "bowtie", "dash"),
+        "sync": LineStyle(LINES["indigo"], "hourglass", "dot"),
+        "": LineStyle(LINES["wine"], "cross", "solid"),
+    },
+}
+
+
+def assign_configuration_styles(policies: Mapping[str, str]) -> dict[str, LineStyle]:
+    """Return a distinct style for each label in `policies`, which maps labels to policy names.
+
+    If two labels prefer the same style, the later label gets a colour that is still unused.
+    """
+    styles: dict[str, LineStyle] = {}
+    for label in sorted(policies, key=lambda label: label not in CORE_LABELS):
+        options = PREFERRED_STYLES.get(policies[label], {})
+        style = next((style for text, style in options.items() if text in label.lower()), None)
+        if style is not None and style not in styles.values():
+            styles[label] = style
+    for label in policies:
+        if label not in styles:
+            styles[label] = _unused_style(list(styles.values()))
+    return {label: styles[label] for label in policies}
+
+
+def _unused_style(used: list[LineStyle]) -> LineStyle:
+    """Return a style made of the colour and the marker that are used least."""
+    colour = min(COLOURS, key=[style.colour for style in used].count)
+    marker = min(MARKERS, key=[style.marker for style in used].count)
+    turn = len(used) % len(DASHES)
+    candidates = [LineStyle(colour, marker, dash) for dash in (*DASHES[turn:], *DASHES[:turn])]
+    return next((style for style in candidates if style not in used), candidates[0])
+
+
+def select_initial_labels(labels: Iterable[str]) -> list[str]:
+    """Return the labels that a figure opens with: the core configurations, then the first ones."""
+    return sorted(labels, key=lambda label: label not in CORE_LABELS)[:MOST_SHOWN]

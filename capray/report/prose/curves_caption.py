@@ -1,0 +1,110 @@
+"""Write the caption of the curves figure: the fixed values, the workload and the statistics."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from typing import Any
+
+from capray.errors import InputError
+from capray.report.curve_axes import DURATION, NODES, CurveAxis
+from capray.report.plot_series import BROKE, Row
+from capray.sweep.partition_side_sizes import side_sizes
+from capray.sweep.planned_faults import planned_workloads
+from capray.theme import format_duration, join_names
+
+AXIS_NAMES = {DURATION: "partition duration", NODES: "cluster size"}
+LEADERLESS = {"cassandra", "dynamo", "abd", "crdt", "write-all"}
+
+
+def describe_curves(
+    axes: Sequence[CurveAxis], manifest: Mapping[str, Any], columns: Sequence[str]
+) -> str:
+    """Return the caption for a figure of the metrics `columns` against these axes."""
+    points = [rows for axis in axes for ticks in axis.trials.values() for rows in ticks.values()]
+    rows = [row for point in points for row in point]
+    sentences = [
+        _describe_source(manifest, columns, rows),
+        *(
+            f"The plots by {AXIS_NAMES.get(axis.name, axis.name)} use {_fixed_values(axis)}."
+            for axis in axes
+        ),
+        _describe_partition(rows),
+        "The trials also contain other faults." if any(BROKE in row for row in rows) else "",
+        _describe_workload(manifest),
+        _describe_seeds([len({row["seed"] for row in point}) for point in points]),
+    ]
+    return " ".join(sentence for sentence in sentences if sentence)
+
+
+def _fixed_values(axis: CurveAxis) -> str:
+    return join_names(
+        [f"a {value}" if value.endswith(" s partition") else value for value in axis.fixed]
+    )
+
+
+def _is_during(column: str) -> bool:
+    return "_during" in column or column == "lost_write_time_us"
+
+
+def _describe_source(
+    manifest: Mapping[str, Any], columns: Sequence[str], rows: Sequence[Row]
+) -> str:
+    source = {"sweep": "simulated trials", "recorded": "recorded histories"}
+    text = f"The values come from {source.get(manifest.get('kind', ''), 'trials')}"
+    partitioned = [bool(row["duration_us"]) for row in rows]
+    if not any(partitioned) or not all(_is_during(column) for column in columns):
+        return f"{text}."
+    whole = "" if all(partitioned) else " (at 0 s, over the whole trial)"
+    return f"{text} and are measured during the partition{whole}."
+
+
+def _describe_partition(rows: Sequence[Row]) -> str:
+    partitioned = [row for row in rows if row["duration_us"]]
+    places = {(row["shape"], row["nodes"]) for row in partitioned}
+    if not places:
+        return ""
+    if not all(_has_minority(*place) for place in places):
+        shapes = sorted({shape for shape, _ in places})
+        return f"The partition topology is {join_names(shapes, 'or')}."
+    with_leader = [row for row in partitioned if row.get("policy") not in LEADERLESS]
+    if with_leader and all(_isolates_leader(row["shape"], row["nodes"]) for row in with_leader):
+        return "The partition isolates a minority of the nodes, including any leader."
+    return "The partition isolates a minority of the nodes."
+
+
+def _has_minority(shape: str, nodes: int) -> bool:
+    try:
+        sides = side_sizes(shape, nodes)
+    except InputError:  # Rows from another source may name a topology that capray does not know.
+        return False
+    return len(sides) == 2 and sides[0] < sides[1]
+
+
+def _isolates_leader(shape: str, nodes: int) -> bool:
+    first_side = shape.partition("|")[0].split(",")
+    return shape == "leader-minority" or ("leader" in first_side and 2 * len(first_side) < nodes)
+
+
+def _describe_workload(manifest: Mapping[str, Any]) -> str:
+    """Describe the workload if all trials have the same."""
+    workloads = {
+        (workload.rate, workload.read_share, workload.keys, workload.deadline_us)
+        for workload in planned_workloads(manifest)
+    }
+    if len(workloads) != 1:
+        return ""
+    rate, read_share, keys, deadline_us = workloads.pop()
+    if not rate:
+        return ""
+    return (
+        f"Each node's client sends {rate:g} requests/s ({read_share:.0%} reads, "
+        f"{keys} {'key' if keys == 1 else 'keys'}, {format_duration(deadline_us)} timeout)."
+    )
+
+
+def _describe_seeds(counts: Sequence[int]) -> str:
+    fewest, most = min(counts), max(counts)
+    if most == 1:
+        return "Each point is a single trial and therefore has no confidence interval."
+    seeds = str(most) if fewest == most else f"{fewest} to {most}"
+    return f"Points are means of {seeds} seeds with 95% confidence intervals."
