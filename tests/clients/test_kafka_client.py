@@ -5,6 +5,8 @@ from __future__ import annotations
 
 from typing import Any
 
+import pytest
+
 from capray.policies.kafka.connections import CLOSED, DIALLED, OPEN
 from capray.policies.kafka.producer import PartitionQueue, ProducerBatch
 from capray.policies.kafka.replica import Kafka
@@ -143,3 +145,22 @@ def test_producers_and_consumers_on_machines_of_their_own() -> None:
     read = [pair for op in record.history if op.session == 1 for pair in op.result]
     written = {op.result: op.value for op in record.history if op.f == "append"}
     assert read == [[offset, written[offset]] for offset in range(len(read))] and len(read) > 50
+
+
+@pytest.mark.parametrize(
+    "settings", [{}, {"poll_timeout_us": 20_000}, {"fetch_max_wait_us": 4 * S}]
+)
+def test_an_empty_poll_succeeds_only_while_the_consumer_reaches_the_leader(
+    settings: dict[str, Any],
+) -> None:
+    link = FakeLink(Kafka, 3, KafkaSettings(active_controller=1, **settings))
+    link.wait(link.request(0, "append", "x", "first"))
+    assert link.wait(link.request(2, "poll", "x", 0)).result == [[0, "first"]]
+    for _ in range(3):
+        up_to_date = link.wait(link.request(2, "poll", "x"))
+        assert (up_to_date.outcome, up_to_date.result) == ("ok", [])
+    link.cut([[0, 1], [2]])
+    link.wait(link.request(2, "poll", "x"))
+    link.run_for(5 * S)
+    isolated = link.wait(link.request(2, "poll", "x"))
+    assert (isolated.outcome, isolated.error) == ("fail", "timeout")

@@ -1,21 +1,21 @@
-"""Logs: what was acknowledged and lost, or written twice; how long nothing lasted; how late readers
-were.
+"""Metrics of append-only logs: lost and duplicated records, write outages and consumer lag.
 
-Decides: these measures, of any history whose keys are logs. Other keys have null here, and logs
-have null in the measures of registers.
-May not know: policies.
-Source: what is in a log at the end is as capray.checkers.append_only_logs has it.
+These metrics apply to any history whose keys are logs. They are null for other keys, and the
+metrics of registers are null for logs. capray.checkers.append_only_logs determines what a log
+contains at the end.
 
-Two measures of other keys are of logs, too. `lost_writes` are the acknowledged records that are not
-in their log in the end. A read is out of date (`stale_reads_ordered` and its like) where a record had
-been acknowledged before it began, and its reader has still not got it, nor anything behind it. A
-reader is never late before it got a record or asked for an offset: nothing says where it began.
+Two metrics of registers apply to logs too. `lost_writes` counts the acknowledged records that are
+missing from their log at the end. A poll is a stale read (`stale_reads_ordered`) only if it returns
+a record from a truncated branch, although another record had already been acknowledged at that
+offset. A poll that is empty or incomplete still extends a prefix of the log, which is all that a
+consumer is promised, so it counts as consumer lag. A consumer has no lag until it has received a
+record or asked for an offset, because its position is unknown until then.
 
 lost_writes_seen: lost records that a reader had been given
 written_twice: records more often in a log than they were sent [duplicate: jepsen.tests.kafka]
 lasting_gap: longest time, from the first fault on, in which no write to one log lasted
-reader_lag: longest time from a record's acknowledgement to a read that still missed it
-    [realtime-lag: jepsen.tests.kafka]
+reader_lag: consumer lag, the longest time from a record's acknowledgement to a poll that still
+    missed the record or failed [realtime-lag: jepsen.tests.kafka]
 """
 
 from __future__ import annotations
@@ -26,7 +26,7 @@ from itertools import accumulate, pairwise
 
 from capray.checkers.append_only_logs import LOST, TWICE, Partition
 from capray.checkers.verdict import NEVER_US, end_of
-from capray.measures.consistency.lost_writes import lost_by_side
+from capray.measures.consistency.lost_writes import lost_by_side, lost_write_time_us
 from capray.measures.consistency.stale_by_write_order import stale_by_version_columns
 from capray.measures.definition import Definition, definitions_from_docstring
 from capray.measures.inputs.trial_data import TrialData
@@ -35,10 +35,10 @@ from capray.record.record import Operation
 
 DEFINITIONS = definitions_from_docstring(
     __doc__,
-    Definition("lost_writes_seen", "H", how="count", line="of these seen by a reader"),
-    Definition("written_twice", "H", how="count", line="written twice"),
-    Definition("lasting_gap", "H", how="us", line="longest time without a lasting write"),
-    Definition("reader_lag", "H", how="us", line="readers late by, at most"),
+    Definition("lost_writes_seen", "H", how="count", line="lost records that a consumer had read"),
+    Definition("written_twice", "H", how="count", line="duplicated records"),
+    Definition("lasting_gap", "H", how="us", line="longest time without a durable write"),
+    Definition("reader_lag", "H", how="us", line="maximum consumer lag"),
     since="2026-12-21",
 )
 
@@ -52,7 +52,8 @@ def measure(seen: TrialData) -> Row:
     return {
         "lost_writes": len(lost),
         **lost_by_side(seen, lost),
-        **stale_by_version_columns(seen, late, "order"),
+        "lost_write_time_us": lost_write_time_us(seen, lost),
+        **stale_by_version_columns(seen, stale_polls(seen), "order"),
         "lost_writes_seen": sum(log.was_read(i) for log in logs for i in log.appends if i in gone),
         "written_twice": sum(fault.how == TWICE for log in logs for fault in log.faults),
         "lasting_gap_us": _longest(_lasting_gap(log, gone, since) for log in logs),
@@ -86,23 +87,53 @@ def _lasting_gap(log: Partition, lost: set[int], since: int) -> int | None:
 
 
 def late_polls(seen: TrialData) -> dict[int, int]:
-    """The polls that were out of date, by their positions in the history, and how late each was."""
+    """Return the consumer lag of each poll that missed an acknowledged record, in microseconds, by
+    the poll's position in the history. Failed polls are included."""
     lost, late = set(lost_records(seen)), dict[int, int]()
-    for log in (seen.logs or {}).values():
-        late.update(_late(log, lost))
+    polls: dict[str | None, list[int]] = {}
+    for i, op in enumerate(seen.history):
+        if op.f == "poll":
+            polls.setdefault(op.key, []).append(i)
+    for key, log in (seen.logs or {}).items():
+        ordered = sorted(polls.get(key, ()), key=lambda i: _ended_us(seen.history[i]))
+        late.update(_late(log, lost, ordered))
     return late
 
 
-def _late(log: Partition, lost: set[int]) -> Iterator[tuple[int, int]]:
+def stale_polls(seen: TrialData) -> dict[int, int]:
+    """Return the age of each poll that returned an already replaced record, in microseconds, by the
+    poll's position in the history."""
+    lost, ages = set(lost_records(seen)), dict[int, int]()
+    for log in (seen.logs or {}).values():
+        acknowledged = dict(_acknowledged_offsets(log, lost))
+        for i in log.polls:
+            op = log.ops[i]
+            for offset, value in op.result or ():
+                age = op.invoke - acknowledged.get(offset, NEVER_US)
+                if age > ages.get(i, 0) and not log.has(offset, value):
+                    ages[i] = age
+    return ages
+
+
+def _ended_us(op: Operation) -> int:
+    return op.invoke if op.complete is None else op.complete
+
+
+def _acknowledged_offsets(log: Partition, lost: set[int]) -> list[tuple[int, int]]:
+    """Return the offset and the time of acknowledgement of each durable record, by offset."""
     place = {one.name: offset for offset, one in log.records.items()}
     lasting = [i for i in _lasting(log, lost) if log.names[i] in place]
-    acked = sorted((place[log.names[i]], end_of(log.ops[i])) for i in lasting)
+    return sorted((place[log.names[i]], end_of(log.ops[i])) for i in lasting)
+
+
+def _late(log: Partition, lost: set[int], polls: list[int]) -> Iterator[tuple[int, int]]:
+    acked = _acknowledged_offsets(log, lost)
     # from when on something was there to be read, at each offset or behind it
     known = [*accumulate([end for _, end in reversed(acked)], min)][::-1]
     stands: dict[int, int] = {}  # reader -> the offset that it has read, where that is known
-    for i in log.polls:
+    for i in polls:
         op, reader = log.ops[i], _reader(log.ops[i])
-        if op.value is not None:
+        if op.value is not None and op.type == "ok":
             stands[reader] = op.value - 1
         for offset, value in reversed(op.result or ()):
             if log.has(offset, value):  # else it was on a branch that is gone

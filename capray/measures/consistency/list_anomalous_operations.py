@@ -10,7 +10,7 @@ from typing import NamedTuple
 
 from capray.checkers.weak.commuting import check_commuting_linearizable
 from capray.measures.applications.bank_anomalies import find_bank_anomalies, find_lost_transactions
-from capray.measures.applications.logs import late_polls, lost_records
+from capray.measures.applications.logs import lost_records, stale_polls
 from capray.measures.consistency.commuting import (
     BUDGET,
     has_commuting_updates,
@@ -58,7 +58,7 @@ def stale_read_ages(seen: TrialData) -> dict[int, int]:
     """Position -> age in microseconds of each stale ok read of a trial: by the store's own order
     where replicas told it, else what the history alone shows."""
     if seen.logs is not None:
-        return late_polls(seen)
+        return stale_polls(seen)
     if seen.keys is None:
         return {one.position: one.age_us for one in stale_reads(seen.history) or []}
     if has_commuting_updates(seen.keys):

@@ -17,6 +17,9 @@ May not know: phases, sides, how replicas came to hold what they hold.
 lost_writes: ok writes, but no deletes, that nobody could read at the end, nor what had replaced
     them [Jepsen]
 lost_writes_during: lost writes that were due during the faults, by side
+lost_write_time: seconds of writes lost (the achieved RPO). It is the time from the start of the
+    first lost write to the acknowledgement of the last, summed over the periods between the starts
+    of faults
 never_visible_writes: ok writes kept but never readable: older than what was there, as a slow
     clock's
 conflicts: pairs of ok writes of one key, neither visible where the other was accepted; one is kept,
@@ -25,6 +28,7 @@ conflicts: pairs of ok writes of one key, neither visible where the other was ac
 
 from __future__ import annotations
 
+from bisect import bisect_right
 from collections.abc import Sequence
 from itertools import combinations_with_replacement, pairwise
 
@@ -44,6 +48,7 @@ DEFINITIONS = definitions_from_docstring(
     __doc__,
     Definition("lost_writes", "V", how="count", line="acknowledged writes lost"),
     Definition("lost_writes_during", "V", how="count", since="2026-12-20"),
+    Definition("lost_write_time", "V", how="us", since="2026-12-26", line="seconds of writes lost"),
     Definition("never_visible_writes", "V", how="count", line="acknowledged writes never visible"),
     Definition("conflicts", "V", how="count", line="conflicting pairs of writes"),
 )
@@ -54,8 +59,23 @@ def measure(seen: TrialData) -> Row:
     """`measure_acknowledged_writes`, of a trial, and by side what was lost of the writes due during
     its faults."""
     row = _acknowledged(seen)
-    known = row["lost_writes"] is not None
-    return {**row, **lost_by_side(seen, lost_operations(seen) if known else None)}
+    lost = None if row["lost_writes"] is None else lost_operations(seen)
+    time_us = None if lost is None else lost_write_time_us(seen, lost)
+    return {**row, **lost_by_side(seen, lost), "lost_write_time_us": time_us}
+
+
+def lost_write_time_us(seen: TrialData, lost: Sequence[int]) -> int:
+    """Return the length of time whose writes were lost. `lost` holds their positions in the history.
+
+    Each fault starts a new period, so that the healthy time between two failovers does not count."""
+    starts = sorted(fault.at for fault in seen.calendar.faults)
+    spans: dict[int, tuple[int, int]] = {}
+    for position in lost:
+        op = seen.history[position]
+        period = bisect_right(starts, op.invoke)
+        first, last = spans.get(period, (op.invoke, op.invoke))
+        spans[period] = min(first, op.invoke), max(last, op.complete or op.invoke)
+    return sum(last - first for first, last in spans.values())
 
 
 def measure_acknowledged_writes(

@@ -5,6 +5,10 @@ May not know: what is committed; the broker shows no more than that.
 
 - It fetches ahead: a poll returns what is there already, else what comes within its time, else
   nothing.
+- The real poll() returns nothing both if the consumer is up to date and if no broker can be
+  reached. The history tells the two apart, so that availability means the same as for other
+  databases. An empty poll succeeds if the leader answers the consumer's fetch, and otherwise it
+  is recorded as a timeout.
 - Where a partition has a new leader it asks that one up to where its log has the epoch of the last
   record read (OffsetsForLeaderEpoch). If that is before its place it goes back, without an error.
 """
@@ -36,12 +40,13 @@ NOWHERE = -1  # no valid place: the broker says so, and auto.offset.reset decide
 class Poll:
     """A user's poll that waits. `to_end`: it wants all that there is."""
 
-    __slots__ = ("found", "request", "to_end")
+    __slots__ = ("found", "reached_leader", "request", "to_end")
 
     def __init__(self, request: int, to_end: bool) -> None:
         self.request = request
         self.to_end = to_end
         self.found: list[list[Any]] = []
+        self.reached_leader = False  # Whether the leader has answered since the poll began.
 
 
 class TopicPartitionState:
@@ -53,7 +58,10 @@ class TopicPartitionState:
         self.checked = NO_EPOCH  # the leader epoch in which the offset is known to be valid
         self.fetched: list[tuple[int, int, Any]] = []  # offset, epoch, value: not yet returned
         self.asking = False
+        self.answer_due = 0  # When the leader should answer the request that is in flight.
         self.polls: list[Poll] = []
+        # Polls that ended empty. The request in flight decides whether they count as successful.
+        self.undecided: list[Poll] = []
         self.again = 0  # after an error: when it may ask again
 
     @property
@@ -100,10 +108,44 @@ class Consumer(Client):
         self.act()
 
     def _time_is_up(self, place: TopicPartitionState, poll: Poll) -> None:
+        """End a poll that has received no record.
+
+        The leader holds a fetch for up to fetch.max.wait.ms if it has nothing new, so its answer
+        may arrive just after the poll has ended. The outcome then waits for that answer."""
         self.act()
-        if poll in place.polls:
-            place.polls.remove(poll)
+        if poll not in place.polls:
+            return
+        place.polls.remove(poll)
+        settings, due_in_us = self.settings, place.answer_due - self.elapsed
+        patience_us = due_in_us + max(settings.poll_timeout_us, settings.fetch_max_wait_us)
+        # If the leader may hold the fetch for much longer, its silence does not indicate a failure.
+        if poll.reached_leader or (place.asking and due_in_us > settings.poll_timeout_us):
+            self._end_empty_poll(poll, True)
+        elif place.asking and patience_us > 0:
+            place.undecided.append(poll)
+            self.owner.later(patience_us, self._give_up, place, poll)
+        else:
+            self._end_empty_poll(poll, False)
+
+    def _give_up(self, place: TopicPartitionState, poll: Poll) -> None:
+        place.undecided.remove(poll)
+        self._end_empty_poll(poll, False)
+
+    def _end_empty_poll(self, poll: Poll, reached_leader: bool) -> None:
+        if reached_leader:
             self.desk.done(poll.request, "ok", poll.found, None)
+        else:
+            self.desk.done(poll.request, "fail", None, "timeout")
+
+    def _end_request(self, place: TopicPartitionState, reached_leader: bool) -> None:
+        """Note that the request in flight has ended, and decide the polls that waited for it."""
+        place.asking = False
+        for poll in place.polls:
+            poll.reached_leader = reached_leader
+        while place.undecided:
+            poll = place.undecided.pop(0)
+            self.owner.never(self._give_up, place, poll)
+            self._end_empty_poll(poll, reached_leader)
 
     def act(self) -> None:
         """Fetch for who waits, where nothing is there."""
@@ -123,12 +165,14 @@ class Consumer(Client):
             self.net.wake_in(place.again - self.elapsed)
         elif self.net.ready(leader[0]):
             place.asking = True
+            place.answer_due = self.elapsed
             for poll in place.polls:
                 self.desk.asks(poll.request, leader[0])
             if place.epoch != NO_EPOCH and place.checked < leader[1]:
                 then = partial(self._check, name, place, leader)
                 self.net.ask(leader[0], then, AskEpochEnd, name, leader[1], place.epoch)
             else:
+                place.answer_due += self.settings.fetch_max_wait_us
                 then = partial(self._take, name, place, place.next, leader)
                 about = name, place.next, leader[1], self.settings.fetch_max_wait_us
                 self.net.ask(leader[0], then, Consume, *about)
@@ -137,7 +181,7 @@ class Consumer(Client):
         self, name: str, place: TopicPartitionState, leader: Leader, answer: EpochEnd | None
     ) -> None:
         """maybeCompleteValidation"""
-        place.asking = False
+        self._end_request(place, answer is not None and not answer.error)
         if answer is None or answer.error:
             self._fail(place)
             return
@@ -154,7 +198,7 @@ class Consumer(Client):
         answer: Consumed | None,
     ) -> None:
         """What a fetch from `offset` on has brought."""
-        place.asking = False
+        self._end_request(place, answer is not None and answer.error in ("", OUT_OF_RANGE))
         if answer is None or answer.error in (NOT_LEADER, UNKNOWN_EPOCH):
             if answer is not None:
                 self.hear_leader(name, answer.leader, answer.leader_epoch)

@@ -52,9 +52,29 @@ def test_what_is_lost_and_how_long_that_goes_on() -> None:
     assert (row["lost_writes"], row["lost_writes_seen"], row["written_twice"]) == (2, 1, 0)
     assert row["lost_writes_during_minority"] == 2 and row["lost_writes_during_majority"] is None
     assert row["lasting_gap_us"] == 6.5 * S + 1000  # from the cut to the next that lasted
-    late = row["stale_reads_ordered"], row["stale_share_ordered"], row["staleness_max_ordered_us"]
-    assert late == (1, 0.25, row["reader_lag_us"]) and row["reader_lag_us"] == 0.5 * S - 1000
+    assert row["lost_write_time_us"] == S + 1000  # The writes at 3 s and at 4 s are lost.
     assert row["availability_read"] == 1 and row["operations_read"] == 4
+
+
+def test_an_empty_poll_is_consumer_lag_and_not_a_stale_read() -> None:
+    row = measure_history(history(), [CUT])
+    assert (row["stale_reads_ordered"], row["reader_lag_us"]) == (0, 0.5 * S - 1000)
+
+
+def test_consumer_lag_keeps_growing_while_polls_fail() -> None:
+    failed = operation(94, "poll", 10 * S, 10 * S + 1000, type="fail", error="timeout", node=1)
+    assert measure_history([*history(), failed], [CUT])["reader_lag_us"] == S - 1000
+
+
+def test_a_poll_that_returns_an_already_replaced_record_is_a_stale_read() -> None:
+    deposed = operation(95, "poll", 12 * S, 12 * S + 1000, result=[[2, 2]], node=0)
+    row = measure_history([*history(), deposed], [CUT])
+    assert (row["stale_reads_ordered"], row["staleness_max_ordered_us"]) == (1, 3 * S - 1000)
+
+
+def test_the_time_between_two_faults_does_not_count_as_seconds_of_writes_lost() -> None:
+    second = FaultWindow(kind="partition", at=int(3.5 * S), until=8 * S, groups=CUT.groups)
+    assert measure_history(history(), [CUT, second])["lost_write_time_us"] == 2000
 
 
 def test_a_measure_of_other_keys_is_null() -> None:
