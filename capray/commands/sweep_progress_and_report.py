@@ -19,6 +19,7 @@ from capray.commands.terminal.wrap_and_progress import show_progress_line
 from capray.engines.engine import EngineConfig
 from capray.sweep.extend_seeds import restore_initial_seeds, reuse_trials_of_fewer_seeds
 from capray.sweep.grid import Sweep, inline_sweep_sample_files
+from capray.sweep.ran_on import describe_where_trials_ran
 from capray.sweep.results import LazyRows, Results, Row
 from capray.sweep.run import manifest_of, run_sweep
 from capray.sweep.study_registry import load_study
@@ -185,6 +186,8 @@ def sweep_and_report(
         print()
     if every or not _has_usual_rows(sweep):
         print(f"{len(rows)} trials, digest {digest}")
+    if sentence := describe_where_trials_ran(Results(directory).manifest()):
+        print(sentence)
     print(f"Open it: {page}")
 
 

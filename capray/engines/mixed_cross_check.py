@@ -1,55 +1,79 @@
-"""Engine `mixed`: every trial whole in a Ray task, and some of them once more on the actors, to be
-compared.
+"""The `mixed` engine, which runs trials in Ray tasks and runs some of them on node actors too.
 
-Decides: when the actors begin, and what two answers to one trial make.
-May not know: sweeps, measures.
+Every engine must give identical results, and `mixed` checks this whenever it runs. If the two
+results of a trial differ in any value, the trial fails with a message that shows both results.
 
-The engines agree to the byte, and every run tries whether they do: one trial of each policy runs
-both ways, under one of its settings, which is drawn anew in each run, and others ride along
-(`pick_cross_checked_jobs`, trial_jobs.py). If the two differ in anything, that trial has failed.
-
-The answer comes first. The actors start once the first seed of everything has ended in tasks.
+A sweep chooses the first seed of every point for the actors, and compares the results itself
+(`sweep/run.py`). Other callers, such as `capray choose`, use `run_mixed`, which compares a random
+sample. The actors start only after the first seed has finished in tasks, because tasks are several
+times faster and the user waits for the first figure.
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterator
-from typing import Any, Final, Protocol
+from typing import Any, Protocol
 
 from capray.engines.actors.fleets import FleetRun
 from capray.engines.tasks import TaskRun, iter_finished_jobs
-from capray.engines.trial_jobs import Ending, Job, Outcome, Then, pick_cross_checked_jobs
-from capray.errors import TrialFailure
-from capray.record.record import Record
-
-DIFFER: Final = "the same trial had two results, on the actors {} and in a task {}"
+from capray.engines.trial_jobs import (
+    Ending,
+    Job,
+    Site,
+    Then,
+    actor_key,
+    pick_cross_checked_jobs,
+    reconcile_outcomes,
+)
 
 
 class HasFleets(Protocol):
-    """What has the actors. They start when they are asked for."""
+    """An object that starts its fleets of actors when `fleets` is first read."""
 
     @property
     def fleets(self) -> list[Any]: ...
 
 
 class CrossCheckRun:
-    """The run on the actors. It begins when `awaited`, the trials of the first answer, have ended."""
+    """The part of a mixed run that uses the actors. It starts when the set `awaited` is empty."""
 
     def __init__(self, jobs: list[Job], awaited: set[int], actors: HasFleets, *how: Any) -> None:
-        """`how`: the further arguments of a FleetRun."""
+        """`how` holds the remaining arguments of `FleetRun`."""
         self.jobs, self.awaited, self.actors, self.how = jobs, awaited, actors, how
         self.run: FleetRun | None = None
 
     def ask(self) -> list[Any]:
-        """Keep the actors busy, once it is their turn. Returns the calls under way."""
+        """Give the actors work if they may start, and return the Ray calls that are pending."""
         if self.run is None and self.jobs and not self.awaited:
             self.run = FleetRun(self.actors.fleets, self.jobs, *self.how)
         return self.run.ask() if self.run else []
 
     def take(self, call: Any) -> Iterator[Ending]:
-        """The trials that ended with a call that has been answered."""
+        """Yield the trials that the completed Ray call `call` has finished."""
         assert self.run is not None
         return self.run.take(call)
+
+
+def run_in_tasks_and_on_actors(
+    in_tasks: list[Job],
+    on_actors: list[Job],
+    fleets: HasFleets,
+    in_flight: int,
+    then: Then | None = None,
+    sites: dict[int, Site] | None = None,
+) -> Iterator[Ending]:
+    """Run two lists of jobs side by side, and yield each job when it finishes.
+
+    A job of `on_actors` is yielded under `actor_key(key)`, because the job may be in both lists.
+    `sites` receives the place where each job ran, under the key that is yielded.
+    """
+    renamed = [(actor_key(key), scenario, seed) for key, scenario, seed in on_actors]
+    first_seed = min((seed for _, _, seed in [*in_tasks, *on_actors]), default=0)
+    awaited = {key for key, _, seed in in_tasks if seed == first_seed}
+    actors = CrossCheckRun(renamed, awaited, fleets, in_flight, then, sites)
+    for ending in iter_finished_jobs(TaskRun(in_tasks, 0, then, sites), actors):
+        awaited.discard(ending[0])
+        yield ending
 
 
 def run_mixed(
@@ -60,41 +84,22 @@ def run_mixed(
     known: set[str] | None = None,
     both: list[Job] | None = None,
 ) -> Iterator[Ending]:
-    """Run every job; yield each as it ends, those that are compared once they have ended twice.
-    `known`: policies of earlier jobs, of which none is compared again; it grows.
-    `both`: those to compare, where they are chosen already."""
+    """Run every job in a task and a sample on actors too, and yield each job once.
+
+    Args:
+        known: The policies that earlier calls have compared. This call adds its own policies.
+        both: The jobs to compare, if the caller has already chosen them.
+    """
     known = set() if known is None else known
     both = pick_cross_checked_jobs(jobs, known) if both is None else both
     known |= {scenario.policy for _, scenario, _ in jobs}
-    again = [(-1 - key, scenario, seed) for key, scenario, seed in both]
-    in_two_ways: dict[int, Ending | None] = {key: None for key, _, _ in both}
-    first = min((seed for _, _, seed in jobs), default=0)
-    awaited = {key for key, _, seed in jobs if seed == first} - in_two_ways.keys()
-    comparison = CrossCheckRun(again, awaited, fleets, in_flight, then)
-    for key, outcome, rounds in iter_finished_jobs(TaskRun(jobs, 0, then), comparison):
-        job = key if key >= 0 else -1 - key
-        awaited.discard(job)
-        if job not in in_two_ways:
+    first_endings: dict[int, Ending | None] = {key: None for key, _, _ in both}
+    for key, outcome, rounds in run_in_tasks_and_on_actors(jobs, both, fleets, in_flight, then):
+        job = key if key >= 0 else actor_key(key)
+        if job not in first_endings:
             yield key, outcome, rounds
-        elif (other := in_two_ways[job]) is None:
-            in_two_ways[job] = key, outcome, rounds
+        elif (first := first_endings[job]) is None:
+            first_endings[job] = key, outcome, rounds
         else:
-            there, here = (other[1], outcome) if key >= 0 else (outcome, other[1])
-            yield job, reconcile_outcomes(there, here), max(rounds, other[2])
-
-
-def reconcile_outcomes(on_actors: Outcome, in_task: Outcome) -> Outcome:
-    """What both ways gave; where they gave two things, a TrialFailure that says so."""
-    failed_twice = isinstance(on_actors, TrialFailure) and isinstance(in_task, TrialFailure)
-    if failed_twice or on_actors == in_task:
-        return in_task
-    return TrialFailure(DIFFER.format(_in_short(on_actors), _in_short(in_task)))
-
-
-def _in_short(outcome: Outcome) -> str:
-    """A record's digest, also that in a row; or why the trial failed."""
-    if isinstance(outcome, Record):
-        return outcome.digest()
-    if isinstance(outcome, dict):
-        return str(outcome.get("record"))
-    return repr(outcome.reason[:160] if isinstance(outcome, TrialFailure) else outcome)
+            on_actors, in_task = (first[1], outcome) if key >= 0 else (outcome, first[1])
+            yield job, reconcile_outcomes(on_actors, in_task), max(rounds, first[2])

@@ -187,6 +187,11 @@ def _knock(address: str) -> None:
         socket.create_connection((host.strip("[]"), int(port)), timeout=10).close()
 
 
+def current_machine() -> str:
+    """Return Ray's id of the machine that runs this process, or "" outside a Ray cluster."""
+    return str(ray.get_runtime_context().get_node_id()) if ray.is_initialized() else ""
+
+
 def machines() -> list[dict[str, Any]]:
     """The cluster's living machines, as Ray describes them, in a fixed order."""
     return sorted(

@@ -8,9 +8,10 @@ May not know: Ray, how many trials run at once.
 from __future__ import annotations
 
 import gc
+import math
 import random
 from collections.abc import Callable, Collection, Iterable, Iterator
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 import msgspec
 
@@ -36,6 +37,27 @@ Outcome = Any  # a trial's record (or what `then` makes of it), or its TrialFail
 Ending = tuple[int, Outcome, int]  # (the job's key, outcome, rounds on the actors)
 Then = Callable[[Scenario, Record], Any]
 Tell = Callable[[int, int], None]  # how far a trial is: its virtual time, and that of its end
+
+
+SITE_KINDS: Final = ("actors", "tasks", "local")
+DIFFER: Final = "the trial gave different results with node actors ({}) and without them ({})"
+# The sample must not consume numbers from the `random` module, which the user's program may seed.
+_sampler: Final = random.Random()
+
+
+class Site(NamedTuple):
+    """The place where a trial ran: one of `SITE_KINDS`, and Ray's ids of the machines involved."""
+
+    kind: str
+    machines: frozenset[str] = frozenset()
+
+
+LOCAL: Final = Site("local")
+
+
+def actor_key(key: int) -> int:
+    """Return the negative key for the actors' copy of job `key`. The function is its own inverse."""
+    return -1 - key
 
 
 def relax_gc() -> None:
@@ -84,6 +106,37 @@ def run_local(
         gc.set_threshold(*before)
 
 
+def reconcile_outcomes(on_actors: Outcome, in_task: Outcome) -> Outcome:
+    """Return the outcome of a trial that ran twice, or a TrialFailure if the two runs disagree."""
+    failed_twice = isinstance(on_actors, TrialFailure) and isinstance(in_task, TrialFailure)
+    if failed_twice or _are_equal(on_actors, in_task):
+        return in_task
+    return TrialFailure(DIFFER.format(_summarize(on_actors), _summarize(in_task)))
+
+
+def _are_equal(left: Any, right: Any) -> bool:
+    """Compare two outcomes as a digest does: NaN equals NaN, and `wall_` columns do not count."""
+    if left == right:
+        return True
+    if isinstance(left, dict) and isinstance(right, dict):
+        names = [name for name in left if not str(name).startswith("wall_")]
+        return left.keys() == right.keys() and all(_are_equal(left[n], right[n]) for n in names)
+    if isinstance(left, (list, tuple)) and isinstance(right, (list, tuple)):
+        return len(left) == len(right) and all(map(_are_equal, left, right))
+    if isinstance(left, Record) and isinstance(right, Record):
+        return left.digest() == right.digest()
+    return all(isinstance(value, float) and math.isnan(value) for value in (left, right))
+
+
+def _summarize(outcome: Outcome) -> str:
+    """Return the digest of the outcome's record, or the reason why the trial failed."""
+    if isinstance(outcome, Record):
+        return outcome.digest()
+    if isinstance(outcome, dict):
+        return str(outcome.get("record"))
+    return repr(outcome.reason[:160] if isinstance(outcome, TrialFailure) else outcome)
+
+
 # ---- which trials go first, and which both ways ---------------------------------------------------
 def estimate_trial_cost(scenario: Scenario) -> float:
     """What a trial is expected to cost: nodes x (operations and a heartbeat a second) x seconds;
@@ -104,7 +157,7 @@ def pick_cross_checked_jobs(jobs: list[Job], known: Collection[str] = ()) -> lis
     ):
         settings = msgspec.json.encode(job[1].settings, order="deterministic")
         chosen.setdefault(job[1].policy, {}).setdefault(settings, job)
-    ones = [random.choice(list(of.values())) for name, of in chosen.items() if name not in known]
+    ones = [_sampler.choice(list(of.values())) for name, of in chosen.items() if name not in known]
     return ones + _riding_along(ones, jobs)
 
 
@@ -119,7 +172,7 @@ def _riding_along(ones: list[Job], jobs: list[Job]) -> list[Job]:
         estimate_trial_cost(job[1]) for job in ones
     )
     riders: list[Job] = []
-    for job in random.sample(jobs, len(jobs)):
+    for job in _sampler.sample(jobs, len(jobs)):
         key, scenario, seed = job
         fits = (
             scenario.hosts <= hosts

@@ -19,6 +19,7 @@ import msgspec
 
 from capray.atomic_write import replace_file, temporary_folder
 from capray.sweep.provenance import code_digest
+from capray.sweep.ran_on import RAN_ON_FILE
 
 if TYPE_CHECKING:
     from capray.sweep.grid import Sweep
@@ -67,8 +68,9 @@ def reuse_trials_of_fewer_seeds(manifest: Mapping[str, Any], directory: Path) ->
     there["spec"].pop("until", None)
     with temporary_folder(directory.parent) as new:
         replace_file(new / "manifest.json", json.dumps(there, indent=1) + "\n")
-        if (source / "trials.jsonl").exists():
-            shutil.copyfile(source / "trials.jsonl", new / "trials.jsonl")
+        for name in ("trials.jsonl", RAN_ON_FILE):
+            if (source / name).exists():
+                shutil.copyfile(source / name, new / name)
         os.replace(new, directory)
     return source
 

@@ -7,6 +7,7 @@ May not know: how trials are run, what measures mean.
     sources/        the source of the user's own policies, faults, measures and studies
     trials.jsonl    one line a finished trial, appended and flushed at once: coordinates, record digest, measurement
     failures.jsonl  one line a trial whose policy raised: coordinates, error, the command that replays it; they are tried again when the sweep goes on
+    ran_on.jsonl    where each trial ran: on node actors, in a Ray task or locally (ran_on.py)
     table.csv table.parquet   the same rows, sorted, when the sweep is complete
     figures/ report.html      what `capray report` draws
 
@@ -78,7 +79,7 @@ SOURCES = "sources"
 # what `fresh` removes: whatever capray writes into a directory, and nothing else
 WRITTEN = (
     *("trials.jsonl", "failures.jsonl", "table.csv", "table.parquet", "report.html", "lesson.html"),
-    *("history.jsonl.gz", "histories/*", f"{SOURCES}/**/*.py"),
+    *("ran_on.jsonl", "history.jsonl.gz", "histories/*", f"{SOURCES}/**/*.py"),
     *("figures/*.figure.json", "figures/*.png"),
 )
 ANEW = "another directory, or --fresh, which begins this one anew"
@@ -432,6 +433,17 @@ class Results:
             os.fsync(self.file)
             self.synced = time.monotonic()
         return offset
+
+    def remove_rows(self, index: dict[str, int], keys: list[str]) -> None:
+        """Remove the rows `keys` from trials.jsonl, if the file has them, and update `index`."""
+        if offsets := {index.pop(key) for key in keys if key in index}:
+            with self.trials_path.open("rb") as file:
+                kept = [line for line in file if file.tell() - len(line) not in offsets]
+            replace_file(self.trials_path, b"".join(kept).decode())
+            if self.file is not None:
+                os.close(self.file)
+                self.file = None
+            index.update(self.index())
 
     def fail(self, row: Row) -> None:
         """Note a trial that failed by itself, with its seed, its error, and the command that

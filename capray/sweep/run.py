@@ -18,7 +18,14 @@ from typing import Any
 import msgspec
 
 from capray.engines.engine import Engine, EngineConfig, make_engine_config
-from capray.engines.trial_jobs import Job, run_local
+from capray.engines.trial_jobs import (
+    Job,
+    Outcome,
+    Site,
+    actor_key,
+    reconcile_outcomes,
+    run_local,
+)
 from capray.errors import TrialFailure, TrialsFailed
 from capray.measures.measure import current_name, measure
 from capray.record.record import Record
@@ -36,6 +43,7 @@ from capray.sweep.grid import (
     sweep_to_dict,
 )
 from capray.sweep.provenance import build_provenance
+from capray.sweep.ran_on import RanOnLog
 from capray.sweep.replay_command import replay_command
 from capray.sweep.results import LazyRows, Results, Row, new_manifest
 from capray.sweep.study_registry import load_study
@@ -155,8 +163,11 @@ def run_sweep(
                 listed = f"see {results.failures_path}, with a command for each"
                 raise TrialsFailed(f"{said} ({listed}); the other {len(index)} are kept")
             until_ended.close()
-            ended()
             digest = "" if run_.added else results.digest_as_it_is(manifest, len(index))
+            if not digest:
+                manifest |= run_.totals()
+                results.write_manifest(manifest)  # The report, which `ended` starts, reads it.
+            ended()
             return digest or results.finish(manifest), LazyRows(results.trials_path, index)
 
 
@@ -193,6 +204,10 @@ class Stage:
                     self.places.append([])
                 self.places[number].append(point)
 
+    def keys_of(self, number: int) -> list[str]:
+        """Return the keys of the rows that the job `number` produces."""
+        return [key_of(point, self.jobs[number][2]) for point in self.places[number]]
+
 
 class _Run:
     """A sweep under way: what is there, and what is told of it."""
@@ -207,6 +222,10 @@ class _Run:
     ) -> None:
         self.results, self.manifest, self.sweep, self.index = results, manifest, sweep, index
         self.progress = progress or (lambda *_: None)
+        self.log = RanOnLog(results.path)
+        self.earlier_engine = str(results.manifest().get("engine"))
+        # By job: the result that came first, for each trial that runs with and without actors.
+        self.first_runs: dict[int, tuple[Outcome, Site] | None] = {}
         self.messages = self.failed = self.total = 0
         self.added = False  # whether there was any trial to run
         self.reason = ""  # the last line of what the first failed trial ended with
@@ -227,34 +246,70 @@ class _Run:
             stage = Stage(self.sweep, left, stage.first + stage.seeds, until.more(seeds))
 
     def stage(self, stage: Stage, engine: Engine) -> None:
-        """Run what is not there of it."""
+        """Run the trials of `stage` that the directory lacks, and append their rows."""
         self.total += sum(map(len, stage.places))
-        jobs = [
-            job
-            for job in stage.jobs
-            if any(key_of(point, job[2]) not in self.index for point in stage.places[job[0]])
-        ]
+        is_mixed = engine.where.engine == "mixed"
+        jobs = [job for job in stage.jobs if self.needs_run(stage.keys_of(job[0]), is_mixed)]
         self.progress(len(self.index), self.total, self.messages, None, self.failed)
         if not jobs:
             return
         self.added = True
+        self.log.adopt(self.index, self.earlier_engine)
         if not self.failed:
             self.results.forget_failures()
             self.results.renew_manifest(self.manifest)
-        for number, outcome, rounds in engine.run(jobs, make_row_builder(self.sweep)):
-            began, (_, scenario, seed) = time.perf_counter(), stage.jobs[number]
-            places = [coordinates(self.sweep, one, scenario, seed) for one in stage.places[number]]
-            newest: Row = {}
-            if isinstance(outcome, TrialFailure):
-                self.fail(places, outcome)
-            else:
-                for place in places:
-                    if place["key"] not in self.index:
-                        self.keep({**place, **outcome})
-                took = {"wall_rounds": rounds, "wall_append_s": time.perf_counter() - began}
-                newest = {**places[-1], **outcome, **took}
+        on_actors = [job for job in jobs if is_mixed and job[2] == self.sweep.first_seed]
+        self.first_runs = {job[0]: None for job in on_actors}
+        endings = engine.run_with_sites(jobs, make_row_builder(self.sweep), on_actors)
+        for (key, outcome, rounds), site in endings:
+            began = time.perf_counter()
+            newest = self.take(stage, key, outcome, site)
+            if newest:
+                newest |= {"wall_rounds": rounds, "wall_append_s": time.perf_counter() - began}
+                newest["wall_awaiting_actors"] = len(self.first_runs)
             self.messages += newest.get("messages", 0)
             self.progress(len(self.index), self.total, self.messages, newest, self.failed)
+
+    def needs_run(self, keys: list[str], is_mixed: bool) -> bool:
+        """Return whether a row is missing, or is a preview that the actors have yet to confirm."""
+        return any(
+            key not in self.index or (is_mixed and self.log.awaits_actors(key)) for key in keys
+        )
+
+    def take(self, stage: Stage, key: int, outcome: Outcome, site: Site) -> Row:
+        """Store one result of a trial, and return its row. The row is empty if the trial failed.
+
+        If the trial runs twice, its first result is stored at once, so that the report can show it.
+        If the second result is different, the row is removed again and the trial fails.
+        """
+        number = key if key >= 0 else actor_key(key)
+        _, scenario, seed = stage.jobs[number]
+        places = [coordinates(self.sweep, point, scenario, seed) for point in stage.places[number]]
+        keys = [place["key"] for place in places]
+        runs_twice, first = number in self.first_runs, self.first_runs.pop(number, None)
+        if first is not None:
+            on_actors, other = (outcome, first[0]) if key < 0 else (first[0], outcome)
+            outcome = reconcile_outcomes(on_actors, other)
+            kind = site.kind if key < 0 else first[1].kind
+            site = Site(kind, site.machines | first[1].machines)
+        elif runs_twice:
+            self.first_runs[number] = outcome, site
+        is_final = number not in self.first_runs
+        if isinstance(outcome, TrialFailure):
+            if is_final:
+                self.results.remove_rows(self.index, keys)
+                self.fail(places, outcome)
+            return {}
+        self.log.add(keys, site, not is_final, first is not None and site.kind == "actors")
+        for place in places:
+            if place["key"] not in self.index:
+                self.keep({**place, **outcome})
+        return {**places[-1], **outcome}
+
+    def totals(self) -> dict[str, Any]:
+        """Return the manifest's fields that say where the directory's trials ran."""
+        self.log.adopt(self.index, self.earlier_engine)
+        return self.log.totals(self.index)
 
     def fail(self, places: list[Row], failure: TrialFailure) -> None:
         """Note a trial that failed by itself."""

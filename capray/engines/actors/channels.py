@@ -23,6 +23,8 @@ from typing import Any, Final
 import ray
 from ray.exceptions import GetTimeoutError, RayError, RayTaskError
 
+from capray.engines.ray_cluster import current_machine
+
 # a turn on a heavily loaded machine may take minutes; a dead actor is noticed at once all the same
 PATIENCE_S: Final = 3600.0
 ALIVE_WITHIN_S: Final = 60.0
@@ -51,9 +53,11 @@ def _noticing_deaths() -> Iterator[None]:
 def open_channel(hosts: list[Any]) -> Carrier:
     """What carries orders to these node actors.  Raises HostsDied."""
     with _noticing_deaths():
-        machines = set(ray.get([host.machine.remote() for host in hosts], timeout=PATIENCE_S))
-    together = machines == {str(ray.get_runtime_context().get_node_id())}
-    return UnixSockets(hosts) if together and hasattr(socket, "AF_UNIX") else RayCallChannel(hosts)
+        machines = ray.get([host.machine.remote() for host in hosts], timeout=PATIENCE_S)
+    use_sockets = set(machines) == {current_machine()} and hasattr(socket, "AF_UNIX")
+    channel = UnixSockets(hosts) if use_sockets else RayCallChannel(hosts)
+    channel.machines = machines
+    return channel
 
 
 class RayCallChannel:
@@ -61,6 +65,7 @@ class RayCallChannel:
 
     def __init__(self, hosts: list[Any]) -> None:
         self.hosts = hosts
+        self.machines: list[str] = []  # Ray's id of the machine of each node actor
         self.at_once = len(hosts)  # actors that may be busy
         self.calls: dict[int, Any] = {}
 

@@ -32,6 +32,7 @@ from capray.engines.trial_jobs import (
     Ending,
     Job,
     Outcome,
+    Site,
     Then,
     apply_postprocess,
     estimate_trial_cost,
@@ -141,11 +142,15 @@ class Fleets:
         ]
 
     def run(
-        self, jobs: Iterable[Job], in_flight: int = DEFAULT_IN_FLIGHT, then: Then | None = None
+        self,
+        jobs: Iterable[Job],
+        in_flight: int = DEFAULT_IN_FLIGHT,
+        then: Then | None = None,
+        sites: dict[int, Site] | None = None,
     ) -> Iterator[Ending]:
         """Run every job; yield (key, outcome, rounds) as each ends, in no fixed order. Raises
         InputError where the actors do not stay alive."""
-        return iter_finished_jobs(FleetRun(self.fleets, jobs, in_flight, then))
+        return iter_finished_jobs(FleetRun(self.fleets, jobs, in_flight, then, sites))
 
     def close(self) -> None:
         """End the actors."""
@@ -181,6 +186,7 @@ class FleetRun:
         jobs: Iterable[Job],
         in_flight: int = DEFAULT_IN_FLIGHT,
         then: Then | None = None,
+        sites: dict[int, Site] | None = None,
     ) -> None:
         """At most `in_flight` at once, over all fleets; `then` is applied to each record here."""
         self.fleets = fleets
@@ -189,9 +195,10 @@ class FleetRun:
         self.waiting = deque(sorted(jobs, key=first))
         self.share = max(1, in_flight // len(fleets))
         self.then = then
+        self.sites = sites
         self.deaths: dict[int, int] = {}
         self.failures = 0  # of fleets, since a trial last ended
-        self.alone = TaskRun([], 1, then)  # trials that may be what kills the actors
+        self.alone = TaskRun([], 1, then, sites)
 
     def ask(self) -> list[Any]:
         """Give each next trial to the fleet with the least to do that still has room. Returns the
@@ -220,12 +227,14 @@ class FleetRun:
         except RayError as error:
             self._replace(fleet, error)
             return
-        for key, record, text, rounds, given_back in answer:
+        for key, record, text, rounds, given_back, used_machines in answer:
             job = fleet.given.pop(key, None)
             if job is not None and given_back:
                 self.alone.waiting.append(job)
             elif job is not None:
                 self.failures = 0
+                if self.sites is not None:
+                    self.sites[key] = Site("actors", frozenset(used_machines))
                 yield key, self._outcome(job[1], record, text), rounds
 
     def _outcome(self, scenario: Scenario, record: bytes, failure: str) -> Outcome:

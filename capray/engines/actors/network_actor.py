@@ -22,7 +22,7 @@ import ray
 from capray.engines.actors.channels import Carrier, HostsDied, open_channel, probe_actors
 from capray.engines.actors.node_actor import NodeActor
 from capray.engines.interactive_trial import InteractiveTrial
-from capray.engines.ray_cluster import node_actor_scheduling
+from capray.engines.ray_cluster import current_machine, node_actor_scheduling
 from capray.engines.trial_jobs import Job, relax_gc
 from capray.errors import InputError
 from capray.record.record import Record
@@ -48,6 +48,7 @@ class TrialResult(NamedTuple):
     error: str
     rounds: int
     given_back: bool = False
+    machines: tuple[str, ...] = ()
 
 
 def _fly(flight: TrialBatch, carrier: Carrier) -> list[Over]:
@@ -78,6 +79,7 @@ class NetworkActor(InteractiveTrial):
         self.nodes_per_actor = nodes_per_actor
         self.placement = placement
         self.title = title
+        self.machine = current_machine()
         self.hosts: list[Any] = []
         self.starts: Counter[int] = Counter()  # of each of them
         self.carrier: Carrier | None = None
@@ -168,7 +170,10 @@ class NetworkActor(InteractiveTrial):
     def _end(self, trial: WindowedTrial, left: list[bytes]) -> TrialResult:
         del self.deaths[trial.slot]
         record = b"" if trial.failure else encode(trial.record(left))
-        return TrialResult(trial.slot, record, trial.failure, trial.rounds)
+        assert self.carrier is not None
+        used_hosts = -(-trial.scenario.hosts // self.nodes_per_actor)
+        machines = tuple({self.machine, *self.carrier.machines[:used_hosts]})
+        return TrialResult(trial.slot, record, trial.failure, trial.rounds, machines=machines)
 
     def _mend(self) -> list[TrialResult]:
         """A node actor is dead: start it anew, and begin again every trial in flight (the others'

@@ -14,6 +14,7 @@ fleet = pytest.importorskip("capray.engines.actors.fleets")
 
 from capray.engines import engine, mixed_cross_check
 from capray.engines import ray_cluster as raycluster
+from capray.engines.trial_jobs import DIFFER
 from capray.errors import TrialFailure
 from capray.scenario.scenario import Scenario
 from capray.scenario.workload import Workload
@@ -194,12 +195,12 @@ THERE = TrialFailure("Error: there")
         (
             {"record": "aa"},
             {"record": "bb"},
-            TrialFailure(mixed_cross_check.DIFFER.format("aa", "bb")),
+            TrialFailure(DIFFER.format("aa", "bb")),
         ),
         (
             THERE,
             {"record": "bb"},
-            TrialFailure(mixed_cross_check.DIFFER.format("'Error: there'", "bb")),
+            TrialFailure(DIFFER.format("'Error: there'", "bb")),
         ),
         (THERE, TrialFailure("Error: here"), TrialFailure("Error: here")),
     ],

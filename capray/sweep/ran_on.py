@@ -1,0 +1,125 @@
+"""Record where the trials of a sweep ran, and describe that to the user in one sentence.
+
+A sweep appends one line to `ran_on.jsonl` whenever a trial finishes. The file is needed because a
+sweep can be killed and resumed, even on another engine. When the sweep is complete, its manifest
+gets the totals, none of which is part of the digest:
+
+    "ran_on": {"actors": 78, "tasks": 156, "local": 0}    each row of the table counts once
+    "machines": 1          the most machines that one invocation of the sweep used
+    "cross_checked": 78    trials that ran on node actors and once more elsewhere, and agreed
+
+A trial that ran on node actors counts under `actors`, even if it also ran elsewhere.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Collection, Iterable, Mapping
+from contextlib import suppress
+from pathlib import Path
+from typing import Any
+
+import msgspec
+
+from capray.engines.trial_jobs import SITE_KINDS, Site
+
+RAN_ON_FILE = "ran_on.jsonl"
+PHRASES = {"actors": "on Ray node actors", "tasks": "in Ray tasks", "local": "locally without Ray"}
+
+
+class _Entry(msgspec.Struct, frozen=True, omit_defaults=True):
+    """One line of `ran_on.jsonl`. A later line for the same key replaces an earlier line."""
+
+    key: str
+    ran_on: str
+    machines: int = 1  # The number of machines that the invocation had used up to this trial.
+    awaits_actors: bool = False
+    cross_checked: bool = False
+
+
+class RanOnLog:
+    """The file `ran_on.jsonl` of a results directory, which only the sweep's process may write."""
+
+    def __init__(self, directory: Path) -> None:
+        """Read the lines that earlier invocations of the sweep wrote."""
+        self.path = directory / RAN_ON_FILE
+        self.entries: dict[str, _Entry] = {}
+        self.machines: set[str] = set()
+        text = self.path.read_bytes() if self.path.exists() else b""
+        # A kill can leave half a line, and the next line must not be appended to that half.
+        self.separator = b"\n" if text and not text.endswith(b"\n") else b""
+        for line in text.splitlines():
+            with suppress(msgspec.DecodeError, UnicodeDecodeError):
+                entry = msgspec.json.decode(line, type=_Entry)
+                self.entries[entry.key] = entry
+
+    def adopt(self, keys: Iterable[str], engine: str) -> None:
+        """Attribute the rows that have no line to `engine`, the engine that their manifest names.
+
+        Such rows come from a release that did not write this file. In those releases, the engine
+        `mixed` kept the results of its Ray tasks.
+        """
+        kind = engine if engine in SITE_KINDS else "tasks"
+        self._append([_Entry(key, kind) for key in keys if key not in self.entries])
+
+    def add(
+        self,
+        keys: Iterable[str],
+        site: Site,
+        awaits_actors: bool = False,
+        cross_checked: bool = False,
+    ) -> None:
+        """Record that the trial behind the rows `keys` ran at `site`."""
+        self.machines |= site.machines
+        count = max(1, len(self.machines))
+        self._append([_Entry(key, site.kind, count, awaits_actors, cross_checked) for key in keys])
+
+    def awaits_actors(self, key: str) -> bool:
+        """Return whether the row `key` is a preview of a trial that has yet to run on actors."""
+        return key in self.entries and self.entries[key].awaits_actors
+
+    def totals(self, keys: Collection[str]) -> dict[str, Any]:
+        """Return the manifest's fields `ran_on`, `machines` and `cross_checked` for these rows."""
+        entries = [self.entries[key] for key in keys]
+        counts = Counter(entry.ran_on for entry in entries)
+        return {
+            "ran_on": {kind: counts[kind] for kind in SITE_KINDS},
+            "machines": max((entry.machines for entry in entries), default=1),
+            "cross_checked": sum(entry.cross_checked for entry in entries),
+        }
+
+    def _append(self, entries: list[_Entry]) -> None:
+        if entries:
+            with self.path.open("ab") as file:
+                file.write(self.separator + msgspec.json.Encoder().encode_lines(entries))
+            self.separator = b""
+            self.entries.update((entry.key, entry) for entry in entries)
+
+
+def describe_where_trials_ran(manifest: Mapping[str, Any]) -> str:
+    """Return one sentence that says where a sweep's trials ran and whether repeated runs agreed.
+
+    The sentence is empty if the manifest does not have the counts, because the sweep is not complete
+    or an earlier release wrote the manifest.
+
+    >>> describe_where_trials_ran({"ran_on": {"actors": 0, "tasks": 12, "local": 0}, "machines": 2})
+    '12 trials ran in Ray tasks, on 2 machines.'
+    """
+    ran_on = manifest.get("ran_on")
+    if not isinstance(ran_on, Mapping):
+        return ""
+    counts = [(ran_on[kind], PHRASES[kind]) for kind in SITE_KINDS if ran_on.get(kind)]
+    if not counts:
+        return ""
+    (first_count, first_phrase), *others = counts
+    parts = [f"{_count(first_count, 'trial')} ran {first_phrase}"]
+    parts += [f"{count} {phrase}" for count, phrase in others]
+    listed = f"{', '.join(parts[:-1])} and {parts[-1]}" if others else parts[0]
+    sentence = f"{listed}, on {_count(manifest.get('machines', 1), 'machine')}"
+    if checked := manifest.get("cross_checked"):
+        sentence += f"; {_count(checked, 'trial')} ran both with and without actors and agreed"
+    return f"{sentence}."
+
+
+def _count(number: int, noun: str) -> str:
+    return f"{number} {noun}" if number == 1 else f"{number} {noun}s"
