@@ -8,6 +8,10 @@ Concern" and "Retryable Writes"; the specification "Server Monitoring".
 
 - A write is done first. Its concern says only what the answer waits for, and no time-out undoes it.
 - Only a linearizable read asks anybody: it reads, writes a no-op, and waits for a majority.
+- A causal session sends afterClusterTime once it has seen a result. The server rejects that field
+  unless the read concern is local, majority or snapshot (read_concern_args.cpp).
+- If `w` exceeds the number of data-bearing members, the primary performs the write and returns
+  UnsatisfiableWriteConcern at once (ReplSetConfig::checkIfWriteConcernCanBeSatisfied).
 """
 
 from __future__ import annotations
@@ -36,6 +40,8 @@ if TYPE_CHECKING:
 
 DIFFERS, NO_NUMBER = "the value differs", "the value is no number"
 COMMITTED = ("majority", "snapshot")  # the read concerns that see nothing which can be undone
+NOT_IN_CAUSAL_SESSION = ("linearizable", "available")  # read concerns without afterClusterTime
+INVALID_OPTIONS = "InvalidOptions: a causal session needs read concern local, majority or snapshot"
 Concern = tuple[int | str, bool]  # w and j
 
 
@@ -60,7 +66,7 @@ class Watcher:
 
     def greet(self) -> None:
         me = self.commands.me
-        state = PRIMARY if me.is_writable else ARBITER if me.state == ARBITER else SECONDARY
+        state = PRIMARY if me.accepts_writes else ARBITER if me.state == ARBITER else SECONDARY
         about = state, me.term, self.commands.version, me.oplog.applied[1]
         me.answer(self.client, self.asked, Greeting, *about)
         self.idle.set(self.asked.every_us)
@@ -74,7 +80,7 @@ class Commands:
         self.version = 0
         self.watchers: dict[int, Watcher] = {}
         self.waiting: dict[Concern, deque[ConcernWaiter]] = {}  # each in the oplog's order
-        self.held: list[tuple[int, Read | Write]] = []  # what cannot be begun yet
+        self.held: list[tuple[int, Read]] = []  # reads that wait for the oplog to advance
 
     # ---- monitors --------------------------------------------------------------------------------
     def on_hello(self, src: int, asked: Hello) -> None:
@@ -104,7 +110,9 @@ class Commands:
         concern = me.settings.read_concern if asked.concern == "default" else asked.concern
         me.cluster_time = max(me.cluster_time, asked.after)
         sees = min(me.oplog.applied, me.committed) if concern in COMMITTED else me.oplog.applied
-        if not me.is_writable and (concern == "linearizable" or not asked.secondary_ok):
+        if asked.after and concern in NOT_IN_CAUSAL_SESSION:
+            self._answer(src, asked, "fail", error=INVALID_OPTIONS)
+        elif not me.accepts_writes and (concern == "linearizable" or not asked.secondary_ok):
             self._answer(src, asked, "fail", error=NOT_PRIMARY)
         elif me.state == ARBITER:
             self._answer(src, asked, "fail", error="an arbiter has no data")
@@ -119,11 +127,8 @@ class Commands:
     def on_write(self, src: int, asked: Write) -> None:
         me, settings = self.me, self.me.settings
         me.cluster_time = max(me.cluster_time, asked.after)
-        if not me.is_writable:
+        if not me.accepts_writes:
             self._answer(src, asked, "fail", error=NOT_PRIMARY)
-            return
-        if me.election.is_handing_over:
-            self.held.append((src, asked))
             return
         value, refusal = self._write(asked)
         if asked.w == 0:
@@ -188,10 +193,7 @@ class Commands:
                 self._answer(one.client, one.asked, outcome, one.value, one.refusal, one.at[1])
         held, self.held = self.held, []
         for client, asked in held:
-            if isinstance(asked, Read):
-                self.on_read(client, asked)
-            else:
-                self.on_write(client, asked)
+            self.on_read(client, asked)
 
     def _time_is_up(self, concern: Concern, client: int, number: int) -> None:
         for one in self.waiting.get(concern, ()):

@@ -23,6 +23,7 @@ from capray.policies.mongodb.messages import (
     NOBODY,
     PRIMARY,
     SECONDARY,
+    UNKNOWN,
     AskVote,
     StepUp,
     Vote,
@@ -51,6 +52,7 @@ class Election:
         self.votes: set[int] | None = None  # those that it has; None: it does not stand
         self.frozen_until = LONG_AGO_US
         self.is_handing_over = False
+        self.liveness_checked_us = LONG_AGO_US  # when the primary last looked for overdue members
         self.timeout = Alarm(me, self._no_primary)
         self.takeover = Alarm(me, self._take_over)
         self.catch_up = Alarm(me, self._end_catch_up)
@@ -94,11 +96,15 @@ class Election:
         if (outranks and is_fresh) or (self._is_stuck(primary) and mine >= newest):
             self.stand()
 
+    def _sees_majority(self) -> bool:
+        """Return whether this member and the voters that are up form a majority."""
+        return 1 + sum(peer.is_up for peer in self.voters) >= self.needed
+
     def may_stand(self) -> bool:
         me = self.me
-        sees_majority = 1 + sum(peer.is_up for peer in self.voters) >= self.needed
         is_free = self.votes is None and me.elapsed >= self.frozen_until
-        return me.state == SECONDARY and self.priorities[me.node] > 0 and sees_majority and is_free
+        is_electable = me.state == SECONDARY and self.priorities[me.node] > 0
+        return is_electable and is_free and self._sees_majority()
 
     def stand(self, dry_run: bool = True) -> None:
         """First ask who would vote for it, in the old term: a vain try disturbs nobody."""
@@ -137,6 +143,8 @@ class Election:
         self.asked.discard(node)
         if isinstance(vote, Vote):
             self.me.hear_term(vote.term)
+            if not dry_run:  # the members that respond get a new timeout (resetMemberTimeouts)
+                self.me.peers[node].heard = self.me.elapsed
             if vote.granted and self.votes is not None:
                 self.votes.add(node)
         self._count(dry_run)
@@ -210,11 +218,10 @@ class Election:
 
     # ---- when a primary steps down ---------------------------------------------------------------
     def lead(self) -> None:
-        """Everybody has a whole time-out to be heard of."""
+        """Stop the timers of a secondary, and start to check the liveness of the other members."""
         self.timeout.stop()
         self.takeover.stop()
-        for peer in self.me.peers.values():
-            peer.heard = self.me.elapsed
+        self.liveness_checked_us = self.me.elapsed
         self._look_who_lives()
 
     def follow(self) -> None:
@@ -224,34 +231,68 @@ class Election:
         self.heard_of_primary()
 
     def _look_who_lives(self) -> None:
+        """Step down if a member has just become overdue and no majority of the voters is up.
+
+        A member is overdue when nothing has been heard of it for `election_timeout`, and it is
+        then marked down. A member whose heartbeats have failed counts as down too, even if it is
+        not overdue yet (checkMemberTimeouts, setMemberAsDown). Failed heartbeats alone never make
+        the primary step down.
+        """
         if self.needed == 1:
             return
-        heard = sorted((peer.heard for peer in self.voters), reverse=True)[self.needed - 2]
-        left = heard + self.settings.election_timeout_us - self.me.elapsed
-        if left > 0:
-            self.liveness.set(left)
-        else:
-            self.me.become_secondary()
+        me, timeout_us = self.me, self.settings.election_timeout_us
+        overdue = [peer for peer in me.peers.values() if not peer.is_alive]
+        previous_check_us, self.liveness_checked_us = self.liveness_checked_us, me.elapsed
+        if any(peer.heard + timeout_us > previous_check_us for peer in overdue):
+            for peer in overdue:
+                peer.state = UNKNOWN
+            if not self._sees_majority():
+                me.become_secondary()
+                return
+        heard_us = [peer.heard for peer in me.peers.values() if peer.is_alive]
+        self.liveness.set(min(heard_us, default=me.elapsed) + timeout_us - me.elapsed)
 
     def hand_over(self) -> None:
-        """rs.stepDown(): writes wait until a majority and one who may lead have all."""
-        if self.me.is_writable:
-            self.is_handing_over = True
+        """Begin rs.stepDown(): stop accepting writes, and wait up to 10 s for a successor.
+
+        While it waits, the primary rejects writes and tells drivers that it is a secondary. The
+        writes that are waiting for their write concern are interrupted (canAcceptWrites is false
+        in the mode kAttemptingStepDown).
+        """
+        if not self.me.is_writable:
+            return
+        self.is_handing_over = True
+        self.look_for_heir()
+        if self.is_handing_over:
             self.me.later(HAND_OVER_US, self._keep_the_lead)
-            self.look_for_heir()
+            self.me.commands.changed()
 
     def _keep_the_lead(self) -> None:
-        self.is_handing_over = False
-        self.me.commands.go_on()
+        """Accept writes again if rs.stepDown() has found no successor in time."""
+        if self.is_handing_over:
+            self.is_handing_over = False
+            self.me.commands.changed()
 
     def look_for_heir(self) -> None:
+        """Complete rs.stepDown() if a majority has applied the whole oplog and one of those
+        members is electable.
+
+        A member is electable if its priority is above 0 and heartbeats show it as a secondary
+        (_isCaughtUpAndElectable). The electable member with the highest priority is asked to call
+        an election at once (chooseElectionHandoffCandidate).
+        """
         me = self.me
-        level = [peer.node for peer in self.voters if peer.progress.applied == me.oplog.last]
-        heir = max(level, key=lambda node: self.priorities[node], default=NOBODY)
-        if level and self.priorities[heir] and len(level) + 1 >= self.needed:
+        caught_up = [peer for peer in self.voters if peer.progress.applied == me.oplog.last]
+        electable = [
+            peer.node
+            for peer in caught_up
+            if peer.state == SECONDARY and self.priorities[peer.node]
+        ]
+        if electable and len(caught_up) + 1 >= self.needed:
+            successor = max(electable, key=lambda node: self.priorities[node])
             self.frozen_until = me.elapsed + FROZEN_US
             me.become_secondary()
-            me.lines.to(heir, "step up").ask(lambda _: None, HAND_OVER_US, StepUp, me.term)
+            me.lines.to(successor, "step up").ask(lambda _: None, HAND_OVER_US, StepUp, me.term)
 
     def on_step_up(self, src: int, asked: StepUp) -> None:
         if asked.term == self.me.term:

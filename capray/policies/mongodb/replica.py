@@ -106,6 +106,11 @@ class MongoDB(Replica):
             Write: self.commands.on_write,
         }
 
+    @property
+    def accepts_writes(self) -> bool:
+        """Whether this member is a primary that has caught up and is not in rs.stepDown()."""
+        return self.is_writable and not self.election.is_handing_over
+
     @classmethod
     def placement(cls, key: str, nodes: int, settings: Any) -> tuple[int, ...]:
         holders: tuple[int, ...] = settings.holders(nodes)
@@ -217,7 +222,7 @@ class MongoDB(Replica):
     def _keep_the_log_going(self, seen: Position) -> None:
         """An idle primary writes a no-op."""
         if self.is_writable and seen[0] == self.term:
-            if self.oplog.last == seen:
+            if self.oplog.last == seen and self.accepts_writes:
                 self.log()
                 self.progressed()
             self.later(NOOP_US, self._keep_the_log_going, self.oplog.last)

@@ -12,13 +12,14 @@ from typing import Annotated, ClassVar, Literal
 
 from msgspec import Meta
 
-from capray.errors import Check, describe_failed_checks
+from capray.errors import Check, describe_failed_checks, show_us
 from capray.replica import Settings, majority
 
 Time = Annotated[int, Meta(ge=1_000)]  # microseconds
 Pause = Annotated[int, Meta(ge=0)]  # the same, or none
 MOST_MEMBERS, MOST_VOTERS = 50, 7
-LEAST_STALENESS_US = 90_000_000
+LEAST_STALENESS_US = 90_000_000  # smallestMaxStalenessSeconds in the specification "Max Staleness"
+IDLE_WRITE_PERIOD_US = 10_000_000  # idleWritePeriodMS in the same specification
 Acknowledgers = Literal["default", "majority", 0, 1, 2, 3, 4, 5, 6, 7]
 
 
@@ -77,6 +78,10 @@ class ClientSettings(Settings, frozen=True):
         stale, at_primary = self.max_staleness_us, self.read_preference == "primary"
         fine = not stale or (stale >= LEAST_STALENESS_US and not at_primary)
         yield "max_staleness_us", stale, fine, "0, or 90s and more where secondaries are read"
+        least_us = self.heartbeat_frequency_us + IDLE_WRITE_PERIOD_US
+        if fine and stale:
+            accepts = f"0, or at least {show_us(least_us)} (heartbeat_frequency plus 10s)"
+            yield "max_staleness_us", stale, stale >= least_us, accepts
         fine = at_primary or self.read_concern != "linearizable"
         yield "read_preference", self.read_preference, fine, "primary, for linearizable reads"
         yield "j", self.j, not (self.j and self.w == 0), "false where w is 0"
@@ -178,6 +183,3 @@ class MongoSettings(ClientSettings, frozen=True):
         fine = fine and self.priority(self.first_primary(nodes), nodes) > 0
         accepts = f"up to {nodes} numbers from 0 to 1000, by which a voter with data may lead"
         yield "priorities", list(given), fine, accepts
-        holders = len(self.holders(nodes))
-        fine = isinstance(self.w, str) or self.w <= holders
-        yield "w", self.w, fine, f"majority, or at most the {holders} members with data"

@@ -19,6 +19,8 @@ LEADERLESS = "has no leader"
 def describe_status(me: MongoDB) -> Doing:
     """The first sentence that fits."""
     election = me.election
+    if election.is_handing_over:
+        return Doing("is stepping down, and rejects writes until a secondary has caught up")
     if me.is_writable:
         return _leading(me)
     if me.state == PRIMARY:

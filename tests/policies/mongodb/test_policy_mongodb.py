@@ -172,6 +172,35 @@ def test_a_planned_step_down_takes_milliseconds():
     assert primaries(link) == [1]
 
 
+@pytest.mark.parametrize(("dead", "successor"), [(1, 3), (3, 1)])
+def test_a_planned_step_down_skips_a_secondary_that_is_down(dead, successor):
+    link = running(nodes=5, priorities="9,5,1,4,1", step_down_at="4s")
+    link.crash(dead)
+    link.run(4 * S + 20_000)
+    assert primaries(link) == [successor]
+
+
+def test_a_primary_rejects_writes_while_a_planned_step_down_waits_for_a_successor():
+    steps = "1s crash B\n1s crash C\n2s write y = 1 at A\n5s ann writes y = 2 at A\n"
+    steps += "6s write y = 3 at A\n14s ann writes y = 4 at A"
+    settings = {"w": 1, "step_down_at": "3s", "election_timeout": "40s"}
+    ops, _ = told(steps, settings=settings, workload={"deadline": "20s"})
+    assert [op.type for op in ops] == ["ok", "fail", "ok", "ok"] and ops[1].error == NOT_PRIMARY
+    assert ops[2].complete == 13 * S, "the driver sees no primary until the attempt ends"
+
+
+@pytest.mark.parametrize(("gap_s", "least_s", "most_s"), [(19, 5.9, 8.1), (3, 4.8, 5.1)])
+def test_a_primary_steps_down_when_one_member_is_overdue_and_the_others_are_down(
+    gap_s, least_s, most_s
+):
+    """If the first secondary is long overdue, the primary waits for the second one's timeout."""
+    link = running(w=1, election_timeout="8s")
+    link.crash(2)
+    link.run_for(gap_s * S)
+    link.crash(1)
+    assert least_s < until(link, lambda: not primaries(link)) < most_s
+
+
 def test_four_members_survive_no_more_than_three():
     link = running(nodes=4)
     link.crash(0)
@@ -241,6 +270,12 @@ def test_wtimeout_undoes_nothing():
     answer = write(link, 0, 2)
     assert (answer.outcome, answer.error) == ("info", "WriteConcernFailed: wtimeout")
     assert link.values("x") == [2, 2, None]
+
+
+@pytest.mark.parametrize("settings", [{"w": 4}, {"w": 3, "arbiters": "1"}])
+def test_a_write_concern_above_the_data_bearing_members_fails_at_once_and_the_write_stays(settings):
+    ops, _ = told("1s ann writes y = 6\n2s ann reads y", settings=settings)
+    assert (ops[0].type, ops[0].error, ops[1].result) == ("info", "UnsatisfiableWriteConcern", 6)
 
 
 @pytest.mark.parametrize(("settings", "kept"), [({"w": 1}, 1), ({"w": 1, "j": True}, 2), ({}, 2)])
@@ -329,6 +364,17 @@ def test_a_causal_session_waits_for_its_own_write(causal, value):
     link = running(apply_time="50ms", read_preference="secondary", causal_consistency=causal)
     write(link, 0, 2)
     assert read(link, 0).result == value
+
+
+@pytest.mark.parametrize(
+    ("concern", "outcome"), [("linearizable", "fail"), ("available", "fail"), ("snapshot", "ok")]
+)
+def test_a_causal_session_that_has_seen_a_result_may_not_use_every_read_concern(concern, outcome):
+    session = {"causal_consistency": True, "read_concern": concern}
+    steps = "1s write y = 8 at A\n2s bob reads y\n3s bob reads y"
+    ops, _ = told(steps, clients=[{"name": "bob", "settings": session}])
+    assert (ops[1].result, ops[2].type) == (8, outcome)
+    assert (ops[2].error or "").startswith("InvalidOptions") is (outcome == "fail")
 
 
 @pytest.mark.parametrize(("concern", "seen"), [("local", [2, 1]), ("majority", [1, 1])])
@@ -451,7 +497,14 @@ def test_clients_outside_are_served_and_windows_leave_the_same_bytes():
 @pytest.mark.parametrize(
     ("settings", "says"),
     [
-        ({"w": 4}, "setting w: 4 is not accepted; it takes majority, or at most the 3 members"),
+        (
+            {
+                "max_staleness": "120s",
+                "heartbeat_frequency": "111s",
+                "read_preference": "secondary",
+            },
+            r"max_staleness: .* at least 121s \(heartbeat_frequency plus 10s\)",
+        ),
         ({"arbiters": "3"}, r"setting arbiters: \[3\] is not accepted"),
         ({"priorities": "0"}, "a voter with data may lead"),
         ({"max_staleness": "10s", "read_preference": "nearest"}, "max_staleness: '10s'"),
