@@ -8,7 +8,7 @@ May not know: protocols, the network.
 from __future__ import annotations
 
 import sys
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from typing import Any, ClassVar, Final
 
 import msgspec
@@ -95,6 +95,10 @@ class Settings(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=
         """Plain-English complaints about these settings for a cluster of `nodes`, each naming
         field, value and what is accepted."""
         return []
+
+    def input_notes(self) -> Iterable[str]:
+        """Return a sentence for each accepted setting that is adjusted or has no effect."""
+        return ()
 
     def in_regions(self, regions: int) -> Settings:
         """These settings where the nodes stand in so many regions (0: a link without any), node i in

@@ -6,7 +6,6 @@ from typing import Any
 
 import pytest
 
-from capray.errors import InputError
 from capray.record.record import Operation, Record
 from capray.scenario.stories.story import story_from_dict
 from capray.simulation.trial import simulate
@@ -187,12 +186,3 @@ def test_a_member_writes_its_key_again_however_short_its_retry_timeout() -> None
         "patroni", steps + "\n61s cut B|rest\n62s write x = 2 at A", nodes=4, settings=settings
     )
     assert [op.type for op in asked(record, "write")] == ["ok", "info"]
-
-
-def test_a_ttl_below_patronis_least_is_refused_in_the_unit_that_was_typed() -> None:
-    quick = {"loop_wait": "2s", "retry_timeout": "4s", "ttl": "19s"}
-    with pytest.raises(InputError, match="ttl: '19s' is not accepted; it takes at least 20s"):
-        told("patroni", "1s read x at A", settings=quick)
-    with pytest.raises(InputError, match="ttl: '25s' is not accepted; it takes at least loop_wait"):
-        told("patroni", "1s read x at A", settings={"ttl": "25s"})
-    assert told("patroni", "1s read x at A", settings={**quick, "version": "3.0.2"}).history

@@ -254,15 +254,15 @@ class Agent:
         """_handle_rewind_or_reinitialize: whether it is under way."""
         if not (self.settings.use_pg_rewind and self.may_differ and self.leader >= 0):
             return False
-        leader = (yield from self.members.ask([self.leader])).get(self.leader)
+        leader = (yield from self.members.ask([self.leader], with_log=True)).get(self.leader)
         if leader is None or not leader.primary:
             return False
         self.may_differ = False
-        if not self.instance.diverged(leader.forks):
+        if not self.instance.diverged(leader.timeline, leader.forks):
             return False
         self.instance.stop(fast=True)
         yield Wait("", self.instance.start_takes())
-        self.instance.copy_branch(leader.timeline, leader.forks)
+        self.instance.copy_branch(leader.timeline, leader.forks, leader.records)
         self.wake()
         return True
 

@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING, Any
 from capray.policies.common.generator_threads import Thread, Wait
 from capray.policies.postgres.server import PRIMARY, STANDBY, Server
 from capray.policies.postgres.standby_names import Names
-from capray.policies.postgres.wal import CHECKPOINT, Fork
+from capray.policies.postgres.wal import CHECKPOINT, Entry, Fork
 
 if TYPE_CHECKING:
     from capray.policies.patroni.replica import Patroni
@@ -143,13 +143,26 @@ class Instance(Server):
         super()._promoted()
         self.threads.tell("server")
 
-    def diverged(self, forks: tuple[Fork, ...]) -> bool:
-        """Whether this server has what a primary with these forks has not."""
-        return any(later > self.log.timeline and fork < self.log.lsn for later, fork in forks)
+    def diverged(self, timeline: int, forks: tuple[Fork, ...]) -> bool:
+        """Return whether this server needs a rewind before it can follow a primary.
 
-    def copy_branch(self, timeline: int, forks: tuple[Fork, ...]) -> None:
-        """pg_rewind from a primary on this timeline: what it does not share is dropped."""
-        for key, value, order in self.log.rewind(timeline, forks, self.log.lsn):
+        `timeline` and `forks` are the primary's timeline and its history. A rewind is needed if
+        this server is on a newer timeline, or has records past the point where the primary's
+        history left this server's timeline (Patroni, rewind.py, _check_timeline_and_lsn)."""
+        return self.log.timeline > timeline or any(
+            later > self.log.timeline and fork < self.log.lsn for later, fork in forks
+        )
+
+    def copy_branch(
+        self, timeline: int, forks: tuple[Fork, ...], records: tuple[Entry, ...]
+    ) -> None:
+        """Run pg_rewind against a primary with this timeline, history and WAL.
+
+        The records after the last common ancestor are dropped. Patroni remarks that pg_rewind
+        cannot always go back to an older timeline, but here it always succeeds."""
+        keep = self.log.common_ancestor(forks, records)
+        for key, value, order in self.log.cut(keep, self.log.lsn):
             self.owner.discarded(key, value, order)
+        self.log.timeline, self.log.forks = timeline, forks
         self._all_is_applied()
-        self.owner.persist(("follows", timeline, (forks, -1)))
+        self.owner.persist(("rewound", timeline, (forks, keep)))

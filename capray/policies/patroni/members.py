@@ -24,7 +24,7 @@ from capray.policies.patroni.etcd_keyspace import Grant, Keys, Put
 from capray.policies.patroni.etcd_member import Call
 from capray.policies.patroni.settings import PatroniSettings
 from capray.policies.postgres.server import PRIMARY
-from capray.policies.postgres.wal import Fork
+from capray.policies.postgres.wal import Entry, Fork
 from capray.replica import LONG_AGO_US, RESPONSE, messages_in
 
 if TYPE_CHECKING:
@@ -38,10 +38,11 @@ LOOKS = "looks"  # the connection for questions to other agents
 
 class Look(Call, frozen=True):
     """GET /patroni: what is your server? With `failsafe`, POST /failsafe: I lead, and do not reach
-    etcd."""
+    etcd. `with_log` also asks for the server's WAL, which pg_rewind reads from its source."""
 
     channel = LOOKS
     failsafe: bool = False
+    with_log: bool = False
 
 
 class Looked(Call, frozen=True):
@@ -54,6 +55,7 @@ class Looked(Call, frozen=True):
     forks: tuple[Fork, ...]
     lsn: int
     serves: bool = True
+    records: tuple[Entry, ...] = ()
 
 
 MESSAGES = messages_in(__name__)
@@ -132,7 +134,9 @@ class Members:
         return {node for node in gone if self.seen_at.get(node, LONG_AGO_US) < since}
 
     # ---- questions -------------------------------------------------------------------------------
-    def ask(self, nodes: Iterable[int], failsafe: bool = False) -> Thread[dict[int, Looked]]:
+    def ask(
+        self, nodes: Iterable[int], failsafe: bool = False, with_log: bool = False
+    ) -> Thread[dict[int, Looked]]:
         """Ask these members all at once; the answers of those who gave one."""
         answers: dict[int, Looked] = {}
         for _ in range(2 if failsafe else 1):  # retries=1, retries=0
@@ -142,7 +146,7 @@ class Members:
             self.asked += 1
             number, until = self.asked, self.owner.elapsed + PATIENCE_US
             for node in silent:
-                self.owner.ask(node, Look(number, failsafe))
+                self.owner.ask(node, Look(number, failsafe, with_log))
             while silent and (got := (yield Wait(("look", number), until - self.owner.elapsed))):
                 node, answer = got
                 if node in silent:
@@ -168,5 +172,7 @@ class Members:
         if message.failsafe and not leads:
             self.failsafe_leader, self.failsafe_at = src, self.owner.now
         lsn = log.lsn if instance.state else 0
-        said = Looked(message.id, leads, log.timeline, log.forks, lsn, bool(instance.state))
-        self.owner.answer(src, said)
+        records = tuple(log.entries) if message.with_log else ()
+        serves = bool(instance.state)
+        answer = Looked(message.id, leads, log.timeline, log.forks, lsn, serves, records)
+        self.owner.answer(src, answer)

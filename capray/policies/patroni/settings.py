@@ -7,10 +7,14 @@ from collections.abc import Iterator
 from typing import Annotated, ClassVar, Literal
 
 from msgspec import Meta
+from msgspec.structs import replace
 
+from capray.errors import show_us
 from capray.policies.postgres.server_settings import Check, ServerSettings, Time, are_distinct_nodes
 
-LEAST_TTL_US = 20_000_000  # config.py of 4.1.5, _validate_and_adjust_timeouts
+SECOND_US = 1_000_000
+# The minimum values in Patroni 4.1.5 (config.py, _validate_and_adjust_timeouts).
+LEAST_TTL_US, LEAST_LOOP_WAIT_US, LEAST_RETRY_TIMEOUT_US = 20_000_000, 1_000_000, 3_000_000
 
 
 class PatroniSettings(ServerSettings, frozen=True):
@@ -55,9 +59,9 @@ class PatroniSettings(ServerSettings, frozen=True):
     version: Literal["3.0.2", "4.1.5"] = "4.1.5"
     promotion: Literal["automatic"] = "automatic"
     etcd: tuple[int, ...] = ()
-    ttl_us: int = 30_000_000
+    ttl_us: Time = 30_000_000
     loop_wait_us: Time = 10_000_000
-    retry_timeout_us: Annotated[int, Meta(ge=3_000_000)] = 10_000_000
+    retry_timeout_us: Time = 10_000_000
     primary_start_timeout_us: Annotated[int, Meta(ge=0)] = 300_000_000
     maximum_lag_on_failover: Annotated[int, Meta(ge=0)] = 1_048_576
     synchronous_mode: bool = False
@@ -80,7 +84,37 @@ class PatroniSettings(ServerSettings, frozen=True):
         yield "etcd", are_distinct_nodes(self.etcd, nodes), accepts
         fine = self.synchronous_mode or not self.synchronous_mode_strict
         yield "synchronous_mode_strict", fine, "true only beside synchronous_mode"
-        fine = self.ttl_us >= LEAST_TTL_US or self.version == "3.0.2"
-        yield "ttl_us", fine, "at least 20s, Patroni's least (version 3.0.2 has none)"
-        fine = self.ttl_us >= self.loop_wait_us + 2 * self.retry_timeout_us
-        yield "ttl_us", fine, "at least loop_wait + 2 x retry_timeout (Patroni's own rule)"
+
+    def with_adjusted_timeouts(self) -> PatroniSettings:
+        """Return these settings with the `ttl`, `loop_wait` and `retry_timeout` that Patroni uses.
+
+        Since 3.2.0, Patroni raises each value to its minimum. If loop_wait + 2 x retry_timeout then
+        exceeds ttl, Patroni shortens loop_wait, and shortens retry_timeout only if that is not
+        enough (config.py, _validate_and_adjust_timeouts). Version 3.0.2 uses the values as given.
+        """
+        if self.version == "3.0.2":
+            return self
+        ttl = max(self.ttl_us, LEAST_TTL_US)
+        loop_wait = max(self.loop_wait_us, LEAST_LOOP_WAIT_US)
+        retry_timeout = max(self.retry_timeout_us, LEAST_RETRY_TIMEOUT_US)
+        if LEAST_LOOP_WAIT_US + 2 * retry_timeout > ttl:
+            loop_wait = LEAST_LOOP_WAIT_US
+            retry_timeout = (ttl - loop_wait) // (2 * SECOND_US) * SECOND_US  # whole seconds
+        else:
+            loop_wait = min(loop_wait, ttl - 2 * retry_timeout)
+        return replace(self, ttl_us=ttl, loop_wait_us=loop_wait, retry_timeout_us=retry_timeout)
+
+    def input_notes(self) -> Iterator[str]:
+        """Yield a note if Patroni adjusts the timeouts, as Patroni logs a warning."""
+        adjusted = self.with_adjusted_timeouts()
+        changes = [
+            f"{name.removesuffix('_us')} from {show_us(given)} to {show_us(used)}"
+            for name in ("ttl_us", "loop_wait_us", "retry_timeout_us")
+            if (given := getattr(self, name)) != (used := getattr(adjusted, name))
+        ]
+        if changes:
+            yield (
+                f"Patroni {self.version} adjusts {', '.join(changes)}, because it requires "
+                "ttl >= 20s, loop_wait >= 1s, retry_timeout >= 3s and "
+                "loop_wait + 2 x retry_timeout <= ttl"
+            )

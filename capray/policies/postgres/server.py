@@ -222,6 +222,10 @@ class Server:
         elif what == "copy":
             self.is_empty = False
             self.log.copy(timeline, *body)
+        elif what == "rewound":
+            forks, keep = body
+            self.log.copy(timeline, forks, self.log.entries[:keep])
+            self.state, self.alone, self.upstream = STANDBY, False, -1
         else:
             forks, self.upstream = body
             self.log.rewind(timeline, forks, 0)

@@ -9,7 +9,8 @@ A log sequence number (LSN) counts records here, not bytes.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Sequence
+from itertools import zip_longest
 from typing import Any
 
 from capray.replica import ACK, WRITE, Message, messages_in
@@ -117,6 +118,20 @@ class Log:
             return True
         shared = min(self.lsn + 1 - first, len(records))
         return self.entries[first - 1 : first - 1 + shared] == records[:shared]
+
+    def common_ancestor(self, forks: tuple[Fork, ...], records: Sequence[Entry]) -> int:
+        """Return the last LSN that this log shares with another server's history and records.
+
+        pg_rewind takes the first point at which the two timeline histories differ (pg_rewind.c,
+        findCommonAncestorTimeline). Two servers can each start a timeline with the same number.
+        Real LSNs count bytes, and so almost always tell such timelines apart. LSNs here count
+        records, so the records are compared as well."""
+        shared = min(self.lsn, len(records))
+        for own, other in zip_longest(self.forks, forks):
+            if own != other:
+                shared = min(shared, *(fork[1] for fork in (own, other) if fork is not None))
+                break
+        return next((lsn for lsn in range(shared) if self.entries[lsn] != records[lsn]), shared)
 
     def fork(self) -> int:
         """Promotion: a new timeline begins after the last record."""

@@ -339,8 +339,8 @@ def test_how_the_time_is_shared_out_among_etcds_members(
 @pytest.mark.parametrize(
     ("settings", "field"),
     [
-        ({"ttl": "20s"}, "ttl"),
-        ({"retry_timeout": "1s"}, "retry_timeout"),
+        ({"ttl": "0s"}, "ttl"),
+        ({"retry_timeout": "0s"}, "retry_timeout"),
         ({"etcd": (7,)}, "etcd"),
         ({"synchronous_mode_strict": True}, "synchronous_mode_strict"),
         ({"promotion": "manual"}, "promotion"),
