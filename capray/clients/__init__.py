@@ -17,6 +17,7 @@ LIBRARIES = {
     "cassandra": "capray.clients.cassandra:CassandraDriver",
     "etcd": "capray.clients.etcd:EtcdClient",
     "jdbc": "capray.clients.jdbc:Jdbc",
+    "jdbc-transactions": "capray.clients.transactions.jdbc_application:JdbcApplication",
     "kafka": "capray.clients.kafka:KafkaClient",
     "libpq": "capray.clients.libpq:Libpq",
     "mongodb": "capray.clients.mongodb:MongoClient",

@@ -1,17 +1,21 @@
-"""A Java application with all servers in its URL: pgjdbc 42.7 (PGProperty.java, MultiHostChooser,
-GlobalHostStatusTracker), with `targetServerType=primary` and otherwise as installed.
+"""A Java application that uses pgjdbc 42.7 and lists all servers in its URL.
 
-Decides: where it differs from libpq.py: what it waits for, and which hosts it tries.
-May not know: who is the primary.
-- It waits for an answer for as long as TCP does. So it stays with a primary that is cut off, though
-  another has taken over, unless `socket_timeout` is set.
-- A host that would not do is left out for `host_recheck`, unless all would be.
-- Simplified: a host that takes the connection and then says nothing has `connect_timeout` too, not
-  sslResponseTimeout's 5 s. A pool's own checks are left out.
+The application sets `targetServerType=primary` and otherwise keeps the defaults. This module holds
+only what differs from libpq.py:
+
+- A query waits for as long as TCP does unless `socket_timeout` is set. The client therefore stays
+  with a partitioned primary even after a failover.
+- A host that was unreachable or not the primary is skipped for `host_recheck`, unless that would
+  skip all hosts.
+- The timeouts of a new connection depend on `version`, as `ConnectTimeouts` describes.
+
+The checks that a connection pool makes are not modelled.
+Sources: pgjdbc's PGProperty, ConnectionFactoryImpl, MultiHostChooser and GlobalHostStatusTracker.
 """
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from typing import Annotated, Any, ClassVar, Literal
 
 from msgspec import Meta
@@ -22,18 +26,28 @@ from capray.replica.messages import Request, Settings
 from capray.replica.monotonic_clock import LONG_AGO_US
 
 Pause = Annotated[int, Meta(ge=0)]  # microseconds
+JdbcVersion = Literal["42.7.10", "42.7.11"]
+
+SSL_RESPONSE_TIMEOUT_US = 5_000_000  # the default of sslResponseTimeout
+LEAST_CONNECT_TIMEOUT_US = 1000  # ConnectionFactoryImpl.remainingConnectTimeout
 
 
 class JdbcSettings(Settings, frozen=True):
-    """Settings of pgjdbc, and of the application above it.
+    """Settings of pgjdbc and of the application that uses it.
 
-    target_server_type: which servers will do; pgjdbc: any; by choice primary, as applications have
-        it that name several hosts
-    connect_timeout: how long one host may take to connect; microseconds; pgjdbc: 10 s
-    socket_timeout: silence after which a query's connection is closed, also of one that waits for a
-        lock; microseconds, 0: never; pgjdbc: 0
-    host_recheck: for how long it remembers a host that would not do; microseconds; pgjdbc: 10 s
-    locks: what locks a key: pg_advisory_lock, or SELECT ... FOR UPDATE
+    target_server_type: which servers the client accepts; targetServerType, pgjdbc: any; by choice
+        primary, which is usual for applications that list several hosts
+    connect_timeout: the time allowed for TCP connections, shared by all hosts (42.7.10: for each
+        host); microseconds; connectTimeout, pgjdbc: 10 s
+    socket_timeout: how long the client waits for a response before it closes the connection, even
+        if the query waits for a lock; microseconds, 0: no limit; socketTimeout, pgjdbc: 0
+    host_recheck: how long the client skips a host that was unreachable or not the primary;
+        microseconds; hostRecheckSeconds, pgjdbc: 10 s
+    locks: how the client locks a key, with pg_advisory_lock or with SELECT ... FOR UPDATE; by
+        choice: advisory
+    version: 42.7.11 and later share connect_timeout among all hosts, and keep waiting for a host
+        that accepts the connection but does not respond, which 42.7.10 and earlier skip after 5 s;
+        by choice: 42.7.11
     """
 
     target_server_type: Literal["primary", "any"] = "primary"
@@ -41,15 +55,53 @@ class JdbcSettings(Settings, frozen=True):
     socket_timeout_us: Pause = 0
     host_recheck_us: Pause = 10_000_000
     locks: Literal["advisory", "row"] = "advisory"
+    version: JdbcVersion = "42.7.11"
 
     @property
     def target_session_attrs(self) -> str:
-        """The same wish in libpq's words."""
+        """The value of libpq's setting that corresponds to `target_server_type`."""
         return "read-write" if self.target_server_type == "primary" else "any"
 
 
+class ConnectTimeouts:
+    """The timeouts of one new connection (ConnectionFactoryImpl.openConnectionImpl).
+
+    For each host, pgjdbc opens a TCP connection and then waits up to 5 s for the response to its
+    SSL request. Up to 42.7.10, each host has the whole `connect_timeout`, and any timeout moves
+    on to the next host.
+
+    From 42.7.11 on, all hosts share `connect_timeout`, and a host gets 1 ms once that is used up
+    (pgjdbc issue 4084). After a timeout, `sslmode=prefer` also tries the same host again without
+    TLS, and then only `socket_timeout` limits the wait for a response.
+    """
+
+    def __init__(self, settings: Any, began: int) -> None:
+        """Start a connection at time `began`. `settings` has the fields of `JdbcSettings`."""
+        self.settings, self.began = settings, began
+        self.is_recent_version = settings.version != "42.7.10"
+        self.plaintext_host = -1  # the host that is being tried again without TLS
+
+    def tcp_timeout_us(self, now: int) -> int:
+        """Return how long a TCP handshake that starts at `now` may take."""
+        used = now - self.began if self.is_recent_version else 0
+        return max(int(self.settings.connect_timeout_us) - used, LEAST_CONNECT_TIMEOUT_US)
+
+    def response_timeout_us(self, host: int) -> int:
+        """Return how long `host` may take to respond after the TCP handshake. 0 means no limit."""
+        socket_timeout: int = self.settings.socket_timeout_us
+        if host == self.plaintext_host:
+            return socket_timeout
+        return min(socket_timeout or SSL_RESPONSE_TIMEOUT_US, SSL_RESPONSE_TIMEOUT_US)
+
+    def fall_back_to_plaintext(self, host: int) -> bool:
+        """Record a timeout of `host`, and return whether to try the host again without TLS."""
+        retries = self.is_recent_version and host != self.plaintext_host
+        self.plaintext_host = host if retries else -1
+        return retries
+
+
 class Jdbc(Libpq):
-    """One Java application's connection."""
+    """The connection of one Java application."""
 
     name = "jdbc"
     claims = (
@@ -62,16 +114,52 @@ class Jdbc(Libpq):
 
     def __init__(self, *given: Any) -> None:
         super().__init__(*given)
-        self.passed_at: dict[int, int] = {}  # when a host last would not do
+        self.passed_at: dict[int, int] = {}  # when each host was last unreachable or no primary
+        self.timeouts = ConnectTimeouts(self.settings, 0)
 
     def patience_us(self, request: Request) -> int:
         return int(self.settings.socket_timeout_us)
 
     def candidates(self) -> tuple[int, ...]:
+        return self.without_recent_failures(self.servers)
+
+    def without_recent_failures(self, hosts: Sequence[int]) -> tuple[int, ...]:
+        """Return the hosts that have not failed within `host_recheck`, or all if none is left."""
         since = self.elapsed - self.settings.host_recheck_us
-        fresh = [host for host in self.servers if self.passed_at.get(host, LONG_AGO_US) < since]
-        return tuple(fresh) or self.servers
+        fresh = [host for host in hosts if self.passed_at.get(host, LONG_AGO_US) < since]
+        return tuple(fresh or hosts)
 
     def pass_over(self) -> None:
         self.passed_at[self.round[self.turn]] = self.elapsed
+        self.never(self._try_next)
         super().pass_over()
+
+    def _dial(self, host: int) -> None:
+        if self.turn == 0:
+            self.timeouts = ConnectTimeouts(self.settings, self.elapsed)
+        # Every attempt needs its own TCP handshake, because the handshake is what times out. A
+        # connection is reused only while closing it would lose the response to a request.
+        in_use = any(number > 0 and self.asked[number] == host for number in self.waiting)
+        if in_use and host in self.connected:
+            self._ask_host(host)
+        else:
+            self._handshake(host)
+
+    def _handshake(self, host: int) -> None:
+        self.forget(self.question)
+        self._hang_up(host)
+        self.connect(host)
+        self.later(self.timeouts.tcp_timeout_us(self.elapsed), self._try_next)
+
+    def _ask_host(self, host: int) -> None:
+        super()._ask_host(host)
+        self.never(self._try_next)
+        if timeout := self.timeouts.response_timeout_us(host):
+            self.later(timeout, self._try_next)
+
+    def _try_next(self) -> None:
+        host = self.round[self.turn]
+        if self.timeouts.fall_back_to_plaintext(host):
+            self._handshake(host)
+        else:
+            super()._try_next()

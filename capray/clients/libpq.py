@@ -67,6 +67,11 @@ class Libpq(Library):
         self.question = 0  # the startup packet's number
         self.due: dict[int, int] = {}  # what was sent -> when its user gives up
 
+    @property
+    def target(self) -> str:
+        """The kind of server that this client accepts, as a value of target_session_attrs."""
+        return self.settings.target_session_attrs
+
     # ---- requests --------------------------------------------------------------------------------
     def choose(self, request: Request) -> None:
         if self.server == NOBODY:
@@ -93,7 +98,7 @@ class Libpq(Library):
         """What a server did not carry out, being no primary any more, is asked again on a new
         connection."""
         self.due.pop(request.id, None)
-        moved = self.settings.target_session_attrs == "read-write" and answer.error in NOT_DONE
+        moved = self.target == "read-write" and answer.error in NOT_DONE
         if answer.outcome == "fail" and moved:
             if server == self.server:
                 self.server = NOBODY
@@ -153,7 +158,10 @@ class Libpq(Library):
                 self.tell(request, "fail", None, NO_HOST)
             return
         self.turn = turn
-        host = self.round[turn]
+        self._dial(self.round[turn])
+
+    def _dial(self, host: int) -> None:
+        """Start to connect to `host`, and start the timer that ends the attempt."""
         self.later(self.settings.connect_timeout_us, self._try_next)
         if host in self.connected:
             self._ask_host(host)
@@ -168,8 +176,7 @@ class Libpq(Library):
 
     def _ask_host(self, host: int) -> None:
         self.forget(self.question)
-        level = self.settings.target_session_attrs
-        self.question = self.ask(host, "read", self._judge, level=level)
+        self.question = self.ask(host, "read", self._judge, level=self.target)
 
     def on_connected(self, peer: int) -> None:
         super().on_connected(peer)

@@ -14,6 +14,7 @@ from capray.errors import show_us
 from capray.scenario.fault_kinds import KINDS
 from capray.scenario.faults import Fault
 from capray.scenario.links import Link
+from capray.scenario.transaction_clients import unused_transaction_settings
 from capray.scenario.workload import Workload
 
 if TYPE_CHECKING:
@@ -40,6 +41,8 @@ def find_contradictions(scenario: Scenario) -> Iterator[str]:
         )
     yield from _idle_in_tables(scenario)
     yield from _written_twice(scenario)
+    yield from settings.input_notes()
+    yield from unused_transaction_settings(scenario)
     for number, fault in enumerate(scenario.faults, 1):
         for name, value in _idle(fault):
             cut = fault.kind == "partition" and name == "nodes"

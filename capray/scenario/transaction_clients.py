@@ -7,14 +7,14 @@ May not know: how a transaction is carried out.
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, get_args
 
 from msgspec.structs import replace
 
-from capray.clients.transactions.application import Application
+from capray.clients.transactions.programs import PROGRAM_OF_WORK, why_unused
 from capray.clients.transactions.settings import ApplicationSettings
-from capray.errors import describe_failed_checks, invalid_value
-from capray.policies.common.transactions.settings import TransactionSettings
+from capray.errors import Check, describe_failed_checks, invalid_value
+from capray.policies.common.transactions.settings import Isolation, TransactionSettings
 from capray.scenario.remote_clients import MOST, ClientGroup
 from capray.scenario.workload import TRANSACTS
 
@@ -25,6 +25,12 @@ PREFIX = "transactions."
 NODES, BESIDE_EACH = 5, 2  # as a scenario has by default; two, for doctors
 STORES = "a store with transactions: rdbms, postgres or patroni"
 SOMEBODY = "[[clients]] beside it, who run them: those beside a node only read and write"
+# For each library that can run transactions, the variant of the library that does.
+WITH_TRANSACTIONS = {
+    **dict.fromkeys(("", "libpq", "transactions"), "transactions"),
+    **dict.fromkeys(("jdbc", "jdbc-transactions"), "jdbc-transactions"),
+}
+LIBRARIES = "libpq or jdbc for a client that runs transactions"
 APART = "a key that no transaction names: those have a table of their own, which `checks` reads"
 
 
@@ -53,8 +59,8 @@ def resolve_client_groups(scenario: Scenario) -> tuple[ClientGroup, ...]:
     shared = {"work": "on_call"} if "leave" in asked else {}
     shared |= scenario.transactions
     return tuple(
-        replace(group, library=Application.name, settings=shared | group.settings)
-        if group.library in ("", Application.name)
+        replace(group, library=WITH_TRANSACTIONS[group.library], settings=shared | group.settings)
+        if group.library in WITH_TRANSACTIONS
         else group
         for group in scenario.clients
     )
@@ -64,6 +70,39 @@ def application_settings_by_host(scenario: Scenario) -> dict[int, ApplicationSet
     """The machines that run transactions, and how."""
     settings = enumerate((one.settings for one in scenario.visitors), scenario.nodes)
     return {host: one for host, one in settings if isinstance(one, ApplicationSettings)}
+
+
+def weakest_isolation(scenario: Scenario) -> str:
+    """Return the weakest isolation level among the clients, which is all that a trial promises.
+
+    A level protects only against transactions at the same level or higher (PostgreSQL 15 manual,
+    13.4.1). A policy without an `isolation` setting counts as serializable."""
+    default = getattr(scenario.policy_settings, "isolation", "serializable")
+    levels = {how.isolation or default for how in application_settings_by_host(scenario).values()}
+    return str(next((level for level in get_args(Isolation) if level in levels), default))
+
+
+def unused_transaction_settings(scenario: Scenario) -> Iterator[str]:
+    """Yield a note for each transaction setting that no client that was given it can use."""
+    running = application_settings_by_host(scenario)
+    if not running:
+        return
+    hosts = [group for group in scenario.clients for _ in range(group.count)]
+    reasons: dict[str, list[str]] = {}
+    for host, how in running.items():
+        programs = TRANSACTS.keys() & {str(one.f) for one in scenario.requests if one.node == host}
+        has_load = bool(scenario.rates[host])
+        if has_load or not programs:
+            programs.add(PROGRAM_OF_WORK[how.work])
+        group = hosts[host - scenario.nodes]
+        for name in {**scenario.transactions, **group.settings}:
+            table = f"clients.{group.name}.settings." if name in group.settings else PREFIX
+            setting = name.removesuffix("_us")
+            reason = why_unused(setting, how, programs, has_load)
+            reasons.setdefault(table + setting, []).append(reason)
+    for name, of_each_client in reasons.items():
+        if all(of_each_client):
+            yield f"{name} has no effect here, because {of_each_client[0]}"
 
 
 def transaction_problems(scenario: Scenario) -> Iterator[str]:
@@ -78,8 +117,12 @@ def transaction_problems(scenario: Scenario) -> Iterator[str]:
     pays = any(how.work == "transfers" and scenario.rates[host] for host, how in running.items())
     plain = not (load.delete_share or load.update_share or load.increments or load.ttl_us)
     works = sorted({how.work for how in running.values()})
-    checks = [
+    libraries = [group.library for group in scenario.clients for _ in range(group.count)]
+    asked = {one.node - scenario.nodes for one in named if one.node not in running}
+    unable = [name for client, name in enumerate(libraries) if client in asked or not running]
+    checks: list[Check] = [
         ("policy", scenario.policy, able, STORES),
+        *(("clients.library", name, False, LIBRARIES) for name in unable[:1]),
         ("transactions", scenario.transactions, bool(running), SOMEBODY),
         ("transactions.work", works, len(works) < 2, "the same for all clients"),
         ("cut_mode", mode, mode in ("tcp", "hold"), "tcp or hold: a session is a byte stream"),

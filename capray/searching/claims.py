@@ -51,6 +51,7 @@ from capray.replica.user_modules import import_user_module, name_functions
 from capray.scenario.links import disk_preset, link_preset
 from capray.scenario.membership_changes import CHANGES
 from capray.scenario.scenario import Scenario
+from capray.scenario.transaction_clients import weakest_isolation
 from capray.searching import application_claims
 from capray.searching.finished_trial import FinishedTrial
 from capray.simulation.trial import Trial
@@ -365,7 +366,7 @@ CLAIMS: dict[str, Claim] = {
     "fenced": lambda ended: application_claims.check_fencing_tokens(ended.record),
     "keeps-the-money": lambda ended: application_claims.check_total_balance(ended.record),
     "isolated": lambda ended: application_claims.check_isolation_level(
-        ended.record, getattr(ended.trial.scenario.policy_settings, "isolation", "serializable")
+        ended.record, weakest_isolation(ended.trial.scenario)
     ),
     "answers": _answers,
     "clocks-end-nothing": _clocks_end_nothing,

@@ -22,6 +22,7 @@ from capray.replica.replica import Replica, majority
 from capray.scenario.links import disk_preset, link_preset
 from capray.scenario.parse_settings import settings_of
 from capray.scenario.scenario import Scenario
+from capray.scenario.transaction_clients import weakest_isolation
 from capray.searching.claims import CLAIMS
 from capray.searching.finished_trial import SETTLED_US, FinishedTrial
 from capray.searching.generate import FAULTS, WHERE_NAMED
@@ -306,7 +307,7 @@ class Promises:
 def _of_transactions(scenario: Scenario, level: str, lossless: bool) -> tuple[str, ...]:
     """PostgreSQL 15 manual, 13.2. Under read committed what is read and then written may be written
     over; a failover keeps whole transactions, if not all."""
-    weak = getattr(scenario.policy_settings, "isolation", "") == "read-committed"
+    weak = weakest_isolation(scenario) == "read-committed"
     careless = scenario.transactions.get("style", "read_then_write") == "read_then_write"
     money = () if weak and careless else ("keeps-the-money",)
     one_copy = ("isolated",) if level == "linearizable" else ()

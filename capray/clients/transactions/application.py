@@ -117,8 +117,7 @@ class Application(Libpq):
         if self.socket is not None and one.to != self.named:
             self._close()
         if self.socket is None:
-            known = [host for host in self.servers if host in self.replicas_of("")]
-            self.named, self.hosts = one.to, [one.to] if one.to >= 0 else known or [self.servers[0]]
+            self.named, self.hosts = one.to, [one.to] if one.to >= 0 else self._session_hosts()
             self.later(max(0, self.rests_until - self.now), self._try_host)
         else:
             one.server = self.socket.peer
@@ -195,6 +194,11 @@ class Application(Libpq):
             self._begin()
 
     # ---- the session -----------------------------------------------------------------------------
+    def _session_hosts(self) -> list[int]:
+        """Return the hosts to try for a new session, in order."""
+        known = [host for host in self.servers if host in self.replicas_of("")]
+        return known or [self.servers[0]]
+
     def _try_host(self) -> None:
         """The next host's turn."""
         self._close()
@@ -202,23 +206,35 @@ class Application(Libpq):
             self._broke_off(NO_HOST)
             return
         host = self.queue[0].server = self.hosts.pop(0)
+        self._open_session(host)
+
+    def _open_session(self, host: int) -> None:
+        """Connect to `host`, send the startup packet, and start the timer that ends the attempt."""
         self.sessions += 1
         self.socket = self.kernel.open(host, f"session{self.node}.{self.sessions}", self._lost)
-        self.socket.send(sql.Open(self.socket.name))
-        self.later(self.settings.connect_timeout_us, self._try_host)
+        self.socket.send(sql.Open(self.socket.name, self.settings.isolation or ""))
+        self.later(self.settings.connect_timeout_us, self._on_connect_timeout)
+
+    def _on_connect_timeout(self) -> None:
+        self._skip_host()
+
+    def _skip_host(self) -> None:
+        """Go on to the next host, because this host is unreachable or is not the primary."""
+        self._try_host()
 
     def _on_opened(self, opened: sql.Opened) -> None:
-        if opened.standby and self.named < 0 and self.settings.target_session_attrs != "any":
-            self._try_host()
+        if opened.standby and self.named < 0 and self.target != "any":
+            self._skip_host()
         else:
             self.is_open = True
-            self.never(self._try_host)
+            self.never(self._on_connect_timeout)
             self._begin()
 
     def _close(self) -> None:
         """Close the connection. Its kernel goes on sending what it holds, for a while."""
         socket, self.socket = self.socket, None
         self.never(self._try_host)
+        self.never(self._on_connect_timeout)
         if socket is not None and self.is_open:
             socket.send(sql.Terminate(socket.name))
             socket.forget()
@@ -231,7 +247,7 @@ class Application(Libpq):
         """The connection has ended, or was refused."""
         was_open, self.is_open, self.socket = self.is_open, False, None
         if not was_open:
-            self._try_host()
+            self._skip_host()
         elif self.program is not None:
             self._broke_off(why)
 

@@ -70,18 +70,32 @@ def pay(order: TransactionRequest, how: ApplicationSettings) -> Program:
     for row in rows:
         change = changes[row]
         yield Sql(ADD, (row,), change) if in_place else Sql(SET, (row,), seen[row] + change)
-    if how.retry == "with_key":
-        yield Sql(INSERT, (f"{KEY} {order.number}",), order.amount)
+    yield from _insert_idempotency_key(order, how)
     yield PAUSE
     yield Sql(COMMIT)
 
 
+def _insert_idempotency_key(order: TransactionRequest, how: ApplicationSettings) -> Program:
+    """With `retry = "with_key"`, insert a unique row that makes a second execution fail."""
+    if how.retry == "with_key":
+        yield Sql(INSERT, (f"{KEY} {order.number}",), order.amount)
+
+
 def go_off_call(order: TransactionRequest, how: ApplicationSettings) -> Program:
-    """The first doctor goes home if the second is on call too."""
-    on_call = yield Sql(SELECT, order.rows)
+    """Take the first doctor off call if both doctors are on call.
+
+    The style `for_update` locks both rows while reading them, which prevents write skew at every
+    isolation level (PostgreSQL 15 manual, 13.4.2)."""
+    on_call: list[int] = []
+    if how.style == "for_update":
+        for row in sorted(order.rows) if how.in_order else order.rows:
+            on_call += yield Sql(FOR_UPDATE, (row,))
+    else:
+        on_call += yield Sql(SELECT, order.rows)
     yield THINK
     if all(on_call):
         yield Sql(SET, order.rows[:1], 0)
+        yield from _insert_idempotency_key(order, how)
         yield PAUSE
     yield Sql(COMMIT)
 
@@ -89,6 +103,7 @@ def go_off_call(order: TransactionRequest, how: ApplicationSettings) -> Program:
 def increment_counter(order: TransactionRequest, how: ApplicationSettings) -> Program:
     """Raise a counter by one."""
     yield Sql(ADD, order.rows, 1)
+    yield from _insert_idempotency_key(order, how)
     yield PAUSE
     yield Sql(COMMIT)
 
@@ -104,3 +119,39 @@ PROGRAMS: dict[str, Callable[[TransactionRequest, ApplicationSettings], Program]
     "count": increment_counter,
     "check": read_rows,
 }
+# The program that each kind of generated load runs, apart from the checks that its reads become.
+PROGRAM_OF_WORK = {"transfers": "pay", "on_call": "leave", "counters": "count"}
+
+
+def why_unused(setting: str, how: ApplicationSettings, programs: set[str], has_load: bool) -> str:
+    """Return why `setting` has no effect on a client, or an empty string if it can have one.
+
+    `programs` are the names of the programs that the client runs, and `has_load` is whether the
+    client generates transactions in addition to those that the scenario schedules."""
+    pays, leaves = "pay" in programs, "leave" in programs
+    writes = programs != {"check"}
+    styles = {"leave": ("read_then_write", "for_update"), "count": ("in_place",)}
+    has_style = pays or any(how.style in styles.get(name, ()) for name in programs)
+    thinks = pays or leaves, "only transfers and on-call transactions wait between read and write"
+    rules = {
+        "style": (
+            has_style,
+            (
+                "only transfers have every style: on-call transactions read first or use for_update, "
+                "counters are updated in place, and checks only read"
+            ),
+        ),
+        "in_order": (
+            pays or (leaves and how.style == "for_update"),
+            "only transfers, and on-call transactions with style for_update, lock two rows",
+        ),
+        "think": thinks,
+        "jitter": thinks,
+        "pause": (writes, "checks write nothing"),
+        "balance": (how.work == "transfers", f"work = {how.work} has no accounts"),
+        "most": (has_load and how.work == "transfers", "no load generates transfers"),
+        "together": (has_load and how.work == "on_call", "no load generates on-call transactions"),
+        "tries": (how.retry != "never", "retry is never"),
+    }
+    is_used, reason = rules.get(setting, (True, ""))
+    return "" if is_used else reason

@@ -8,7 +8,7 @@ from typing import Annotated, Literal
 from msgspec import Meta, field
 
 from capray.clients.libpq import LibpqSettings
-from capray.policies.common.transactions.settings import Seconds
+from capray.policies.common.transactions.settings import Isolation, Seconds
 from capray.policies.common.transactions.tcp_timeouts import (
     KEEPALIVE_COUNT,
     KEEPALIVE_IDLE_US,
@@ -52,6 +52,8 @@ class ApplicationSettings(LibpqSettings, frozen=True, kw_only=True):
     keepalives_count: so many without an answer end the connection; a number; Linux's, 9
     tcp_user_timeout: how long a statement may stay unconfirmed; microseconds, 0: Linux's 15 tries;
         libpq: 0
+    isolation: this client's isolation level; SET SESSION CHARACTERISTICS AS TRANSACTION; by
+        default the server's level
     """
 
     work: Literal["transfers", "on_call", "counters"] = "transfers"
@@ -73,6 +75,7 @@ class ApplicationSettings(LibpqSettings, frozen=True, kw_only=True):
     keepalives_interval_us: Seconds = KEEPALIVE_INTERVAL_US
     keepalives_count: Annotated[int, Meta(ge=1)] = KEEPALIVE_COUNT
     tcp_user_timeout_us: int = 0
+    isolation: Isolation | None = None
 
     def opening(self, row: str) -> int:
         """What a row holds at first: a doctor is on call, a counter has not counted."""

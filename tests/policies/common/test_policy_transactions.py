@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 from typing import Any
+from unittest.mock import MagicMock
 
 import pytest
 
@@ -12,13 +13,16 @@ from capray.errors import InputError
 from capray.measures.inputs.transaction_ledger import final_ledger, ledger_at, transaction_attempts
 from capray.measures.measure import measure
 from capray.policies.common.transactions import messages as sql
+from capray.policies.common.transactions.database import Database
 from capray.policies.common.transactions.locks import Locks
 from capray.policies.common.transactions.rows import Transaction
 from capray.policies.common.transactions.serializable import Conflicts
+from capray.policies.common.transactions.settings import TransactionSettings
 from capray.record.record import Record
 from capray.replica import Stream
 from capray.scenario.scenario import from_dict
 from capray.scenario.stories.story import story_from_dict
+from capray.scenario.transaction_clients import weakest_isolation
 from capray.simulation.trial import simulate
 
 S = 1_000_000
@@ -118,6 +122,66 @@ def test_a_scan_has_read_every_row(plan: str, bob: str) -> None:
     """13.2.3: "A sequential scan will always necessitate a relation-level predicate lock"."""
     steps = "1s ann pays 1 from a to b\n2s bob pays 1 from c to d"
     assert came(told(steps, settings={"isolation": SERIALIZABLE, "plan": plan})) == ["ok", bob]
+
+
+@pytest.mark.parametrize(
+    ("rows", "settings", "refused"),
+    [
+        ("p and q", {}, False),
+        ("p and q and r", {}, True),
+        ("p and q and r", {"max_pred_locks_per_page": 3}, False),
+        ("p and q", {"max_pred_locks_per_page": 1}, True),
+        ("p and q and r300", {}, False),  # only two of the rows share a page
+        ("r300 and r301 and r302", {}, False),  # the locked page is not the one that ann writes
+    ],
+)
+def test_too_many_rows_read_on_a_page_lock_the_page(
+    rows: str, settings: dict[str, int], refused: bool
+) -> None:
+    """predicate.c, CheckAndPromotePredicateLockRequest. The page lock makes the reader the first
+    of a dangerous chain: the reader, then ann, then bob."""
+    steps = f"1s ann leaves if bob stays\n1.5s bob pays 1 from bob to c\n2s cleo checks {rows}"
+    bob = [{"name": "ann"}, {"name": "bob", "settings": {"think": 0}}]
+    record = told(steps, clients=bob, settings={"isolation": SERIALIZABLE, **settings})
+    assert came(record) == [sql.DEPENDENCIES if refused else "ok", "ok", "ok"]
+
+
+def test_a_doomed_transaction_that_waited_for_a_row_reports_the_concurrent_update() -> None:
+    """Both read both rows. Bob writes b and waits for a, so ann's commit dooms him and wakes him."""
+    engine = Database(
+        MagicMock(elapsed=0), TransactionSettings(isolation=SERIALIZABLE), MagicMock()
+    )
+    engine.log.log_commit = lambda commit: engine.show((1, 1), commit)
+    statements = [(1, sql.SELECT, "ab"), (2, sql.SELECT, "ab"), (1, sql.SET, "a")]
+    statements += [(2, sql.SET, "b"), (2, sql.SET, "a"), (1, sql.COMMIT, "")]
+    for client in (1, 2):
+        engine.handlers[sql.Open](client, sql.Open(f"s{client}"))
+    for client, does, rows in statements:
+        statement = sql.Statement(f"s{client}", client, does, dict.fromkeys(rows, 1))
+        engine.handlers[sql.Statement](client, statement)
+    last = {call.args[0]: call.args[2] for call in engine.owner.send_named.call_args_list}
+    assert (last[1].error, last[2].error) == ("", sql.CONCURRENT_UPDATE)
+
+
+@pytest.mark.parametrize(
+    ("server", "ann", "bob", "outcome", "weakest"),
+    [
+        (COMMITTED, SERIALIZABLE, SERIALIZABLE, sql.DEPENDENCIES, SERIALIZABLE),
+        (COMMITTED, None, SERIALIZABLE, "ok", COMMITTED),
+        (SERIALIZABLE, COMMITTED, None, "ok", COMMITTED),
+    ],
+)
+def test_serializable_protects_only_against_other_serializable_transactions(
+    server: str, ann: str | None, bob: str | None, outcome: str, weakest: str
+) -> None:
+    """13.4.1: consistency checks hold only if all writes and reads use serializable."""
+    levels = {"ann": ann, "bob": bob}
+    clients = [{"name": name, "settings": {"isolation": own}} for name, own in levels.items()]
+    steps = "1s ann leaves if bob stays\n1.5s bob leaves if ann stays"
+    setup = {"clients": clients, "settings": {"isolation": server}}
+    assert came(told(steps, **setup)) == ["ok", outcome]
+    story = story_from_dict({"policy": "rdbms", "nodes": 1, "steps": steps, **setup})
+    assert weakest_isolation(story.scenario()) == weakest
 
 
 @pytest.mark.parametrize(("snapshot", "refused"), [(0, False), (2, True)])

@@ -49,8 +49,10 @@ class TransactionLog(Protocol):
 class Session:
     """One client's process at the server."""
 
-    def __init__(self, open_socket: Callable[[Session], Socket]) -> None:
+    def __init__(self, open_socket: Callable[[Session], Socket], isolation: str) -> None:
         self.socket = open_socket(self)
+        self.keeps_snapshot = isolation != "read-committed"
+        self.is_serializable = isolation == "serializable"
         self.transaction: Transaction | None = None
         self.statement: Statement | None = None  # the one under way
         self.since = 0  # when that came
@@ -66,9 +68,7 @@ class Database:
         self.table = MvccTable(owner)
         self.kernel = Kernel(owner, settings.patience)
         self.locks: Locks[Session] = Locks(owner.stream)
-        self.keeps_snapshot = settings.isolation != "read-committed"
-        serializable = settings.isolation == "serializable"
-        self.conflicts = Conflicts(settings.plan == "scan") if serializable else None
+        self.conflicts = Conflicts(settings.plan == "scan", settings.max_pred_locks_per_page)
         self.sessions: dict[str, Session] = {}
         self.committing: dict[int, tuple[Session, Commit]] = {}
         self.woken: deque[Session] = deque()
@@ -93,7 +93,10 @@ class Database:
         if takes_writes is None:
             self.owner.close_named(src, name)
             return
-        session = Session(lambda own: self.kernel.open(src, name, lambda why: self._lost(own)))
+        session = Session(
+            lambda own: self.kernel.open(src, name, lambda why: self._lost(own)),
+            message.isolation or self.settings.isolation,
+        )
         self.sessions[name] = session
         session.socket.send(Opened(name, not takes_writes))
 
@@ -131,7 +134,7 @@ class Database:
         self.sessions.clear()
         self.committing.clear()
         self.locks = Locks(self.owner.stream)
-        self.conflicts = self.conflicts and Conflicts(self.conflicts.scans)
+        self.conflicts = Conflicts(self.conflicts.scans, self.conflicts.max_locks_per_page)
 
     # ---- statements ------------------------------------------------------------------------------
     def _on_statement(self, src: int, statement: Statement) -> None:
@@ -141,59 +144,71 @@ class Database:
             return
         session.socket.heard()
         session.statement, session.since = statement, self.owner.elapsed
-        if not self.log.takes_writes() and (self.conflicts or statement.does in sql.LOCKING):
-            self._refuse(session, sql.NOT_AT_A_STANDBY if self.conflicts else sql.READ_ONLY)
+        serializable = session.is_serializable
+        if not self.log.takes_writes() and (serializable or statement.does in sql.LOCKING):
+            self._refuse(session, sql.NOT_AT_A_STANDBY if serializable else sql.READ_ONLY)
             return
         own = session.transaction
         if own is None:
             own = session.transaction = Transaction(statement.transaction, self.table.ticks)
-            if self.conflicts:
+            if serializable:
                 self.conflicts.begin(own)
         if statement.does == sql.SELECT:
             self._select(session, own, statement)
         elif statement.does == sql.COMMIT:
             self._commit(session, own)
-        elif error := self._obstacle(own, statement):
+        elif statement.does != sql.INSERT and not self._may_read(session, own, statement):
+            self._refuse(session, sql.DEPENDENCIES)
+        elif error := self._obstacle(session, own, statement):
             self._refuse(session, error)
         elif self.locks.take(session, next(iter(statement.rows))):
             self._change(session, own, statement)
         else:
             self._wait(session)
 
+    def _may_read(self, session: Session, own: Transaction, statement: Statement) -> bool:
+        """Return whether a statement may scan its rows. Only serializable can forbid that."""
+        return not session.is_serializable or all(
+            self.conflicts.may_read(own, row) for row in statement.rows
+        )
+
     def _select(self, session: Session, own: Transaction, statement: Statement) -> None:
-        if self.conflicts and not all(self.conflicts.may_read(own, row) for row in statement.rows):
+        if not self._may_read(session, own, statement):
             self._refuse(session, sql.DEPENDENCIES)
             return
-        steps = [self._read(own, row, first) for row, first in statement.rows.items()]
+        steps = [self._read(session, own, row, first) for row, first in statement.rows.items()]
         if statement.alone:
             own.prepared = own.committed = self.table.tick()
             self._end_transaction(session)
         self._answer(session, steps)
 
-    def _read(self, own: Transaction, row: str, first: int) -> sql.Step:
+    def _read(self, session: Session, own: Transaction, row: str, first: int) -> sql.Step:
         if row in own.writes:
             return ["r", row, own.writes[row][1], own.number]
         seen = self.table.seen(
-            row, first, own.snapshot if self.keeps_snapshot else self.table.ticks
+            row, first, own.snapshot if session.keeps_snapshot else self.table.ticks
         )
         return ["r", row, seen.value, seen.writer]
 
-    def _obstacle(self, own: Transaction, statement: Statement) -> str:
-        """Why a transaction cannot lock this row, if it cannot."""
+    def _obstacle(self, session: Session, own: Transaction, statement: Statement) -> str:
+        """Return the error that keeps `own` from locking the statement's row, or an empty string.
+
+        A statement that has waited for its row does not scan again, so it reports a concurrent
+        update even if its transaction was doomed meanwhile (nodeModifyTable.c, ExecUpdate)."""
         [(row, first)] = statement.rows.items()
         newest = self.table.newest(row, first)
         if statement.does == sql.INSERT:
             return sql.DUPLICATE if newest.writer is not None else ""
-        if self.conflicts and not self.conflicts.may_read(own, row):
-            return sql.DEPENDENCIES
-        return sql.CONCURRENT_UPDATE if self.keeps_snapshot and newest.tick > own.snapshot else ""
+        has_changed = newest.tick > own.snapshot
+        return sql.CONCURRENT_UPDATE if session.keeps_snapshot and has_changed else ""
 
     def _change(self, session: Session, own: Transaction, statement: Statement) -> None:
         """Carry out a statement that has its row."""
         [(row, first)] = statement.rows.items()
+        inserts = statement.does == sql.INSERT
         if statement.does == sql.FOR_UPDATE:
-            self._answer(session, [self._read(own, row, first)])
-        elif self.conflicts and not self.conflicts.may_write(own, row):
+            self._answer(session, [self._read(session, own, row, first)])
+        elif session.is_serializable and not self.conflicts.may_write(own, row, inserts):
             self._refuse(session, sql.DEPENDENCIES)
         else:
             newest = self.table.newest(row, first)
@@ -250,14 +265,14 @@ class Database:
             return
         if session in self.locks.wants:
             self._wait(session)
-        elif error := self._obstacle(own, statement):
+        elif error := self._obstacle(session, own, statement):
             self._refuse(session, error)
         else:
             self._change(session, own, statement)
 
     # ---- the end of a transaction ----------------------------------------------------------------
     def _commit(self, session: Session, own: Transaction) -> None:
-        if self.conflicts and not self.conflicts.may_commit(own):
+        if session.is_serializable and not self.conflicts.may_commit(own):
             self._refuse(session, sql.DEPENDENCIES)
             return
         own.prepared = self.table.tick()
@@ -285,7 +300,7 @@ class Database:
         own, session.transaction = session.transaction, None
         if own is None:
             return
-        if self.conflicts:
+        if session.is_serializable:
             self.conflicts.end(own)
         is_first = not self.woken  # else one that was woken ends, and the loop below is running
         self.woken += self.locks.release(session, set(own.writes if own.committed else ()))

@@ -31,9 +31,10 @@ Step = list[Any]
 
 
 class Open(Message, frozen=True, tag="session:open"):
-    """The startup packet."""
+    """The startup packet. `isolation` is the session's level, or empty for the server's default."""
 
     session: str
+    isolation: str = ""
 
 
 class Opened(Message, frozen=True, tag="session:opened"):

@@ -26,7 +26,8 @@ class Transaction:
         self.writes: dict[str, list[int]] = {}  # as in a Commit
         self.prepared = self.committed = 0
         # of serializable ones (serializable.py)
-        self.reads: set[str] = set()
+        self.reads: set[str] = set()  # the rows with a predicate lock
+        self.read_pages: set[int] = set()  # the heap pages with a predicate lock
         self.unseen_by: list[Transaction] = []  # they read what this one has written since
         self.has_not_seen: list[Transaction] = []
         self.doomed = False

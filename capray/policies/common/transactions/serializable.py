@@ -9,18 +9,37 @@ refused if it still can be, so that it succeeds when it is tried again.
 
 from __future__ import annotations
 
+import re
 from collections import deque
 from collections.abc import Iterator
 from itertools import takewhile
 
 from capray.policies.common.transactions.rows import Transaction
 
+# An 8 kB heap page has a header of 24 bytes. A row of two integers takes 32 bytes, and its line
+# pointer takes 4 bytes (PostgreSQL 15 manual, 73.6).
+ROWS_PER_PAGE = (8192 - 24) // (32 + 4)
+_ROW_NUMBER = re.compile(r"[0-9]{1,18}$")
+
+
+def heap_page(row: str) -> int:
+    """Return the page that holds `row` in a table that was loaded in the order of its keys.
+
+    The number at the end of the name is the row's position. Rows without a number are on the first
+    page, and an update keeps a row on its page.
+
+    >>> heap_page("ann"), heap_page("account225"), heap_page("account226")
+    (0, 0, 1)
+    """
+    number = _ROW_NUMBER.search(row)
+    return int(number[0]) // ROWS_PER_PAGE if number else 0
+
 
 class Conflicts:
     """Who has not seen whose write. `scans`: every read is one of the whole table."""
 
-    def __init__(self, scans: bool) -> None:
-        self.scans = scans
+    def __init__(self, scans: bool, max_locks_per_page: int = 2) -> None:
+        self.scans, self.max_locks_per_page = scans, max_locks_per_page
         self.running: dict[Transaction, None] = {}
         self.committed: deque[Transaction] = deque()  # that one of those may not have seen
 
@@ -30,13 +49,33 @@ class Conflicts:
 
     def may_read(self, own: Transaction, row: str) -> bool:
         """CheckForSerializableConflictOut."""
-        own.reads.add(row)
+        self._take_predicate_lock(own, row)
         writers = [one for one in self._beside(own) if self._covers(one.writes, row)]
         return all(self._conflict(own, writer, own) for writer in writers) and not own.doomed
 
-    def may_write(self, own: Transaction, row: str) -> bool:
-        """CheckForSerializableConflictIn."""
-        readers = [one for one in self._beside(own) if self._covers(one.reads, row)]
+    def _take_predicate_lock(self, own: Transaction, row: str) -> None:
+        """Lock a row that `own` reads, and its page if `own` has too many row locks there.
+
+        A row that the transaction has written needs no predicate lock, and does not count
+        (PredicateLockTID, CheckTargetForConflictsIn, CheckAndPromotePredicateLockRequest)."""
+        own.reads.add(row)
+        if len(own.reads) > self.max_locks_per_page:
+            page = heap_page(row)
+            locked = sum(heap_page(read) == page for read in own.reads - own.writes.keys())
+            if locked > self.max_locks_per_page:
+                own.read_pages.add(page)
+
+    def may_write(self, own: Transaction, row: str, inserts: bool = False) -> bool:
+        """Record the conflicts with readers of `row`, and return whether `own` may write the row.
+
+        A lock on a heap page covers only existing rows, so it does not conflict with an INSERT
+        (CheckForSerializableConflictIn; heapam.c, heap_insert)."""
+        page = None if inserts else heap_page(row)
+        readers = [
+            other
+            for other in self._beside(own)
+            if page in other.read_pages or self._covers(other.reads, row)
+        ]
         return all(self._conflict(reader, own, own) for reader in readers) and not own.doomed
 
     def may_commit(self, own: Transaction) -> bool:

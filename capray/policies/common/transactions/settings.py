@@ -22,7 +22,8 @@ Isolation = Literal["read-committed", "repeatable-read", "serializable"]
 class TransactionSettings(Settings, frozen=True, kw_only=True):
     """Names and defaults of postgresql.conf in version 15. Single reads and writes meet none.
 
-    isolation: of every transaction; default_transaction_isolation, manual 20.11.1: read-committed
+    isolation: the isolation level of clients that set none of their own;
+        default_transaction_isolation, manual 20.11.1: read-committed
     plan: how a row is found, and so what serializable takes for read: the row alone (index), or
         the whole table (scan), as the planner reads a small one after ANALYZE; by choice: index
     deadlock_timeout: how long a transaction waits for a row before it looks for a deadlock;
@@ -37,6 +38,8 @@ class TransactionSettings(Settings, frozen=True, kw_only=True):
     tcp_keepalives_count: so many without an answer end the session; a number; Linux's, 9
     tcp_user_timeout: how long an answer may stay unconfirmed; microseconds, 0: Linux's 15 tries,
         a quarter of an hour; manual 20.3.1: 0
+    max_pred_locks_per_page: how many rows of one page a serializable transaction can read before
+        its predicate lock covers the whole page; a number; manual 20.12: 2
     """
 
     isolation: Isolation = "read-committed"
@@ -48,6 +51,7 @@ class TransactionSettings(Settings, frozen=True, kw_only=True):
     tcp_keepalives_interval_us: Seconds = KEEPALIVE_INTERVAL_US
     tcp_keepalives_count: Annotated[int, Meta(ge=1)] = KEEPALIVE_COUNT
     tcp_user_timeout_us: int = 0
+    max_pred_locks_per_page: Annotated[int, Meta(ge=0)] = 2
 
     @property
     def patience(self) -> TcpTimeouts:
