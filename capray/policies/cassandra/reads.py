@@ -326,6 +326,7 @@ class Reads:
             id=self.host.new_id(),
             stage=ROWS,
             contacts=list(digests.contacts),
+            missing=list(map(list, digests.needs)),
             sent=set(),
             answers={},
             row=None,

@@ -208,8 +208,8 @@ class Cassandra(Server):
             self.reply(request.id, "fail", None, REFUSED)
         elif request.f in CONDITIONS:
             condition = CONDITIONS[request.f](request.value)
-            commit = self._commit_needs(own)
-            self.paxos.begin(request.id, request.key, None, False, False, condition, commit)
+            local, commit = self._is_local_serial(own), self._commit_needs(own)
+            self.paxos.begin(request.id, request.key, None, False, local, condition, commit)
         elif level in SERIAL_LEVELS and request.f != "write-for":
             local = level == "LOCAL_SERIAL"
             commits = None if reads else self._commit_needs(own)
@@ -229,6 +229,16 @@ class Cassandra(Server):
             self.reply(request.id, "ok", self.membership.peers())
         else:
             self.on_request(request)
+
+    def _is_local_serial(self, own: str) -> bool:
+        """Return whether a conditional write or a lock runs Paxos in the local data centre only.
+
+        The serial consistency level is the request's level `own` if that is a serial level.
+        Otherwise it is `write_consistency`, and SERIAL if that is no serial level either
+        (consistencyForPaxos in StorageProxy.cas).
+        """
+        level = own if own in SERIAL_LEVELS else self.settings.write_consistency
+        return bool(level == "LOCAL_SERIAL")
 
     def _commit_needs(self, own: str) -> ring.Needs:
         """How many replicas must have applied a lightweight transaction before its client is

@@ -36,7 +36,8 @@ class CassandraSettings(Settings, frozen=True):
     read_consistency: replicas that must answer a read; SERIAL, LOCAL_SERIAL: a Paxos read; default
         of cqlsh: ONE
     write_consistency: replicas that must acknowledge a write; ANY: a stored hint is enough; SERIAL,
-        LOCAL_SERIAL: a lightweight transaction; cqlsh: ONE
+        LOCAL_SERIAL: a lightweight transaction. Conditional writes and locks use LOCAL_SERIAL if
+        it is set here, and otherwise SERIAL; cqlsh: ONE
     commit_consistency: replicas that must have applied a lightweight transaction before its client
         is answered, where write_consistency is SERIAL or LOCAL_SERIAL (else it is that level);
         cqlsh: ONE

@@ -14,6 +14,8 @@ from capray.policies.cassandra.replica import Cassandra
 from capray.policies.cassandra.settings import CassandraSettings
 from capray.replica.random_streams import Stream
 from capray.replica.testing import FakeLink
+from capray.scenario.stories.story import story_from_dict
+from capray.simulation.trial import simulate
 
 
 def test_a_lightweight_transaction_takes_four_round_trips_and_a_serial_read_three() -> None:
@@ -288,3 +290,32 @@ def test_what_is_older_than_the_last_commit_here_is_refused_though_that_ones_pre
     assert not link.replica(0).effects[-1][2].promised
     paxos.on_propose(4, Propose(9, "k0", (4000, 4), (4000, "old", 0), link.now))
     assert not link.replica(0).effects[-1][2].accepted
+
+
+def isolated_data_centres(level: str, steps: str) -> list[Any]:
+    """Run `steps` in two data centres of two nodes each that cannot reach each other."""
+    settings = {"strategy": "network_topology", "datacenters": 2, "replication_factor": 2}
+    settings |= {"read_consistency": level, "write_consistency": level}
+    clients = [
+        {"name": "ann", "knows": [0], "beside": 0},
+        {"name": "bob", "knows": [1], "beside": 1},
+    ]
+    fields = {"policy": "cassandra", "nodes": 4, "settings": settings, "clients": clients}
+    story = story_from_dict(
+        {**fields, "workload": {"deadline": "3s"}, "steps": f"1s cut A,C|B,D\n{steps}"}
+    )
+    history = simulate(story.scenario(), 0).history
+    return sorted((op for op in history if not op.final), key=lambda op: op.invoke)
+
+
+@pytest.mark.parametrize(("level", "succeeds"), [("LOCAL_SERIAL", True), ("SERIAL", False)])
+def test_at_local_serial_each_data_centre_decides_conditions_and_locks_alone(
+    level: str, succeeds: bool
+) -> None:
+    """ReplicaPlans.forPaxos: at LOCAL_SERIAL only the local data centre's replicas take part. So
+    both clients insert the same row, and both hold the same lock."""
+    steps = "2s ann writes seat = 4 if nothing\n2.1s bob writes seat = 9 if nothing\n"
+    steps += "2.2s ann reads seat\n2.3s bob reads seat\n2.4s ann locks door\n2.5s bob locks door"
+    operations = isolated_data_centres(level, steps)[:6]
+    assert [op.type == "ok" for op in operations] == [succeeds] * 6
+    assert [op.result for op in operations[2:4]] == ([4, 9] if succeeds else [None, None])
