@@ -13,7 +13,7 @@ from typing import Any
 from capray.checkers.linearizability.check import DEFAULT_BUDGET, check_linearizable
 from capray.checkers.specs.base import Model
 from capray.checkers.specs.builtin import MODELS, model_named
-from capray.checkers.transactions import LEVELS, isolation
+from capray.checkers.transactions import ALL_LEVELS, LEVELS, isolation
 from capray.checkers.verdict import Evidence, Verdict
 from capray.checkers.weak.causal import CAUSAL, check_causal
 from capray.checkers.weak.sequential import check_sequential
@@ -34,7 +34,9 @@ def _session(name: str) -> Checker:
 
 
 def _isolated(name: str) -> Checker:
-    return lambda ops, model, initial, budget: isolation(ops, initial, budget).verdict(name)
+    return lambda ops, model, initial, budget: isolation(
+        ops, initial, budget, session_snapshot=name not in LEVELS
+    ).verdict(name)
 
 
 CHECKERS: Mapping[str, Checker] = {
@@ -42,7 +44,7 @@ CHECKERS: Mapping[str, Checker] = {
     "sequential": check_sequential,
     **{name: _causal(name) for name in CAUSAL},
     **{name: _session(name) for name in (guarantee.replace("_", "-") for guarantee in GUARANTEES)},
-    **{name: _isolated(name) for name in LEVELS},
+    **{name: _isolated(name) for name in ALL_LEVELS},
 }
 
 __all__ = [

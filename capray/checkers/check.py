@@ -18,10 +18,13 @@ from capray.checkers.specs.base import REGISTERS, Model, reject_every_call
 from capray.checkers.specs.builtin import model_named
 from capray.checkers.specs.infer import infer_model
 from capray.checkers.specs.interpret_update_results import (
+    describe_error_results,
+    describe_update_results,
+    interpret_transaction_results,
     interpret_update_results,
     model_with_totals,
 )
-from capray.checkers.transactions import LEVELS, isolation
+from capray.checkers.transactions import ALL_LEVELS, LEVELS, isolation
 from capray.checkers.value_equality import canonical
 from capray.checkers.verdict import PROGRAM_ORDER, Verdict
 from capray.checkers.weak.sequential import check_sequential, ties_in_a_process
@@ -156,7 +159,7 @@ def validate_consistency_level(consistency: str, known: Collection[str]) -> None
 
 def are_transactions(ops: Sequence[Operation], model: str | None, consistency: str) -> bool:
     """Whether a history is judged as one of transactions."""
-    if model in TRANSACTION_MODELS or consistency in LEVELS:
+    if model in TRANSACTION_MODELS or consistency in ALL_LEVELS:
         return True
     functions = {op.f for op in ops}
     return model in (None, "list-append") and "txn" in functions and "range" not in functions
@@ -165,9 +168,9 @@ def are_transactions(ops: Sequence[Operation], model: str | None, consistency: s
 def level_for(consistency: str) -> str:
     """What a consistency is called among transactions. Raises InputError for one that they lack."""
     level = _AS_LEVEL.get(consistency, consistency)
-    if level not in LEVELS:
+    if level not in ALL_LEVELS:
         raise invalid_value(
-            "consistency", consistency, f"of transactions {', '.join(LEVELS)} or ladder"
+            "consistency", consistency, f"{', '.join(ALL_LEVELS)} or ladder for transactions"
         )
     return level
 
@@ -188,17 +191,21 @@ def check(
     """
     validate_consistency_level(consistency, CHECKERS)
     if are_transactions(history, model, consistency):
-        return isolation(history, initial, budget).verdict(level_for(consistency))
+        level = level_for(consistency)
+        ops = interpret_transaction_results(history)
+        found = isolation(ops, initial, budget, session_snapshot=level not in LEVELS)
+        return _with_notes(found.verdict(level), describe_error_results(ops))
     chosen = model_named(
         infer_model(normalize_operation_names(history)) if model is None else model
     )
     history = rename_for_model(history, chosen.functions)
     start = initial_for(history, chosen, consistency) if initial is None else initial
-    ops, chosen = (
-        interpret_update_results(history, chosen),
-        model_with_totals(history, chosen, start),
-    )
-    verdict = _ask(ops, chosen, start, consistency, budget, None)
+    ops, spec = interpret_update_results(history, chosen), model_with_totals(history, chosen, start)
+    verdict = _ask(ops, spec, start, consistency, budget, None)
     assert isinstance(verdict, Verdict)
-    explain(ops, chosen, start, verdict)
-    return verdict
+    explain(ops, spec, start, verdict)
+    return _with_notes(verdict, describe_update_results(history, spec, verdict.status))
+
+
+def _with_notes(verdict: Verdict, notes: Sequence[str]) -> Verdict:
+    return replace(verdict, note="\n".join(filter(None, (verdict.note, *notes))))

@@ -21,8 +21,9 @@ from unicodedata import normalize
 import msgspec
 
 from capray.checkers.specs.base import REGISTERS, Call, Model
+from capray.checkers.transactions.micro_ops import READ, steps_of, verb_of
 from capray.checkers.value_equality import canonical
-from capray.checkers.verdict import LONG_AGO_US, NEVER_US, end_of
+from capray.checkers.verdict import LONG_AGO_US, NEVER_US, Evidence, end_of
 from capray.checkers.weak.jepsen_checks import weaker_guarantee_met
 from capray.errors import show_us
 from capray.record.record import Operation
@@ -61,6 +62,42 @@ def suggest_history_fixes(
     return [*changes, f"no more were asked than by {asked}"] if asked else changes
 
 
+def suggest_transaction_fixes(
+    ops: Ops, initial: Any, evidence: Evidence, judge: Judge
+) -> list[str]:
+    """Return a line for each change that makes an invalid history of transactions valid.
+
+    The changes explain a read of a value that no transaction wrote: a number was logged as a
+    string, or the value is the initial value.
+    """
+    if len(ops) > _MOST_OPERATIONS or evidence.anomaly != "garbage read":
+        return []
+    read = evidence.value
+    twins = [
+        step[2]
+        for op in ops
+        for step in steps_of(op)
+        if verb_of(step) not in ("", READ) and str(canonical(step[1])) == evidence.key
+        if _numeric(step[2]) == _numeric(read) and step[2] != read
+    ]
+    if twins:
+        as_numbers = [
+            msgspec.structs.replace(op, f="txn", value=_numeric(steps_of(op)), result=None)
+            for op in ops
+        ]
+        return [_describe_type_mismatch(twins[0], read)] if judge(as_numbers, initial) else []
+    if not isinstance(read, tuple) and judge(ops, read):
+        return [f"the initial value of every key were {json.dumps(read)} (--initial)"]
+    return []
+
+
+def _describe_type_mismatch(written: Any, read: Any) -> str:
+    return (
+        f"numbers and numeric strings counted as equal: {written!r} was written, but {read!r} "
+        "was read"
+    )
+
+
 Helps = Callable[..., bool]
 
 
@@ -79,8 +116,7 @@ def _as_numbers(ops: Ops, helps: Helps) -> Iterator[str]:
         None,
     )
     if pair is not None and helps(lambda some: [_numbers(op) for op in some]):
-        one, other = pair
-        yield f"text that is a number were one: {one!r} was written, and {other!r} was read"
+        yield _describe_type_mismatch(*pair)
 
 
 def _scalars(value: Any) -> Iterator[Any]:

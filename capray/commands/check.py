@@ -41,12 +41,18 @@ from capray.checkers.specs.base import Call, Model
 from capray.checkers.specs.builtin import model_named
 from capray.checkers.specs.infer import infer_model
 from capray.checkers.specs.interpret_update_results import (
+    describe_error_results,
+    describe_update_results,
+    interpret_transaction_results,
     interpret_update_results,
     model_with_totals,
-    updates_with_ignored_results,
 )
-from capray.checkers.suggest_history_fixes import suggest_history_fixes, without_nil
-from capray.checkers.transactions import isolation
+from capray.checkers.suggest_history_fixes import (
+    suggest_history_fixes,
+    suggest_transaction_fixes,
+    without_nil,
+)
+from capray.checkers.transactions import LEVELS, isolation
 from capray.checkers.transactions.micro_ops import BadStep
 from capray.checkers.value_equality import canonical
 from capray.checkers.verdict import Evidence, Verdict
@@ -278,13 +284,14 @@ def check_loaded_history(
     if not ops:
         raise InputError(f"{file}: there is nothing to check: it holds no operations")
     if are_transactions(ops, request.model, consistency):
-        return _judge_transactions(file, history, request), ops
+        ops = interpret_transaction_results(ops)
+        return _judge_transactions(file, history._replace(operations=ops), request), ops
     chosen, start, sources = _choose(file, ops, request)
     history = history._replace(operations=rename_for_model(ops, chosen.functions))
     ops = history.operations
     _refuse_strangers(file, history, chosen)
     ops = without_nil(ops) if request.nil_unknown else ops
-    passed = updates_with_ignored_results(ops, chosen)
+    recorded = ops
     ops, model = interpret_update_results(ops, chosen), model_with_totals(ops, chosen, start)
     order = [op.ts for op in ops] if request.witness else None
     answer, elapsed = _timed(lambda: _ask(ops, model, start, consistency, request.budget, order))
@@ -292,8 +299,7 @@ def check_loaded_history(
     if verdict.status == "invalid" and verdict.consistency == "linearizable":
         explain(ops, model, start, verdict)
     remark = _remark(ops, verdict, model, start, sources)
-    if passed and model is chosen and verdict.status == "valid" and not remark:
-        remark = f"what {', '.join(passed)} answered was not looked at"
+    notes = describe_update_results(recorded, model, verdict.status)
     checked = CheckReport(
         file=file,
         verdict=verdict.status,
@@ -306,7 +312,7 @@ def check_loaded_history(
         states=verdict.states,
         check_ms=round(elapsed / 1e6, 4),
         algorithm=verdict.algorithm,
-        note="; ".join(filter(None, (verdict.note, remark, _keys_that_look_alike(ops)))),
+        note="\n".join(filter(None, (verdict.note, remark, *notes, _keys_that_look_alike(ops)))),
         evidence=verdict.evidence,
     )
     if isinstance(answer, Ladder):
@@ -323,11 +329,21 @@ def _judge_transactions(file: str, history: HistoryFile, request: CheckOptions) 
     ops, level = history.operations, level_for(request.consistency)
     is_given = request.initial is not None
     initial = None if request.initial is None else _parsed(request.initial)
+    if not is_given and history.initial is not msgspec.UNSET:
+        initial = history.initial
+    guess = not is_given and history.initial is msgspec.UNSET
+    sessions = request.consistency == LADDER or level not in LEVELS
     try:
-        found, elapsed = _timed(lambda: isolation(ops, initial, request.budget, not is_given))
+        found, elapsed = _timed(lambda: isolation(ops, initial, request.budget, guess, sessions))
     except BadStep as bad:
         raise InputError(f"{file}:{history.line(bad.at)}: {bad.problem}") from None
-    verdict, notes = found.verdict(level), []
+
+    def is_valid(some: Sequence[Operation], start: Any) -> bool:
+        answer = isolation(some, start, _EXCUSE_BUDGET, guess, level not in LEVELS)
+        return answer.verdict(level).status == "valid"
+
+    verdict, notes = found.verdict(level), describe_error_results(ops)
+    evidence = verdict.evidence
     if not any(op.type == "ok" for op in ops):
         notes.append(
             f"none of the {len(ops)} transactions was answered: there was nothing to judge"
@@ -356,7 +372,8 @@ def _judge_transactions(file: str, history: HistoryFile, request: CheckOptions) 
         note="\n".join(filter(None, (verdict.note, *notes))),
         strongest=found.strongest,
         levels=dict(levels) if request.consistency == LADDER else None,
-        evidence=verdict.evidence,
+        evidence=evidence,
+        valid_if=suggest_transaction_fixes(ops, initial, evidence, is_valid) if evidence else [],
         anomalies=found.anomalies,
     )
 

@@ -23,11 +23,15 @@ import msgspec
 from msgspec import UNSET
 
 from capray.atomic_write import replace_file
-from capray.errors import InputError, warn_input
+from capray.errors import InputError, invalid_value, warn_input
 from capray.record.importers.column_roles import normalize_columns
 from capray.record.importers.columnar_buffer import ColumnTable
 from capray.record.importers.field_aliases import EXTRAS
-from capray.record.importers.fill_transaction_columns import fill_transaction_columns
+from capray.record.importers.fill_transaction_columns import (
+    NO_TIMES,
+    fill_transaction_columns,
+    holds_transactions,
+)
 from capray.record.importers.interval_rows import (
     clear_info_completion,
     convert_epoch_times_to_us,
@@ -43,6 +47,13 @@ from capray.record.importers.jepsen_events import (
 )
 from capray.record.importers.outcome_aliases import parse_outcome
 from capray.record.importers.read_any_format import read_table
+from capray.record.importers.session_histories import read_session_history
+from capray.record.importers.sql_statements import (
+    are_statements,
+    fill_statement_columns,
+    has_begin_and_commit,
+    join_statements,
+)
 from capray.record.importers.timestamps import detect_epoch_unit
 from capray.record.memory_guard import BYTES_A_FOREIGN_LINE, require_enough_memory
 from capray.record.record import Operation
@@ -67,13 +78,15 @@ NO_COLUMNS: Mapping[str, str] = {}
 
 class HistoryFile(NamedTuple):
     """A file's operations, the line on which each begins, the names of processes that have one, and
-    whether it tells the time. `open_line`: the last, where it is a table's and has no end."""
+    whether it tells the time. `open_line`: the last, where it is a table's and has no end.
+    `initial` is the value that every key starts with, if the file's format defines one."""
 
     operations: list[Operation]
     line: Callable[[int], int]
     names: dict[int, str]
     timed: bool = True
     open_line: int = 0
+    initial: Any = UNSET
 
 
 def read_history(path: str | Path, columns: Mapping[str, str] = NO_COLUMNS) -> list[Operation]:
@@ -188,7 +201,8 @@ def validate(ops: Sequence[Operation], where: Where) -> None:
 
 def _take_turns(former: Operation, op: Operation, where: Where, before: int, i: int) -> None:
     """One process, one operation at a time; an `info` ends its turn."""
-    if former.invoke == op.invoke and former.complete != op.invoke:
+    ended = former.deadline if former.complete is None else former.complete
+    if former.invoke == op.invoke and ended != op.invoke:
         raise InputError(
             f"{where(i)}: process {op.process}: a second completion of its invocation at "
             f"{op.invoke} (the first: {where(before)})"
@@ -208,7 +222,7 @@ def _read(path: str | Path, columns: Mapping[str, str]) -> HistoryFile:
     text = read_text(path)
     require_enough_memory(text, path)
     ops = None if columns else _as_ours(text)
-    if ops is None:
+    if ops is None or has_begin_and_commit({op.f for op in ops}):
         require_enough_memory(text, path, BYTES_A_FOREIGN_LINE)
         with warnings.catch_warnings(record=True) as notes:  # above a refusal they help nobody
             warnings.simplefilter("always")
@@ -258,9 +272,24 @@ def _as_ours(text: str) -> list[Operation] | None:
 
 
 def _read_foreign(text: str, file: str, columns: Mapping[str, str]) -> HistoryFile:
+    if sessions := read_session_history(text, file):
+        if columns:
+            takes = "a table or JSON Lines, but this file has the fixed format of Plume or dbcop"
+            raise invalid_value("columns", ",".join(map("=".join, columns.items())), takes)
+        warn_input(NO_TIMES)
+        line = sessions.lines.__getitem__
+        return HistoryFile(sessions.operations, line, {}, False, initial=sessions.initial)
     table, called = normalize_columns(read_table(text, file), columns, file)
-    table = fill_transaction_columns(table)
-    if _are_events(table):
+    id_column = called.get("transaction", "transaction") if "transaction" in table.columns else ""
+    has_statements = are_statements(table)
+    if has_statements:
+        table = fill_statement_columns(table)
+    else:
+        table = fill_transaction_columns(table)
+        if id_column and not holds_transactions(table, "value"):
+            warn_input(f"The field {id_column} is ignored, and each row is checked by itself.")
+    has_events = _are_events(table)
+    if has_events:
         _refuse_single_times(table, called.get("time", "time"), file)
         ops, places = events_to_operations(table, file, called)
     else:
@@ -268,6 +297,9 @@ def _read_foreign(text: str, file: str, columns: Mapping[str, str]) -> HistoryFi
         if "result" not in table.columns:
             _note_no_results(ops)
         _answers_in_place(ops)
+    if has_statements:
+        ops, places = join_statements(ops, places, file, id_column)
+    if has_statements or not has_events:
         validate(ops, lambda i: f"{file}:{places[i]}")
     clocks = (table.columns.get(name, ()) for name in ("time", "invoke", "complete"))
     timed = any(time not in (None, -1, UNSET) for times in clocks for time in times)

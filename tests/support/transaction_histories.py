@@ -139,7 +139,12 @@ def holds(ops: Sequence[Operation], level: str) -> bool:
                     if at >= 0
                     else mine
                 )
-                if at < 0 or level != "snapshot-isolation" or mine & theirs:
+                if (
+                    at < 0
+                    or "snapshot" not in level
+                    or mine & theirs
+                    or is_before(ops[order[at]], op)
+                ):
                     break
             else:
                 if extend([*order, i], [*states, applied(states[-1], op.value)]):

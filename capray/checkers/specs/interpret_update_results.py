@@ -18,17 +18,29 @@ import msgspec
 
 from capray.checkers.specs.base import ILLEGAL, Call, Model, State
 from capray.checkers.specs.builtin import MODELS
+from capray.checkers.value_equality import canonical
+from capray.record.importers.operation_aliases import canonical_operation_name
+from capray.record.importers.outcome_aliases import looks_like_error
 from capray.record.record import Operation
 
 _LOOKED_AT = ("cas", "acquire")
-_TELLING = ("versioned-register", "cas-register", "log")  # models that look at updates' answers
+# The types of results that a model checks, by model and update.
+_CHECKED: dict[tuple[str, str], tuple[type, ...]] = {
+    ("versioned-register", "write"): (list, tuple),
+    ("versioned-register", "cas"): (list, tuple),
+    ("log", "append"): (int,),
+}
+# Updates whose yes or no may describe the state: whether the element was new, or the key existed.
+_DESCRIBE_STATE = frozenset(
+    (("set", "add"), ("set", "remove"), ("register", "delete"), ("cas-register", "delete"))
+)
 _MAY_REFUSE = frozenset(
     ("write", "delete", "put", "append", "enqueue", "add", "remove", "increment", "decrement",
      "release", "transfer")
 )  # fmt: skip
 _MAY_COUNT = frozenset(("add", "remove", "enqueue", "release", "delete"))  # 0 and 1 are no and yes
 _WORDS = {"true": True, "false": False, "yes": True, "no": False}
-_SAID = frozenset(("ok", "queued", "success", "done", "stored"))
+_SAID = frozenset(("ok", "queued", "success", "done", "stored", "ack", "acked"))
 ADDS = ("add", "increment", "decrement")
 
 
@@ -49,6 +61,20 @@ def interpret_update_results(ops: Sequence[Operation], model: Model) -> list[Ope
         else:
             out[i] = msgspec.structs.replace(op, type="fail")
     return out
+
+
+def interpret_transaction_results(ops: Sequence[Operation]) -> list[Operation]:
+    """Return `ops` with every transaction or single write that answered false marked as failed."""
+    return [
+        msgspec.structs.replace(op, type="fail")
+        if op.result is False and op.type == "ok" and _is_update(op.f)
+        else op
+        for op in ops
+    ]
+
+
+def _is_update(f: str) -> bool:
+    return canonical_operation_name(f) in (*_MAY_REFUSE, *_LOOKED_AT, "txn", "w")
 
 
 def _plain(answer: Any) -> Any:
@@ -111,17 +137,63 @@ def _telling(model: Model, new: bool) -> Model:
     return model._replace(prepare=prepare, step=step)
 
 
+# ---- notes on results that the verdict does not reflect ------------------------------------------
+
+
 def updates_with_ignored_results(ops: Sequence[Operation], model: Model) -> list[str]:
-    """The updates that were answered something which no model looks at."""
-    if MODELS.get(model.name) is None or model.name in _TELLING:
+    """Return the names of the updates that have a result which `model` does not check."""
+    if model.name not in MODELS:
         return []
+    has_totals = model.name == "counter" and model is not MODELS["counter"]
     return sorted(
         {
             op.f
             for op in ops
-            if op.f in _MAY_REFUSE
-            and op.type == "ok"
-            and op.result not in (None, True, "")
-            and not (isinstance(op.result, str) and op.result.lower() in _SAID)
+            if op.type == "ok"
+            and (op.f in _MAY_REFUSE or op.f in _LOOKED_AT)
+            and not (has_totals and _is_number(op.result))
+            and _is_ignored(op, model.name)
         }
     )
+
+
+def _is_ignored(op: Operation, model: str) -> bool:
+    """Return whether the result of an update says more than the model takes from it."""
+    result = op.result
+    if result is None or result == "" or type(result) in _CHECKED.get((model, op.f), ()):
+        return False
+    if looks_like_error(result) or (isinstance(result, str) and result.lower() in _SAID):
+        return False
+    if (model, op.f) in _DESCRIBE_STATE or (model == "counter" and _is_number(result)):
+        return True
+    is_flag = isinstance(result, bool) or _plain(result) in (1, "1", *_WORDS)
+    is_refusal = op.f in (*_MAY_COUNT, *_LOOKED_AT) and _plain(result) in (0, "0")
+    return not (is_flag or is_refusal or canonical(result) == canonical(op.value))
+
+
+def describe_error_results(ops: Sequence[Operation]) -> list[str]:
+    """Return a note if an update that counts as applied has an error message as its result."""
+    errors = [op for op in ops if op.type == "ok" and looks_like_error(op.result)]
+    errors = [op for op in errors if _is_update(op.f) and op.result != op.value]
+    if not errors:
+        return []
+    first = errors[0]
+    others = f" ({len(errors):,} updates have such a result)" if len(errors) > 1 else ""
+    note = (
+        f"The {first.f} at time {first.invoke} counts as applied because its type is ok, but its "
+        f"result {str(first.result)[:80]!r} looks like an error{others}. Record a rejected update "
+        "with the type fail, and an update that timed out with the type info."
+    )
+    return [note]
+
+
+def describe_update_results(ops: Sequence[Operation], model: Model, status: str) -> list[str]:
+    """Return notes on the results of updates that could have changed the verdict `status`."""
+    notes = describe_error_results(ops) if model.name in MODELS else []
+    ignored = updates_with_ignored_results(ops, model) if status == "valid" else []
+    if ignored:
+        example = ", such as whether an element was new," if model.name == "set" else ""
+        notes.append(
+            f"The results of {' and '.join(ignored)} operations{example} were not checked."
+        )
+    return notes

@@ -5,7 +5,7 @@ cycles.py finds what no order allows, version_order_search.py tries the orders o
 saw; check_isolation_levels.py judges.
 """
 
-from capray.checkers.transactions.anomalies import LEVELS
+from capray.checkers.transactions.anomalies import ALL_LEVELS, LEVELS
 from capray.checkers.transactions.check_isolation_levels import Isolation, isolation
 
-__all__ = ["LEVELS", "Isolation", "isolation"]
+__all__ = ["ALL_LEVELS", "LEVELS", "Isolation", "isolation"]

@@ -12,6 +12,8 @@ from __future__ import annotations
 from collections.abc import Collection, Hashable, Mapping, Sequence
 from typing import Any, NamedTuple
 
+from capray.checkers.transactions.micro_ops import READ, steps_of, verb_of
+from capray.checkers.value_equality import canonical
 from capray.record.record import Operation
 
 # Why one transaction comes before another.
@@ -47,6 +49,12 @@ LADDER = (  # the strongest first
     UNCOMMITTED,
 )
 LEVELS = tuple(level.name for level in LADDER)
+# Snapshot isolation in which a transaction sees its own session's earlier transactions (Daudjee and
+# Salem, "Lazy Database Replication with Snapshot Isolation", VLDB 2006). The level is neither
+# stronger nor weaker than serializable, so it takes the place of serializable in a second ladder.
+SESSION_SNAPSHOT = Level("strong-session-snapshot-isolation", _DATA | {SESSION}, snapshots=True)
+SESSION_LADDER = (*LADDER[:2], SESSION_SNAPSHOT, *LADDER[3:])
+ALL_LEVELS = (*LEVELS[:3], SESSION_SNAPSHOT.name, *LEVELS[3:])
 
 
 class Anomaly(NamedTuple):
@@ -148,13 +156,22 @@ class DependencyFacts:
 _MOST_PAIRS = 10_000  # of readers and later writers of one key; of more the search links some
 
 
-def classify_cycle(circle: Sequence[Edge]) -> str:
-    """The anomaly that a circle is."""
+def classify_cycle(circle: Sequence[Edge], ops: Sequence[Operation] = ()) -> str:
+    """Return the name of the anomaly that a dependency cycle among `ops` shows."""
     whys = [why for _, _, why, _ in circle]
     if SESSION in whys or REAL_TIME in whys:
         return "stale read" if RW in whys else "time travel"
     if RW not in whys:
         return "circular reads" if WR in whys else "dirty write"
     if whys.count(RW) == 1:
-        return "read skew" if WR in whys else "lost update"
+        return "lost update" if WR not in whys and _overwrites_unseen(circle, ops) else "read skew"
     return "write skew" if (RW, RW) in zip(whys, whys[1:] + whys[:1]) else "long fork"
+
+
+def _overwrites_unseen(circle: Sequence[Edge], ops: Sequence[Operation]) -> bool:
+    """Return whether the transaction that missed a write also wrote the key of that write."""
+    reader, _, _, key = next(edge for edge in circle if edge[2] == RW)
+    steps = steps_of(ops[reader]) if ops else ()
+    return all(edge[3] == key for edge in circle) or any(
+        verb_of(step) != READ and canonical(step[1]) == key for step in steps
+    )

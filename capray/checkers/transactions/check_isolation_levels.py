@@ -23,7 +23,8 @@ from capray.checkers.transactions.anomalies import (
     NOBODY,
     RW,
     SESSION,
-    SNAPSHOT,
+    SESSION_LADDER,
+    SESSION_SNAPSHOT,
     STRICT,
     DependencyFacts,
     Edge,
@@ -37,7 +38,9 @@ from capray.checkers.transactions.micro_ops import APPEND, WRITE, Use, by_key
 from capray.checkers.transactions.registers import MOST_WRITERS, RegisterKey
 from capray.checkers.transactions.strict_serializable import check_strict_serializable
 from capray.checkers.transactions.version_order_search import VersionOrderSearch
+from capray.checkers.value_equality import canonical
 from capray.checkers.verdict import Evidence, Link, Status, Verdict, evidence_of
+from capray.checkers.weak.sequential import ties_in_a_process
 from capray.record.record import Operation
 
 CIRCLES = "circles"
@@ -69,12 +72,17 @@ class Isolation(msgspec.Struct):
 
 
 def isolation(
-    ops: Sequence[Operation], initial: Any = None, budget: int = DEFAULT_BUDGET, guess: bool = True
+    ops: Sequence[Operation],
+    initial: Any = None,
+    budget: int = DEFAULT_BUDGET,
+    guess: bool = True,
+    session_snapshot: bool = False,
 ) -> Isolation:
     """Every level's verdict. `initial`: what each register holds at first, or a map of that by key.
     Without one, and with `guess`, a value that nobody wrote and that was read before any write was
-    over, unless some read found null. `budget`: steps of the search for the order of writes. Raises
-    InputError.
+    over, unless some read found null. `budget`: steps of the search for the order of writes. With
+    `session_snapshot`, `levels` also has strong-session-snapshot-isolation, which `strongest` never
+    names because the level is not comparable with serializable. Raises InputError.
 
     >>> def txn(process, *steps):
     ...     times = {"invoke": 0, "complete": 9, "key": None, "result": None}
@@ -91,12 +99,36 @@ def isolation(
     first = {key.key: guessed.get(key.key, _given(initial, key.key)) for key in registers}
     for register in registers:
         register.begin_with(first[register.key])
-    judged = IsolationChecker(ops, keys, budget)
-    if any(len(read.writers) > 1 for register in registers for read in register.reads):
-        _read_every_way(judged, registers, first)
+    judged = _judge(ops, keys, first, budget, LADDER)
     levels = [judged.verdict(level) for level in LADDER]
+    strongest = _strongest(levels)
+    if session_snapshot:
+        _, stronger, _, weaker, *_ = levels
+        if stronger.status == "valid" or weaker.status == "invalid":
+            verdict = stronger if stronger.status == "valid" else weaker
+        else:
+            verdict = _judge(ops, keys, first, budget, SESSION_LADDER).verdict(SESSION_SNAPSHOT)
+        levels.insert(3, msgspec.structs.replace(verdict, consistency=SESSION_SNAPSHOT.name))
     found = {str(key): value for key, value in guessed.items()}
-    return Isolation(_strongest(levels), levels, dict(judged.anomalies), found)
+    return Isolation(strongest, levels, dict(judged.anomalies), found)
+
+
+def _judge(
+    ops: Sequence[Operation],
+    keys: Sequence[Key],
+    first: dict[Hashable, Any],
+    budget: int,
+    ladder: Sequence[Level],
+) -> IsolationChecker:
+    """Decide every level of `ladder`. `first` holds the initial value of each register."""
+    registers = [key for key in keys if isinstance(key, RegisterKey)]
+    ambiguous = [read for key in registers for read in key.reads if len(read.writers) > 1]
+    for read in ambiguous:
+        read.writer = None  # An earlier call may have left a guess here.
+    judged = IsolationChecker(ops, keys, budget, ladder)
+    if ambiguous:
+        _read_every_way(judged, registers, first)
+    return judged
 
 
 def _key_of(key: Hashable, uses: Sequence[Use], ops: Sequence[Operation]) -> Key:
@@ -113,7 +145,17 @@ def _guessed(registers: Sequence[RegisterKey]) -> dict[Hashable, Any]:
     unwritten = {register.key: register.found_first() for register in registers}
     if any(None in values for values in unwritten.values()):
         return {}
-    return {key: values[0] for key, values in unwritten.items() if values}
+    guessed = {key: values[0] for key, values in unwritten.items() if values}
+    if len(set(map(canonical, guessed.values()))) != 1:
+        return guessed
+    # All keys whose initial value was seen share it, so a key that was first read late has it too.
+    # If one key alone shows the value, it only explains reads that no write explains.
+    common, is_shared = next(iter(guessed.values())), len(guessed) > 1
+    for register in registers:
+        reads = register.reads if is_shared else register.unwritten_reads()
+        if any(read.mark == canonical(common) for read in reads):
+            guessed.setdefault(register.key, common)
+    return guessed
 
 
 def _strongest(levels: Sequence[Verdict]) -> str:
@@ -125,9 +167,15 @@ def _strongest(levels: Sequence[Verdict]) -> str:
 class IsolationChecker:
     """Each level's status, from what the keys show."""
 
-    def __init__(self, ops: Sequence[Operation], keys: Sequence[Key], budget: int) -> None:
-        self.ops, self.keys, self.budget = ops, keys, budget
-        self.status: dict[Level, Status] = dict.fromkeys(LADDER, "valid")
+    def __init__(
+        self,
+        ops: Sequence[Operation],
+        keys: Sequence[Key],
+        budget: int,
+        ladder: Sequence[Level] = LADDER,
+    ) -> None:
+        self.ops, self.keys, self.budget, self.ladder = ops, keys, budget, ladder
+        self.status: dict[Level, Status] = dict.fromkeys(self.ladder, "valid")
         self.evidence: dict[Level, Evidence] = {}
         self.notes: dict[Level, str] = {}
         self.anomalies: Counter[str] = Counter()
@@ -142,7 +190,9 @@ class IsolationChecker:
         self._try_orders()
 
     def verdict(self, level: Level) -> Verdict:
-        broken = [one for one in LADDER[LADDER.index(level) :] if self.status[one] == "invalid"]
+        broken = [
+            one for one in self.ladder[self.ladder.index(level) :] if self.status[one] == "invalid"
+        ]
         told = next((one for one in reversed(broken) if one in self.evidence), level)
         return Verdict(
             status=self.status[level],
@@ -156,7 +206,7 @@ class IsolationChecker:
         )
 
     def refute(self, level: Level, evidence: Evidence) -> None:
-        self.status.update(dict.fromkeys(LADDER[: LADDER.index(level) + 1], "invalid"))
+        self.status.update(dict.fromkeys(self.ladder[: self.ladder.index(level) + 1], "invalid"))
         self.evidence.setdefault(level, evidence)
 
     def _take_findings(self) -> None:
@@ -176,7 +226,7 @@ class IsolationChecker:
         inside = {at for knot in strictest for at in knot}
         edges = [edge for edge in edges if edge[0] in inside and edge[1] in inside]
         told = {at for finding in self.facts.findings for at in finding.transactions}
-        for level in reversed(LADDER) if inside else ():
+        for level in reversed(self.ladder) if inside else ():
             knots = (
                 strictest
                 if level is STRICT
@@ -186,7 +236,7 @@ class IsolationChecker:
             is_first = self.status[level] == "valid"
             new = [knot for knot in knots if is_first or told.isdisjoint(knot)]
             circles = _circles(ops, new, edges, level)
-            self.anomalies.update(map(classify_cycle, circles))
+            self.anomalies.update(classify_cycle(circle, ops) for circle in circles)
             told.update(at for knot in knots for at in knot)
             if circles:
                 self.refute(level, _of_circle(ops, min(circles, key=len)))
@@ -198,10 +248,10 @@ class IsolationChecker:
             run.first == run.last and not run.readers for run in runs
         )
         last: tuple[Level, list[Edge]] | None = None
-        for level in LADDER if self.facts.open else ():
+        for level in self.ladder if self.facts.open else ():
             if RW not in level.links or self.status[level] == "invalid":
                 continue
-            if is_free and level is not SNAPSHOT:  # any order of the transactions has one of these
+            if is_free and not level.snapshots:  # any order of the transactions has one of these
                 break
             search = VersionOrderSearch(
                 DependencyGraph(self.ops, self.members, self.facts.edges, level), self.facts.open
@@ -216,7 +266,7 @@ class IsolationChecker:
             level, edges = last
             knots = DependencyGraph(self.ops, self.members, edges, level).knots()
             circle = min(_circles(self.ops, knots, edges, level), key=len)
-            self.anomalies[classify_cycle(circle)] += 1
+            self.anomalies[classify_cycle(circle, self.ops)] += 1
             self.notes[level] = _EITHER_WAY
             self.refute(level, _of_circle(self.ops, circle))
 
@@ -276,7 +326,7 @@ def _read_every_way(
     for writers in product(*(read.writers for read in reads)):
         for read, writer in zip(reads, writers):
             read.writer = writer
-        tried = IsolationChecker(ops, judged.keys, judged.budget // ways)
+        tried = IsolationChecker(ops, judged.keys, judged.budget // ways, judged.ladder)
         if best is None or _rank(tried) > _rank(best):
             best = tried
         if best.status == judged.status:
@@ -293,22 +343,24 @@ def _read_one_way(
     order in real time is searched for."""
     for register in registers:
         register.take_likeliest()
-    likely = IsolationChecker(judged.ops, judged.keys, judged.budget)
-    for level in LADDER:
+    likely = IsolationChecker(judged.ops, judged.keys, judged.budget, judged.ladder)
+    for level in judged.ladder:
         if judged.status[level] != "invalid" and likely.status[level] != "valid":
             judged.status[level], judged.notes[level] = "unknown", _REPEATED
     if judged.status[STRICT] == "unknown" and len(registers) == len(judged.keys):
         verdict = check_strict_serializable(judged.ops, first, judged.budget)
+        if verdict.status == "valid" and ties_in_a_process(judged.ops):
+            return  # That search orders by time alone, so it may have reordered a session.
         if verdict.status != "unknown":
             del judged.notes[STRICT]
         if verdict.status == "valid":
-            judged.status, judged.notes = dict.fromkeys(LADDER, "valid"), {}
+            judged.status, judged.notes = dict.fromkeys(judged.ladder, "valid"), {}
         elif verdict.evidence is not None:
             judged.refute(STRICT, verdict.evidence)
 
 
 def _rank(judged: IsolationChecker) -> list[int]:
-    return [_RANKS[judged.status[level]] for level in LADDER]
+    return [_RANKS[judged.status[level]] for level in judged.ladder]
 
 
 def _problem(name: str) -> str:
@@ -322,8 +374,9 @@ def _text(key: Hashable) -> str | None:
 
 def _of_circle(ops: Sequence[Operation], circle: Sequence[Edge]) -> Evidence:
     turn = min(range(len(circle)), key=lambda i: (ops[circle[i][0]].invoke, circle[i][0]))
-    evidence = evidence_of(ops, [edge[0] for edge in circle], _problem(classify_cycle(circle)))
-    evidence.anomaly, evidence.key = classify_cycle(circle), None
+    anomaly = classify_cycle(circle, ops)
+    evidence = evidence_of(ops, [edge[0] for edge in circle], _problem(anomaly))
+    evidence.anomaly, evidence.key = anomaly, None
     evidence.circle = [Link(*edge) for edge in (*circle[turn:], *circle[:turn])]
     return evidence
 

@@ -16,6 +16,7 @@ from typing import Any
 
 from capray.checkers.value_equality import canonical
 from capray.errors import InputError
+from capray.record.importers.fill_transaction_columns import step_from_object
 from capray.record.record import Operation
 
 READ, WRITE, APPEND = "r", "w", "append"
@@ -48,13 +49,22 @@ def are_steps(value: Any) -> bool:
     return isinstance(value, (list, tuple)) and bool(value) and bool(verb_of(value[0]))
 
 
+def _as_lists(steps: Any) -> Any:
+    """Return `steps` with every step that is written as an object converted to a list."""
+    if steps.__class__ is list and steps and steps[0].__class__ is dict:
+        return [step_from_object(step) or step for step in steps]
+    return steps
+
+
 def steps_of(op: Operation) -> Any:
     """The steps as they were answered, else as they were asked. A single read, write or append is
     a transaction of one step."""
-    if are_steps(op.result):
-        return op.result
-    if op.f == "txn" or are_steps(op.value):
-        return () if op.value is None or (op.result == [] and not are_steps(op.value)) else op.value
+    result = _as_lists(op.result)
+    if are_steps(result):
+        return result
+    value = _as_lists(op.value)
+    if op.f == "txn" or are_steps(value):
+        return () if value is None or (result == [] and not are_steps(value)) else value
     verb = _VERBS.get(op.f.lower(), op.f)
     return [[verb, op.key, op.result if verb == READ else op.value]]
 

@@ -82,12 +82,25 @@ class RegisterKey:
         """What reads found that no other transaction wrote: null, or what was found before any
         write was over."""
         over = min((end_of(self.ops[at]) for at in self.last), default=NEVER_US)
-        return [
+        early = [
             read.value
+            for read in self.unwritten_reads()
+            if read.value is None or self.ops[read.at].invoke <= over
+        ]
+        # A read of "7" after a write of 7 is a logging mistake, and shows no initial value.
+        texts = {str(mark) for mark in self.written} if early else set()
+        return [
+            value
+            for value in early
+            if value is None or canonical(value) in self.written or str(value) not in texts
+        ]
+
+    def unwritten_reads(self) -> list[Read]:
+        """Return the reads of values that no other transaction wrote."""
+        return [
+            read
             for read in self.reads
-            if not read.writers
-            and all(at == read.at for at in self.written.get(read.mark, ()))
-            and (read.value is None or self.ops[read.at].invoke <= over)
+            if not read.writers and all(at == read.at for at in self.written.get(read.mark, ()))
         ]
 
     def begin_with(self, initial: Any) -> None:

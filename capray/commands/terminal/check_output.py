@@ -56,8 +56,8 @@ def print_answer(
 
 def _lines(checked: Any, told: NarratedRequest | None, proof: str, ascii: bool) -> list[Text]:
     lines = [Text(line, TERMINAL["answer"]) for line in _answer(checked, told)]
-    if checked.note and (told is None or not checked.note.startswith("key ")):
-        lines.append(Text(checked.note))
+    notes = checked.note.splitlines()
+    lines += [Text(note) for note in notes if told is None or not note.startswith("key ")]
     if checked.strongest is not None and checked.levels is not None:
         wide = max(22, *map(len, checked.levels))
         lines.append(Text(f"  strongest that holds: {checked.strongest}"))

@@ -30,12 +30,22 @@ from capray.record.importers.field_aliases import (
     USUAL,
 )
 from capray.record.importers.fill_transaction_columns import holds_transactions
-from capray.record.importers.operation_aliases import OUR_WORDS, canonical_operation_name
-from capray.record.importers.outcome_aliases import parse_outcome, translate_outcome_codes
+from capray.record.importers.operation_aliases import (
+    OUR_WORDS,
+    canonical_operation_name,
+    transaction_control,
+)
+from capray.record.importers.outcome_aliases import (
+    COMMIT_FLAGS,
+    parse_outcome,
+    translate_outcome_codes,
+)
 from capray.record.importers.reject_unused_columns import check_unused_columns
 from capray.text_files import bare_column_name, unit_in
 
 _ASKS = frozenset(USUAL["f"].split())
+_ID_COLUMNS = frozenset(("transaction", *USUAL["transaction"].split()))
+_STEP_COLUMNS = ("txn", "transaction", "steps", "ops", "operations", "statements", "events")
 
 
 def parse_columns(text: str | None) -> dict[str, str]:
@@ -151,10 +161,12 @@ def _use_of(name: str, table: ColumnTable) -> str:
     word = name if name in OWN else bare_column_name(name)
     if unit_in(name) and word not in TIMES:
         return name  # `server_ms` is no server
-    if word in OUTCOME_COLUMNS and _holds_operations(table.cells(name)):
+    if word in OUTCOME_COLUMNS - COMMIT_FLAGS.keys() and _holds_operations(table.cells(name)):
         return OPERATIONS
-    if word in ("txn", "transaction", "steps", "ops") and holds_transactions(table, name):
+    if word in _STEP_COLUMNS and holds_transactions(table, name):
         return "value"
+    if word in _ID_COLUMNS and not {int, float, str} & set(map(type, table.cells(name))):
+        return f"{name} (no id)"  # Jepsen's `:txn? true`
     if word in _ASKS and _holds_events(table.cells(name)):
         return "event"  # `action`: call or return
     if word in ENDS and set(map(type, table.cells(name))) <= {bool, type(None)}:
@@ -165,6 +177,7 @@ def _use_of(name: str, table: ColumnTable) -> str:
 def _holds_operations(cells: Iterable[Any]) -> bool:
     """Whether a column of outcomes holds the operations' names instead."""
     words = {cell for cell in cells if cell.__class__ is str}
+    words = {word for word in words if not transaction_control(word)}
     return bool(words) and not any(map(parse_outcome, words))
 
 

@@ -8,14 +8,14 @@ FIELDS = ("process", "f", "key", "value", "result", "invoke", "complete", "type"
 EXTRAS = ("node", "intended", "deadline", "error", "final", "session", "ts")
 OWN = frozenset((*FIELDS, *EXTRAS, "time", "at", "final?"))
 OTHER = "other"  # in --columns: what is no field of ours
-TOLD = (*FIELDS, "time", "duration", *EXTRAS, OTHER)  # the fields that --columns takes
+TOLD = (*FIELDS, "time", "duration", "transaction", *EXTRAS, OTHER)  # what --columns takes
 OPERATIONS = "(operations)"  # a column such as `type` that turned out to hold those
 # The usual names of each field, the likeliest first.
 USUAL: Mapping[str, str] = {
     "process": "client clientid processid worker workerid thread threadid proc pid caller who"
     " clientname user connection tid goroutine",
     "f": "op operation function func fn method action command cmd opname operationname"
-    f" {OPERATIONS}",
+    f" statement stmt {OPERATIONS}",
     "key": "object obj item register variable keyname objectid itemid",
     "value": "val argument arg args input written",
     "result": "output answer response returnvalue returned reply ret read",
@@ -27,7 +27,8 @@ USUAL: Mapping[str, str] = {
     "duration": "elapsed elapsedtime latency took timetaken responsetime",
     "type": "event status outcome state kind eventtype phase success ok succeeded successful acked"
     " acknowledged committed code statuscode httpstatus httpcode responsecode returncode resultcode"
-    " exitcode rc",
+    " exitcode rc iscommitted aborted isaborted rolledback",
+    "transaction": "txn tx trx xact txnid txid trxid xid xactid transactionid txnno txnnumber",
     "time": "timestamp datetime date at ts t when clock",
     "node": "server host replica",
     "error": "err reason errormessage errmsg",

@@ -36,6 +36,11 @@ _ALIKE = (
 )
 _GROUPS = {word: words for words in _ALIKE for word in words}
 OUR_WORDS = frozenset(words[0] for words in _ALIKE) | {"get", "put"}
+BEGIN, COMMIT, ROLLBACK = "begin", "commit", "rollback"
+_CONTROL = re.compile(
+    r"(?:(?P<begin>begin|start)|(?P<commit>commit|end)|(?P<rollback>rollback|abort))"
+    r"(?:transaction|tran|txn|tx|work)?(?(begin)(?:isolationlevel\w+|readonly|readwrite)?)"
+)
 
 
 def normalize_operation_names(ops: Sequence[Operation]) -> list[Operation]:
@@ -73,6 +78,12 @@ def canonical_operation_name(f: str) -> str:
     """Our word for an operation; its own where we have none."""
     word = _letters(f)
     return word if word in OUR_WORDS else _GROUPS.get(word, (f,))[0]
+
+
+def transaction_control(f: str) -> str:
+    """Return BEGIN, COMMIT or ROLLBACK if the statement `f` is one of them, and "" otherwise."""
+    statement = _CONTROL.fullmatch(_letters(f))
+    return (statement and statement.lastgroup) or ""
 
 
 def _letters(f: str) -> str:

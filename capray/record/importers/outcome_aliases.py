@@ -10,6 +10,7 @@ What went wrong somehow may have happened all the same: it is `info`. A `fail` c
 
 from __future__ import annotations
 
+import re
 from collections.abc import Sequence
 from typing import Any
 
@@ -19,17 +20,34 @@ from capray.text_files import bare_column_name, coerce_integer
 _WORDS = {
     "invoke": "invoke invocation call request start begin req",
     "ok": "ok success succeeded successful done complete completed response return reply end finish"
-    " finished true res resp ack acked",
-    "fail": "fail failed failure rejected refused",
+    " finished true res resp ack acked committed commit",
+    "fail": "fail failed failure rejected refused aborted abort rolledback rollback"
+    " serializationfailure deadlock",
     "info": "info timeout timedout unknown error false pending crashed indeterminate"
     " deadlineexceeded unavailable canceled cancelled",
 }
 OUTCOMES = {word: kind for kind, words in _WORDS.items() for word in words.split()}
-_REFUSALS = frozenset(("rejected", "refused"))
+_REFUSALS = frozenset(
+    ("rejected", "refused", "rolledback", "rollback", "serializationfailure", "deadlock")
+)
 _NO_ERROR = frozenset(("", "0", "no", "none", "null", "nil", "false"))
 # Columns of yes and no, and columns of codes, by their names' letters.
 FLAGS = frozenset(
     ["ok", "success", "succeeded", "successful", "acked", "acknowledged", "committed"]
+)
+# A transaction that did not commit certainly had no effect, whereas a request that is not `ok` may
+# have had one. Each column's outcomes are those for yes and for no.
+COMMIT_FLAGS = {
+    **dict.fromkeys(("committed", "iscommitted"), ("ok", "fail")),
+    **dict.fromkeys(("aborted", "isaborted", "rolledback"), ("fail", "ok")),
+}
+_YES, _NO = ("1", "1.0", "true", "t", "yes", "y"), ("0", "0.0", "false", "f", "no", "n")
+_ERROR_TEXT = re.compile(
+    r"(?i)[\s(:-]*+(?:err|error|fatal|fail|failed|failure|exception|timeout|timed.out|refused"
+    r"|rejected|denied|aborted|unavailable|not.(?:leader|primary|master)|\w+(?:Error|Exception)"
+    # the prefixes of Redis' error replies
+    r"|(?-i:READONLY|MOVED|CLUSTERDOWN|LOADING|NOREPLICAS|MASTERDOWN|TRYAGAIN|WRONGTYPE|OOM))"
+    r"(?![a-z0-9])"
 )
 CODES = frozenset(
     [
@@ -53,6 +71,15 @@ def parse_outcome(word: Any) -> str:
     return OUTCOMES.get(bare_column_name(str(word)), "")
 
 
+def looks_like_error(result: Any) -> bool:
+    """Return whether a result is an error message, such as `ERR read only replica`."""
+    if isinstance(result, dict):
+        return any(
+            str(name).lstrip(":").lower() in ("error", "err") and result[name] for name in result
+        )
+    return isinstance(result, str) and bool(_ERROR_TEXT.match(result[:200]))
+
+
 def outcome_of_error(error: Any) -> str:
     """fail or info, by what a column of errors says; "" where it tells of none."""
     word = bare_column_name(str(error))
@@ -69,6 +96,10 @@ def translate_outcome_codes(name: str, cells: Sequence[Any]) -> Sequence[Any]:
     )
     if plain in LOG_LEVELS:
         return ["info" if str(cell).lower() in _GRAVE else "ok" for cell in cells]
+    if plain in COMMIT_FLAGS:
+        yes, no = COMMIT_FLAGS[plain]
+        meanings = dict.fromkeys(_YES, yes) | dict.fromkeys(_NO, no)
+        return [meanings.get(str(cell).lower(), cell) for cell in cells]
     if plain in FLAGS and numbers <= {0, 1, None}:
         return [
             None if cell is None else "ok" if coerce_integer(cell) else "info" for cell in cells

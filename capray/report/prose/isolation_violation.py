@@ -7,6 +7,7 @@ May not know: how a circle is found, how this is printed or drawn.
 
 from __future__ import annotations
 
+import re
 from collections.abc import Collection, Mapping, Sequence
 from typing import Any
 
@@ -25,6 +26,7 @@ from capray.report.prose.requests import (
 MOST_SHOWN = 8  # transactions
 _MOST_STEPS = 4  # of one
 _TAIL = 4  # elements of a list
+_NUMERIC = re.compile(r"-?\d+(?:\.\d+)?")
 _BEFORE = {
     RW: "did not see {other}'s {write} {key}",
     WR: "{other} saw its {write} {key}",
@@ -62,9 +64,7 @@ def narrate_isolation_violation(
     guilty = {link.before for link in circle if link.why == RW} or set(evidence.offending)
     if evidence.anomaly in _FOUND:
         said = _FOUND[evidence.anomaly]
-        remarks = {
-            at: said[at not in guilty].format(value=describe_value(evidence.value)) for at in places
-        }
+        remarks = {at: said[at not in guilty].format(value=_value(evidence.value)) for at in places}
     some = places[:MOST_SHOWN]
     requests = build_request_lines(ops, some, remarks, guilty, names, timed)
     for number, at in enumerate(some):
@@ -114,15 +114,24 @@ def _step(step: Step, wanted: Any) -> str:
     key, verb, value = _key(step[1]), verb_of(step), step[2] if len(step) > 2 else None
     if verb != READ:
         return (
-            f"appends {describe_value(value)} to {key}"
+            f"appends {_value(value)} to {key}"
             if verb == APPEND
-            else f"writes {key} = {describe_value(value)}"
+            else f"writes {key} = {_value(value)}"
         )
     if not isinstance(value, list) or len(value) <= _TAIL:
-        return f"reads {key}: {describe_value(value)}"
+        return f"reads {key}: {_value(value)}"
     end = max(_TAIL, len(value) - value[::-1].index(wanted)) if wanted in value else len(value)
-    around = "\u2026, " * (end > _TAIL) + describe_value(value[end - _TAIL : end])
+    around = "\u2026, " * (end > _TAIL) + _value(value[end - _TAIL : end])
     return f"reads {key}: {around}" + ", \u2026" * (end < len(value))
+
+
+def _value(value: Any) -> str:
+    """Describe a value. A numeric string is quoted, because it differs from the number."""
+
+    def quoted(item: Any) -> Any:
+        return f'"{item}"' if isinstance(item, str) and _NUMERIC.fullmatch(item) else item
+
+    return describe_value(list(map(quoted, value)) if isinstance(value, list) else quoted(value))
 
 
 def _key(key: Any) -> str:

@@ -17,7 +17,7 @@ import pytest
 from support.transaction_histories import KINDS, MODES, history, holds, riddle
 
 import capray
-from capray.checkers.transactions import LEVELS, isolation
+from capray.checkers.transactions import ALL_LEVELS, LEVELS, isolation
 from capray.checkers.transactions.cycles import components
 from capray.checkers.transactions.version_order_search import VersionOrderSearch
 from capray.commands.check import check
@@ -65,9 +65,12 @@ CASES = [
     ("write skew", SNAPSHOT, ["r x 1, r y 1, w y 0", "r x 1, r y 1, w x 0"]),
     ("long fork", COMMITTED, ["w x 1", "w y 1", "r x 1, r y null", "r x null, r y 1"]),
     ("read skew", COMMITTED, ["a x 1, a y 1", "r x [], r y [1]"]),
+    ("read skew", COMMITTED, ["r x [], a y 8", "a y 7, a x 9", "r y [7;8], r x [9]"]),
+    ("stale read", SESSION, ["r x 3, r y 3, w z 4", "then: r z 3"]),
     ("lost update", COMMITTED, ["r x 100, w x 20", "r x 100, w x 20"]),
     ("lost update", COMMITTED, ["w x 20 1 null", "r x 100 null, w x 20 2 1"]),
-    ("lost update", COMMITTED, ["r x [], a x 1, a y 1", "r y [], a x 2"]),
+    ("read skew", COMMITTED, ["r x [], a x 1, a y 1", "r y [], a x 2"]),
+    ("lost update", COMMITTED, ["r x [], a x 1", "a x 2", "r x [2;1]"]),
     ("lost update", COMMITTED, ["w x 20 1 null", "w x 30 2 null"]),
     ("non-repeatable read", COMMITTED, ["a x 1", "r x [], r x [1]"]),
     ("missed own write", COMMITTED, ["w x 1, r x null"]),
@@ -107,10 +110,10 @@ def test_each_anomaly(tmp_path: Path, name: str, strongest: str, lines: list[str
 
 @pytest.mark.parametrize("kind", KINDS)
 def test_every_order_tried_says_the_same(kind: str) -> None:
-    held = dict.fromkeys(LEVELS[:4], 0)
+    held = dict.fromkeys(ALL_LEVELS[:5], 0)
     for seed in range(count := 6000 if FULL else 150):
         ops = history(seed, kind, MODES[seed % len(MODES)], 3 + seed // 6 % 4)
-        found = isolation(ops, guess=False)
+        found = isolation(ops, guess=False, session_snapshot=True)
         for level in held:
             verdict = found.verdict(level)
             assert verdict.status == ("valid" if holds(ops, level) else "invalid"), (seed, level)
@@ -199,6 +202,26 @@ def test_levels_are_asked_for_by_name(tmp_path: Path) -> None:
     assert "garbage read" in said(tmp_path, ON_CALL, initial='{"ann": 1, "bob": 2}')[1]
 
 
+def test_session_order_is_independent_of_serializability(tmp_path: Path) -> None:
+    level = "strong-session-snapshot-isolation"
+    assert said(tmp_path, ON_CALL, consistency=level)[0] == 0
+    assert capray.check(script("w x 1", "then same: r x null"), level).status == "invalid"
+
+
+def test_a_value_that_no_transaction_wrote_gets_a_hint(tmp_path: Path) -> None:
+    out = said(tmp_path, script("w x 12", 'r x "12"'))[1]
+    assert 'reads x: "12"' in out and "12 was written, but '12' was read" in out
+    out = said(tmp_path, script("w x 12", "then: r x 5"), consistency=SERIAL)[1]
+    assert "valid if the initial value of every key were 5" in out
+
+
+def test_repeated_values_do_not_hide_a_reordered_session() -> None:
+    ops = script(*(f"same: w x {i % 2}, r y null" for i in range(40)), *["same: r x 0"] * 20)
+    for op in ops:
+        op.complete = op.invoke
+    assert isolation(ops).verdict(SESSION).status != "valid"
+
+
 def test_single_reads_and_writes_are_transactions_of_one_step() -> None:
     ops = capray.simulate({"policy": "abd", "nodes": 3, "duration": "2s"}).history
     assert capray.check(ops, STRICT).status == "valid"
@@ -224,7 +247,7 @@ def test_files_may_leave_out_much(tmp_path: Path, text: str) -> None:
         (["a x 1", "then: a x 1"], {}, "h.edn:3: 1 is appended to x a second time"),
         (["a x 1, w x 2"], {}, "h.edn:1: step: ['w', 'x', 2] is not accepted"),
         (["r x 1, incr x 2"], {}, "it takes [r key value], [w key value] or"),
-        (["w x 1"], {"consistency": "causal"}, "it takes of transactions strict-serializable"),
+        (["w x 1"], {"consistency": "causal"}, "read-uncommitted or ladder for transactions"),
         (["w x 1"], {"consistency": "repeatable-read"}, "snapshot-isolation, which PostgreSQL"),
     ],
 )

@@ -236,7 +236,7 @@ def test_a_history_that_cannot_fit_is_refused_at_once(
 ) -> None:
     monkeypatch.setattr("capray.record.memory_guard.free_bytes", lambda: 1000)
     status, said = told(tmp_path, TABLE.replace("{}", "12"))
-    assert status == 2 and "h.csv: 3 lines take some 0.0 GB of memory" in said
+    assert status == 2 and "h.csv: 3 lines need about 0.0 GB of memory" in said
 
 
 # ---- what updates were answered ------------------------------------------------------------------
@@ -300,7 +300,7 @@ def test_answers_of_updates_count(tmp_path: Path, rows: list[Any], status: int) 
 
 def test_an_answer_that_is_passed_over_is_said(tmp_path: Path) -> None:
     said = told(tmp_path, ops(("put", "a", "old"), ("get", None, "a")), "h.jsonl")[1]
-    assert "what put answered was not looked at" in said
+    assert "The results of put operations were not checked" in said
 
 
 # ---- initial values, several logs, what is printed -----------------------------------------------

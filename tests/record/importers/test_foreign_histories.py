@@ -304,7 +304,7 @@ def test_what_people_do_wrong_most_is_told_after_invalid(tmp_path: Path) -> None
         assert status == 1
         return said.partition("It would be valid if ")[2]
 
-    assert "4 was written, and '4' was read" in excuse({"value": 4}, {"f": "read", "result": "4"})
+    assert "4 was written, but '4' was read" in excuse({"value": 4}, {"f": "read", "result": "4"})
     late = {"type": "fail", "value": 2, "error": "timeout"}
     said = excuse({"value": 1}, late, {"f": "read", "result": 2}, {"f": "read", "result": 1})
     assert not said, "it is read, and then it is not"
