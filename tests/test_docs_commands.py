@@ -102,6 +102,7 @@ def test_capray_takes_what_a_page_asks(page, folder, monkeypatch, capsys):
         monkeypatch.setattr(f"capray.commands.{work}", lambda *_, **__: 0)
     monkeypatch.setattr("capray.rendering.results_directory.draw", lambda *_, **__: 0)
     monkeypatch.setattr("capray.rendering.results_directory.save_figures", lambda *_, **__: [])
+    monkeypatch.setattr("capray.report.figures.files.has_kaleido", lambda: True)
     monkeypatch.setattr("capray.benchmarks.bench.run_bench", lambda *_: None)
     monkeypatch.setattr("capray.commands.experiment.run_experiment", takes_options)
     for path, program, *arguments in calls(page, folder, "bash"):

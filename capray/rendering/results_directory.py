@@ -17,7 +17,7 @@ from typing import Any
 from msgspec.structs import asdict
 
 from capray.atomic_write import replace_file
-from capray.errors import InputError, invalid_value
+from capray.errors import InputError, invalid_value, warn_input
 from capray.record.record import Record
 from capray.rendering.fault_caveats import extract_fault_details, fault_notes
 from capray.report.pages.html import LESSON
@@ -98,32 +98,53 @@ def draw_study(found: StudyResults, directory: Path) -> Path:
 def save_figures(
     directory: str | Path, *formats: str, width: float = 0, font: str = ""
 ) -> list[Path]:
-    """Write every figure of a results directory into its figures/, as `svg`, `pdf` or `png`, and
-    beside each the numbers that it shows as CSV; without a format these alone. `width`: of each in
-    points, for a paper's column; `font`: the paper's type. Returns the files. Raises InputError
-    where figures need an extra that is missing.
+    """Write every figure of a results directory into its `figures/` folder, with its data as CSV.
 
-    >>> [file.name for file in save_figures("results/mine")][:2]
-    ['allowed.csv', 'headline.csv']
+    Args:
+        directory: A results directory.
+        formats: Any of `svg`, `pdf` and `png`. Without a format, only the CSV files are written.
+            The curves and the dot figure need nothing else as SVG. All other pictures need the
+            extra `png`, and a note names the SVG files that are left out for lack of it.
+        width: The width of each figure in points, for example that of a paper's column.
+        font: The font family of the figures' text.
+
+    Returns:
+        The files that were written.
+
+    Raises:
+        InputError: A format or the width is not accepted, or the extra `png` is missing.
+
+    >>> "curves.csv" in [file.name for file in save_figures("results/mine")]
+    True
     """
-    from capray.report.figures.files import PICTURES, PictureFormat, write_pictures
+    from capray.report.figures import files
 
-    for one in formats:
-        if one not in PICTURES:
-            raise invalid_value("format", one, "one of " + ", ".join(PICTURES))
-    if width and not 100 <= width <= 5000:
-        raise invalid_value("width", width, "100 to 5000 points; 72 are an inch")
+    files.require_picture_options(formats, width)
     results = Results(Path(directory))
     drawn, numbers = _figures(results, width)
     folder = results.path / "figures"
     wanted = {folder / f"{name}.{one}": figure for name, figure in drawn.items() for one in formats}
+    if set(formats) == {"svg"} and not files.has_kaleido():
+        wanted = _drop_plotly_figures(wanted)
     folder.mkdir(exist_ok=True)
     for name, text in numbers.items():
         replace_file(folder / f"{name}.csv", text)
-    why = write_pictures(wanted, PictureFormat(width, font))
+    why = files.write_pictures(wanted, files.PictureFormat(width, font))
     if why:
         raise InputError(why)
     return sorted([*wanted, *(folder / f"{name}.csv" for name in numbers)])
+
+
+def _drop_plotly_figures(wanted: dict[Path, Any]) -> dict[Path, Any]:
+    """Keep the figures that capray draws itself, and name the others in a note."""
+    from capray.report.figures.files import EXTRA
+
+    kept = {path: figure for path, figure in wanted.items() if isinstance(figure, str)}
+    if missing := ", ".join(path.name for path in wanted if path not in kept):
+        if not kept:
+            raise InputError(f"figures: writing {missing} needs {EXTRA}")
+        warn_input(f"these figures were not written, because they need {EXTRA}: {missing}")
+    return kept
 
 
 def _figures(results: Results, width: float) -> tuple[dict[str, Any], dict[str, str]]:

@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Any
 
+from capray.report.curves import Curves, build_curves, curves_as_csv
 from capray.report.figures.interactive.sweep_figures import plot_sweep_figures
 from capray.report.figures.static.by_duration import (
     draw_bound_panels,
@@ -16,6 +17,7 @@ from capray.report.figures.static.by_duration import (
     tile_panels,
 )
 from capray.report.figures.static.canvas import render_svg_versions
+from capray.report.figures.static.curves_svg import draw_curves_svg
 from capray.report.figures.static.headline_dots import draw_headline_dots
 from capray.report.pages.labels_and_captions import CAPTIONS, SUMMARY
 from capray.report.pages.sweep_page import add_display_names, variants_of
@@ -36,9 +38,10 @@ from capray.report.summary_by_database import (
     summarize_partition,
 )
 from capray.text_files import format_csv
-from capray.theme import LIGHT
+from capray.theme import DARK, LIGHT
 
 NARROW_PX = 500  # a figure that has less room takes its narrow form
+SMALLEST_PX = 260  # The curves are scaled down if they have less room.
 HEAD = ("database", "label", "machines", "cut", "measure", "mean", "low", "high", "trials")
 DOTS = tuple(  # what the dots stand for
     f"{measure}_during{side}{kind}"
@@ -51,10 +54,10 @@ DOTS = tuple(  # what the dots stand for
 )
 
 KEYS = {
-    "answered": "By the length of the cut: answered on the larger side (thick) and on the smaller "
-    "side (thin); reads out of date (orange), confirmed writes lost (dashed).",
-    "allowed": "By the length of the cut: the most that any protocol could answer (pale), reads "
-    "answered (thin), writes answered (dashed).",
+    "answered": "The lines show availability on the majority side (thick) and on the minority side "
+    "(thin), stale reads (orange) and lost acknowledged writes (dashed), by partition duration.",
+    "allowed": "The lines show the highest availability that any protocol could reach (pale) and "
+    "the measured availability of reads (thin) and writes (dashed), by partition duration.",
 }
 COLUMNS = {name: one.columns for name, one in CAPTIONS.items()}
 
@@ -93,7 +96,18 @@ def build_print_figures(
         every = [column for _, column, _ in SUMMARY]
         columns = every if name in ("lengths", "sizes") else COLUMNS.get(name, DOTS)
         numbers[name] = as_csv(tidied, [one for one in columns if one != "linearizable"])
+    curves = build_curves(tidied, manifest)
+    if curves.panels:
+        numbers["curves"] = curves_as_csv(curves)
+        looks |= _curves_versions(curves, width)
     return {**looks, **drawn}, numbers
+
+
+def _curves_versions(curves: Curves, width: int) -> dict[str, str]:
+    """Return the curves for a paper's column of `width` pixels, or else light and dark."""
+    if width:
+        return {"curves": draw_curves_svg(curves, max(width, SMALLEST_PX), titled=False)}
+    return {"curves": draw_curves_svg(curves), "curves-dark": draw_curves_svg(curves, colours=DARK)}
 
 
 def as_csv(rows: Sequence[Row], columns: Sequence[str]) -> str:

@@ -1,8 +1,7 @@
-"""The first screen of a sweep's page: one sentence, its proof, and the figure that shows it.
+"""Build the top of a sweep's report: the headline, the curves and the dot figure.
 
-Decides: how the answer is laid out, and what changes with its two menus: the length of the cut, the
-size of the clusters.
-May not know: how sentences are made (headline.py), how figures are drawn.
+Two menus choose the partition duration and the cluster size that the headline, the dot figure and
+the summary table refer to. The page holds the HTML for every choice, and its script swaps it in.
 """
 
 from __future__ import annotations
@@ -12,7 +11,6 @@ from html import escape
 from typing import Any, NamedTuple
 
 from capray.errors import duration_us
-from capray.report.figures.static.by_duration import draw_duration_panels
 from capray.report.figures.static.canvas import PAGE
 from capray.report.figures.static.headline_dots import draw_headline_dots, draw_narrow
 from capray.report.pages.html import collapsible_section, embed_json
@@ -29,20 +27,15 @@ from capray.report.summary_by_database import (
 
 MOST_CUTS = 60  # that a page holds drawn; of more, some lengths are left out of its menu
 FIRST = """
-<section id=answer class=first>{heading}<p class=lead id=proof>{proof}</p>{menus}
-<div class=figure><p class=hint>A click on a database shows it second by second.</p>
-<div class=desk id=dots>{dots}</div><div class=phone id=dots-narrow>{narrow}</div>
-<p class=hint>Lost and out of date are shares of the requests that got an answer.</p></div>
-{links}{data}</section>"""
-LONGER = """
-<section id=longer><h2>When the cut is shorter, or longer</h2>
-<p class=key>Answered <i class=large></i>on the larger side <i class=small></i>on the smaller side
-<i class=old></i>reads out of date <i class=lost></i>confirmed writes lost</p>
-<div class=panels id=panels>{panels}</div></section>"""
+<section id=answer class="first{layout}">{heading}
+<div class=column>{curves}<p class=lead id=proof>{proof}</p>
+<div class="figure desk"><div id=dots>{dots}</div><p class=hint>{hint}</p></div></div>
+<div class=column>{menus}<div class="side phone" id=dots-narrow>{narrow}</div>{links}</div>
+{data}</section>"""
+DOTS_HINT = "Click a configuration to see every request of one of its trials."
 NUMBERS = "<div id=numbers-at>{numbers}</div>"
-OTHERS = "<details class=fold><summary>The other databases</summary>{others}</details>"
-ONE_LENGTH = "<p class=faint>At this size there was one length of the cut.</p>"
-MENUS = """<p class=menus><label{uncut}>Cut for <select id=length>{lengths}</select></label>
+OTHERS = "<details class=fold><summary>The other configurations</summary>{others}</details>"
+MENUS = """<p class=menus><label{uncut}>Partition of <select id=length>{lengths}</select></label>
 <label{hidden}>on <select id=size>{sizes}</select></label>
 <span id=instead class=faint role=status></span></p>"""
 
@@ -60,11 +53,14 @@ class SweepOverview(NamedTuple):
         """The answer in one sentence."""
         return headline(self.cuts[self.shown])[0]
 
-    def first(self, links: str, heads: bool) -> str:
-        """The first section; `heads`: its sentence is the page's heading already."""
+    def first(self, links: str, heads: bool, curves: str = "") -> str:
+        """Return the first section. With `heads`, the page's heading already has the headline."""
         place = self.pieces[self.shown]
         return FIRST.format(
             heading="" if heads else f"<h2 id=heading>{escape(self.sentence)}</h2>",
+            layout=" with-curves" if curves else "",
+            curves=curves,
+            hint=DOTS_HINT,
             proof=place["proof"],
             menus=self._menus(),
             dots=place["dots"],
@@ -73,15 +69,10 @@ class SweepOverview(NamedTuple):
             data=self._data(),
         )
 
-    def longer(self) -> str:
-        """How stores fare as the cut gets longer; empty where there is one length."""
-        drawn = self.pieces[self.shown]["panels"]
-        return "" if drawn == ONE_LENGTH else LONGER.format(panels=drawn)
-
     def numbers(self) -> str:
         """The table of the chosen cut."""
         body = NUMBERS.format(numbers=self.pieces[self.shown]["numbers-at"])
-        return collapsible_section("numbers", "The numbers", body)
+        return collapsible_section("numbers", "Summary table", body)
 
     def _menus(self) -> str:
         if len(self.cuts) < 2:
@@ -95,7 +86,7 @@ class SweepOverview(NamedTuple):
                 _option(one, spell_out_duration(one), one == length, one not in own)
                 for one in merge_durations(every)
             ),
-            sizes="".join(_option(str(one), f"{one} machines", one == nodes) for one in sizes),
+            sizes="".join(_option(str(one), f"{one} nodes", one == nodes) for one in sizes),
             uncut="" if any(cut.length for cut in self.cuts.values()) else " hidden",
             hidden=" hidden" if len(sizes) < 2 else "",
         )
@@ -106,9 +97,8 @@ class SweepOverview(NamedTuple):
             return ""
         by_size: dict[int, dict[str, Any]] = {}
         for (nodes, length), pieces in self.pieces.items():
-            at = by_size.setdefault(nodes, {"pieces": {"panels": pieces["panels"]}, "lengths": {}})
-            own = {name: piece for name, piece in pieces.items() if name != "panels"}
-            at["lengths"][length] = {"said": spell_out_duration(length), "pieces": own}
+            at = by_size.setdefault(nodes, {"lengths": {}})
+            at["lengths"][length] = {"said": spell_out_duration(length), "pieces": pieces}
         return embed_json("cuts", by_size)
 
 
@@ -139,14 +129,12 @@ def build_sweep_overview(rows: Sequence[Row], manifest: Mapping[str, Any]) -> Sw
         step = -(-len(lengths) * len(sizes) // MOST_CUTS)
         kept = [one for i, one in enumerate(lengths) if not i % step or (nodes, one) == shown]
         own = [summarize_partition(rows, nodes, one, deadline_us) for one in kept]
-        drawn = "".join(draw_duration_panels(own)) if len(own) > 1 else ONE_LENGTH
         for length, cut in zip(kept, own):
             at = [row for row in rows if (row["nodes"], row["duration"]) == (nodes, length)]
             cuts[nodes, length] = cut
             pieces[nodes, length] = {
                 **_pieces_of(cut, summarize_each_size(rows, length, deadline_us) if alone else ()),
                 "numbers-at": render_summary_table(at, cut),
-                "panels": drawn,
             }
     return SweepOverview(cuts, pieces, shown)
 

@@ -30,18 +30,17 @@ from capray.atomic_write import replace_file
 
 LESSON = "lesson.html"  # that of `capray play`, beside a sweep's page
 INSIDE = {  # of a section, in half a line: beside its folded heading, and below links to it
-    "times": "until the first answer, for each time-out",
-    "by-0": "any measure against what was swept",
-    "longer": "who is answered, and what is out of date",
-    "single": "every request of one run",
-    "theorem": "why no database can have both",
-    "numbers": "a line for each database",
-    "lengths": "each of them as the cut gets longer",
-    "sizes": "the same for clusters of every size",
-    "allowed": "the most that any protocol could answer",
-    "trials": "to sort and filter, each with the command that replays it",
-    "definitions": "every measure, its definition and its source",
-    "run": "one command gives the same numbers",
+    "times": "the time until requests succeed again",
+    "by-0": "with a menu that chooses the metric",
+    "single": "with the outcome of each request over time",
+    "theorem": "what it predicts, and what was measured",
+    "numbers": "one row for each configuration",
+    "lengths": "including each side of the partition",
+    "sizes": "with a menu that chooses the metric",
+    "allowed": "the highest availability that any protocol could reach",
+    "trials": "a sortable table with the command that replays each trial",
+    "definitions": "each metric with its definition and its source",
+    "run": "the command that gives identical results",
 }
 HERE = Path(__file__).parent
 CSS, JS, FRAME = (
@@ -89,9 +88,11 @@ def page_text(
     sections: Sequence[str],
     heading: str = "",
     status: Status | None = None,
+    subtitle: str = "",
 ) -> str:
     """One page that needs nothing else: heading (the title, unless given), what it is about,
-    links to its sections (anchor, text), the sections, and all scripts."""
+    links to its sections (anchor, text), the sections, and all scripts. `subtitle` is a line of
+    plain text below the heading."""
     text = "\n".join(sections)
     lines = "\n".join(f"{name}\t{value}" for name, value in EMBEDDED.findall(text))
     renewed = status is not None and status.renew_s > 0
@@ -104,6 +105,7 @@ def page_text(
         css=f"{theme.css()}\n{CSS}",
         heading=html.escape(heading or title),
         said=said,
+        subtitle=f"<p class=kicker id=subtitle>{html.escape(subtitle)}</p>" if subtitle else "",
         status="" if status is None else f"<p class=status id=status>{status.said}</p>",
         links="".join(f"<a href='#{anchor}'>{html.escape(name)}</a>" for anchor, name in nav),
         sections=EMBEDDED.sub("", text),

@@ -83,16 +83,18 @@
   // ---- one length of the cut and one cluster size for the sentence, the figures and the numbers
   const length = $('length'), size = $('size');
   let cuts, wanted = length && length.value;  // the length that was chosen last, at whatever size
-  function put(pieces) { for (const id in pieces) if ($(id)) $(id).innerHTML = pieces[id]; }
+  function put(pieces) { for (const id in pieces) if ($(id)) $(id).innerHTML = pieces[id]; makeScrollersFocusable(); }
+  // the keyboard can scroll a box only if the box can get the focus
+  function makeScrollersFocusable() { for (const box of document.querySelectorAll('pre, :not(.curves) > .scroll')) box.tabIndex = 0; }
   function showCut() {
     cuts ??= read('cuts');
-    const {lengths: own, pieces} = cuts[size.value], options = [...length.options];
+    const {lengths: own} = cuts[size.value], options = [...length.options];
     const place = name => options.findIndex(one => one.value === name), at = place(wanted);
     const chosen = Object.keys(own).reduce((near, name) => Math.abs(place(name) - at) < Math.abs(place(near) - at) ? name : near);
     for (const one of options) one.disabled = !own[one.value];  // what was not measured cannot be chosen
     length.value = chosen;
-    $('instead').textContent = chosen === wanted ? '' : options[at].textContent + ' was not measured there.';
-    put({...pieces, ...own[chosen].pieces});
+    $('instead').textContent = chosen === wanted ? '' : 'This cluster size has no trials with a partition of ' + options[at].textContent + '.';
+    put(own[chosen].pieces);
     if (meta) { begin(); render(); }
   }
 
@@ -170,7 +172,7 @@
     state.page = Math.min(state.page, pages - 1);
     const head = el('tr');
     for (const name of state.shown) {
-      const th = el('th', {title: name + (meta.titles[name] ? ': ' + meta.titles[name] : '')});
+      const th = el('th', {tabIndex: 0, title: name + (meta.titles[name] ? ': ' + meta.titles[name] : '')});
       th.onclick = () => { state.up = state.sort === name ? !state.up : true; state.sort = name; render(); };
       th.textContent = name.replace(/_us$/, '').replaceAll('_', ' ');
       if (state.sort === name) th.setAttribute('aria-sort', state.up ? 'ascending' : 'descending');
@@ -178,7 +180,7 @@
     }
     const body = el('tbody');
     for (const i of list.slice(state.page * perPage, (state.page + 1) * perPage)) {
-      const tr = el('tr', {className: i === state.on ? 'on' : '', onclick: () => { state.on = i; detail(i); render(); }});
+      const tr = el('tr', {tabIndex: 0, className: i === state.on ? 'on' : '', onclick: () => { state.on = i; detail(i); render(); }});
       for (const name of state.shown) {
         const v = at(name, i);
         tr.append(el('td', {textContent: format(name, v), className: v === null ? 'null' : typeof v === 'number' ? 'n' : 'w'}));
@@ -196,12 +198,12 @@
       const term = el('dt', {textContent: name, title: meta.titles[name] || ''});
       list.append(el('div', {}, term, el('dd', {textContent: format(name, at(name, i))})));
     }
-    const command = el('pre', {textContent: (at('replay', i) || meta.command || '').replace('{seed}', at('seed', i)), id: 'replay-command'});
-    const copy = el('button', {textContent: 'copy', onclick: () => navigator.clipboard && navigator.clipboard.writeText(command.textContent)});
+    const command = el('pre', {textContent: (at('replay', i) || meta.command || '').replace('{seed}', at('seed', i)), id: 'replay-command', tabIndex: 0});
+    const copy = el('button', {textContent: 'Copy', onclick: () => navigator.clipboard && navigator.clipboard.writeText(command.textContent)});
     const digest = at('record', i), nulls = Object.keys(columns).length - known.length - 1;
     box.replaceChildren(el('h3', {textContent: meta.coordinates.map(name => name + ' ' + at(name, i)).join(' · ')}),
-      el('p', {}, 'This command replays it' + (digest ? ' (digest ' + digest + ') ' : ' '), copy), command,
-      el('p', {className: 'faint', textContent: 'What was measured in it (' + nulls + ' more measures are null in it):'}), list);
+      el('p', {}, 'This command replays the trial' + (digest ? ' (digest ' + digest + ') ' : ' '), copy), command,
+      el('p', {className: 'faint', textContent: 'These are the metrics of the trial. Another ' + nulls + ' metrics have no value in it.'}), list);
   }
   const pickers = {};
   function reset(shown) {
@@ -240,7 +242,7 @@
     reset(wanted.columns ? meta.coordinates.concat(wanted.columns.filter(name => columns[name])) : meta.columns.slice());
     Object.assign(state.pick, wanted.pick || {}); state.cut = wanted.cut || '';
     const box = wanted.figure && $(wanted.figure), menus = box && box.layout && box.layout.updatemenus;
-    const chosen = menus && menus.length && /^(\d+) machines$/.exec(menus[0].buttons[menus[0].active].label);
+    const chosen = menus && menus.length && /^(\d+) nodes$/.exec(menus[0].buttons[menus[0].active].label);
     if (chosen) state.pick.nodes = chosen[1];
     render();
   }
@@ -268,6 +270,7 @@
   }
 
   // ---- begin
+  makeScrollersFocusable();
   document.addEventListener('click', linked);
   document.addEventListener('click', event => {
     const store = event.target.closest('[data-store]'), copied = event.target.closest('[data-copy]');
@@ -278,6 +281,12 @@
     const store = event.target.closest('[data-store]');
     if (!store || ![' ', 'Enter'].includes(event.key)) return;
     event.preventDefault(); showStore(store.dataset.store);
+  });
+  // Enter sorts by a heading or opens a row of the table of trials; the table is rebuilt, so the focus is put back
+  $('trials-table')?.addEventListener('keydown', event => {
+    if (event.key !== 'Enter') return;
+    const stops = () => [...$('trials-table').querySelectorAll('[tabindex]')], place = stops().indexOf(event.target);
+    event.target.click(); stops()[place]?.focus();
   });
   if (length) { length.onchange = () => { wanted = length.value; showCut(); }; size.onchange = showCut; }
   if (pick) pick.onchange = showTrial;
@@ -300,8 +309,8 @@
   if (!every) return;
   const status = document.getElementById('status'), silent = Date.now() - written > Math.max(90000, 5 * every);
   if (silent) {
-    status.replaceChildren(status.querySelector('b'), ': nothing new since ' + new Date(written).toLocaleTimeString()
-      + '; the sweep may have been stopped. The same command goes on with it.');
+    status.replaceChildren(status.querySelector('b'), ': there has been no new result since ' + new Date(written).toLocaleTimeString()
+      + '. The sweep may have been stopped. Run the same command again to resume it.');
   }
   let touched = 0;
   for (const what of ['pointermove', 'pointerdown', 'keydown', 'wheel', 'touchmove']) {

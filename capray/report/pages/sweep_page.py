@@ -17,6 +17,7 @@ from typing import Any
 
 from capray.record.record import Record
 from capray.report.cap_points import LARGEST
+from capray.report.curves import build_curves
 from capray.report.figures.interactive import sweep_figures as plots
 from capray.report.figures.interactive.measure_vs_setting import plot_measures_vs_settings
 from capray.report.figures.interactive.outage_vs_timeout import (
@@ -24,6 +25,7 @@ from capray.report.figures.interactive.outage_vs_timeout import (
     plot_outage_vs_timeout,
 )
 from capray.report.figures.static.by_duration import draw_bound_panels
+from capray.report.pages.curves_html import curves_as_html
 from capray.report.pages.figure_html import figure_as_html
 from capray.report.pages.first_screen import SweepOverview, build_sweep_overview
 from capray.report.pages.html import (
@@ -62,6 +64,7 @@ from capray.report.summary_by_database import (
     summarize_each_size,
 )
 from capray.sweep.grid import variant_display_names
+from capray.sweep.ran_on import describe_where_trials_ran
 from capray.theme import database_name
 
 DRAWN_FROM = (  # what figures, sentences and tables read of a row, beside who was served
@@ -72,18 +75,19 @@ DRAWN_FROM = (  # what figures, sentences and tables read of a row, beside who w
 )
 
 
-NEW = f"""<li><a href={LESSON}>New to this? Play the lesson</a>
-<span>one seat, two people, two minutes</span>"""
-BY = "<section id=by-{i}><h2>By {name}</h2>{drawn}</section>"
+NEW = f"""<li><a href={LESSON}>New to the CAP theorem? Play the lesson</a>
+<span>an interactive introduction that takes two minutes</span>"""
+BY = "<p class=caption>The menu chooses the metric.</p>{drawn}"
 LINKS = {  # from the first screen to a section
-    "times": "How long the cut was felt",
-    "by-0": "By setting",
-    "longer": "Longer and shorter cuts",
-    "single": "One database, second by second",
-    "theorem": "The theorem",
-    "numbers": "The numbers",
-    "trials": "Every run",
-    "run": "Run it again",
+    "times": "Failover time by timeout",
+    "single": "One trial, request by request",
+    "theorem": "The CAP theorem",
+    "numbers": "Summary table",
+    "by-0": "Every metric by setting",
+    "lengths": "Every metric by partition duration",
+    "sizes": "Every metric by cluster size",
+    "trials": "All trials",
+    "run": "Reproducing these results",
 }
 
 
@@ -115,18 +119,21 @@ def write_report(
     answered = build_sweep_overview(tidied, manifest)
     further = plots.plot_detail_figures(tidied, answered.shown)
     sections = {
-        **_first(tidied, manifest, answered),
+        "curves": _curves(tidied, manifest),
+        **_timeout_section(tidied, manifest),
         "single": trial_section(
             _named(trials, manifest), notes=notes, asked=asked, among=_among(rows)
         ),
         "theorem": theorem_section(tidied, manifest, answered.shown),
         "numbers": answered.numbers(),
+        **_setting_sections(tidied, answered.shown),
         **{name: figure_section(name, figure, fold=True) for name, figure in further.items()},
         "allowed": _allowed(tidied, answered),
         "trials": table,
         "definitions": definitions_section(),
-        "run": run_section(rows, manifest if at_last is None else at_last()),
     }
+    manifest = manifest if at_last is None else at_last()
+    sections["run"] = run_section(rows, manifest)
     _write(path, answered, sections, rows, manifest, own)
 
 
@@ -142,7 +149,8 @@ def write_early_report(
     tidied = normalize_rows(add_display_names(rows, manifest))
     answered = build_sweep_overview(tidied, manifest)
     sections = {
-        **_first(tidied, manifest, answered),
+        "curves": _curves(tidied, manifest),
+        **_timeout_section(tidied, manifest),
         "single": trial_section(trials, light=True),
         "numbers": answered.numbers(),
         "run": run_section(rows, manifest),
@@ -157,20 +165,29 @@ def _among(rows: Sequence[Row]) -> dict[str, int]:
     return {str(row.get("record")): runs[place] for row, place in zip(rows, places)}
 
 
-def _first(
-    tidied: Sequence[Row], manifest: Mapping[str, Any], answered: SweepOverview
-) -> dict[str, str]:
-    """What follows the first screen: the figure that a sweep over time-outs asks for, and what
-    becomes of each store as the cut gets longer."""
-    at = [row for row in tidied if (row["nodes"], row["duration"]) == answered.shown]
-    swept = {
-        f"by-{i}": BY.format(i=i, name=html.escape(name), drawn=embed_plot(f"by-{i}", figure))
-        for i, (name, figure) in enumerate(plot_measures_vs_settings(at).items())
+def _timeout_section(tidied: Sequence[Row], manifest: Mapping[str, Any]) -> dict[str, str]:
+    """Return the section on failover times if the sweep varies a timeout."""
+    if not is_timeout_sweep(manifest):
+        return {}
+    times = plot_outage_vs_timeout(tidied, deadline_of(manifest))
+    return {} if times is None else {"times": figure_section("times", times)}
+
+
+def _setting_sections(tidied: Sequence[Row], shown: tuple[int, str]) -> dict[str, str]:
+    """Return a folded section with every metric for each setting that the sweep varies."""
+    rows = [row for row in tidied if (row["nodes"], row["duration"]) == shown]
+    return {
+        f"by-{i}": collapsible_section(
+            f"by-{i}", f"Every metric by {name}", BY.format(drawn=embed_plot(f"by-{i}", figure))
+        )
+        for i, (name, figure) in enumerate(plot_measures_vs_settings(rows).items())
     }
-    sections = {**swept, "longer": answered.longer()}
-    deadline_us = deadline_of(manifest)
-    times = plot_outage_vs_timeout(tidied, deadline_us) if is_timeout_sweep(manifest) else None
-    return sections if times is None else {"times": figure_section("times", times), **sections}
+
+
+def _curves(tidied: Sequence[Row], manifest: Mapping[str, Any]) -> str:
+    """Return the curves figure, or nothing if the trials do not vary along any axis."""
+    curves = build_curves(tidied, manifest)
+    return curves_as_html(curves) if curves.varies else ""
 
 
 def _allowed(tidied: Sequence[Row], answered: SweepOverview) -> str:
@@ -205,7 +222,7 @@ def _write(
     ]
     if (path.parent / LESSON).exists():
         there.insert(0, NEW)
-    first = answered.first(f"<ul class=on>{''.join(there)}</ul>", heads=not heading)
+    first = answered.first(f"<ul class=on>{''.join(there)}</ul>", not heading, sections["curves"])
     write_page(
         path,
         f"capray: {manifest.get('name', 'report')}",
@@ -214,21 +231,23 @@ def _write(
         [
             *([f"<section id=own>{figures}</section>"] if drawn else []),
             first,
-            *(text for text in sections.values() if text),
+            *(text for name, text in sections.items() if text and name != "curves"),
         ],
         heading or answered.sentence,
         status,
+        subtitle=describe_where_trials_ran(manifest),
     )
 
 
 def _kicker(rows: Sequence[Row], manifest: Mapping[str, Any]) -> str:
-    """`9 set-ups of 4 databases, 1,224 runs`."""
+    """`9 configurations of 4 databases, 1,224 trials`."""
     setups = len(labels(normalize_rows(rows)))
     databases = len({row.get("policy", row.get("label")) for row in rows})
-    counted = ((setups, "set-up"), (databases, "database"), (len(rows), "run"))
+    counted = ((setups, "configuration"), (databases, "database"), (len(rows), "trial"))
     one, other, runs = (f"{count:,} {what}{'s' * (count != 1)}" for count, what in counted)
-    note = f", note: {manifest['read as']}" if manifest.get("read as") else ""
-    return html.escape(f"{one} of {other}, {runs}{note}")
+    note = f". Note: {manifest['read as']}" if manifest.get("read as") else ""
+    source = {"sweep": ", simulated", "recorded": ", recorded"}.get(manifest.get("kind", ""), "")
+    return html.escape(f"{one} of {other}, {runs}{source}{note}")
 
 
 def summarize_default_partition(

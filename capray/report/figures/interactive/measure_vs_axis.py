@@ -8,14 +8,15 @@ May not know: which measures there are, where rows come from. A point is a mean 
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
+from itertools import cycle
 from typing import Any, NamedTuple
 
+from capray.report.configuration_styles import assign_configuration_styles, select_initial_labels
 from capray.report.figures.interactive.style import (
     LineStyle,
     MenuChoice,
     add_choice_menu,
     assign_line_styles,
-    dodge,
     escape_for_plotly,
     format_estimate,
     format_trial_coverage,
@@ -41,11 +42,20 @@ HIGH, TOP = 380, 56  # pixels: of the plot, and above it for the menu
 
 
 class Axis(NamedTuple):
-    """What was swept: its name, its values in order, and which of them a row has."""
+    """What was swept: its name, its values in order, and which of them a row has.
+
+    `positions` places the values to scale. Without positions, the values are evenly spaced.
+    """
 
     title: str
     values: Sequence[str]
     of: Callable[[Row], str]
+    positions: Sequence[float] = ()
+
+    @property
+    def places(self) -> Sequence[float]:
+        """The horizontal position of each value."""
+        return self.positions or range(len(self.values))
 
 
 def plot_measures_vs_axis(
@@ -53,7 +63,11 @@ def plot_measures_vs_axis(
 ) -> Plain | None:
     """One line a store; a menu chooses the measure. None where nothing was measured."""
     stores = names_by_label(rows)
-    styles = assign_line_styles(list(stores), result_by_label(rows))
+    policies = {row["label"]: str(row.get("policy", "")) for row in rows}
+    styles = assign_configuration_styles(policies)
+    if results := result_by_label(rows):
+        styles = assign_line_styles(list(stores), results)
+    shown = select_initial_labels(stores)
     by_place: dict[tuple[str, str], list[Row]] = {}
     for row in rows:
         by_place.setdefault((row["label"], axis.of(row)), []).append(row)
@@ -75,10 +89,11 @@ def plot_measures_vs_axis(
     layout["margin"] = {"l": 70, "r": 24, "t": TOP, "b": 60 + room}
     layout["xaxis"] |= {
         "title": {"text": escape_for_plotly(axis.title), "standoff": 8},
-        "tickvals": list(range(len(axis.values))),
+        "tickvals": list(axis.places),
         "ticktext": list(map(escape_for_plotly, axis.values)),
-        "range": [-0.4, len(axis.values) - 0.6],
     }
+    for trace, label in zip(data, cycle(styles)):
+        trace["visible"] = True if label in shown else "legendonly"
     figure = add_choice_menu({"data": data, "layout": layout}, choices, 0)
     for menu in layout.get("updatemenus", ()):  # where the title of other figures stands
         menu |= {"x": 0, "xanchor": "left", "pad": {"b": 12}, "showactive": True}
@@ -105,13 +120,13 @@ def _lines(
     """A measure of each store. Shares stand as they are; durations and counts on a log-like scale
     that shows 0."""
     out = []
-    for number, (label, look) in enumerate(styles.items()):
+    for label, look in styles.items():
         trials = [by_place.get((label, at), []) for at in axis.values]
         points = [(i, best_estimate(own, measure.column)) for i, own in enumerate(trials)]
         known = [(i, one) for i, one in points if one]
-        aside, name = dodge(number, len(stores)) / 2, escape_for_plotly(stores[label])
+        name = escape_for_plotly(stores[label])
         line = scatter(
-            [i + aside for i, _ in known],
+            [axis.places[i] for i, _ in known],
             [scale(one.mean) if scale else one.mean for _, one in known],
             mode="lines+markers",
             name=name,

@@ -7,6 +7,7 @@ the store, `grid_rate` a value, and a time has a column in microseconds beside i
 
 from __future__ import annotations
 
+import math
 from collections.abc import Sequence
 from functools import partial
 from typing import Any
@@ -26,9 +27,10 @@ def plot_measures_vs_settings(rows: Sequence[Row]) -> dict[str, Plain]:
         others = [one for one in names if one != name]
         there = [_on_line(row, others) for row in rows if row.get(GRID + name) is not None]
         place = {_value(row, name): _in_order(row, name) for row in there}
-        axis = Axis(
-            name.replace("_", " "), sorted(place, key=place.__getitem__), partial(_value, name=name)
-        )
+        values = sorted(place, key=place.__getitem__)
+        numbers = [place[value][0] for value in values]
+        positions = numbers if all(map(math.isfinite, numbers)) else ()
+        axis = Axis(name.replace("_", " "), values, partial(_value, name=name), positions)
         figure = plot_measures_vs_axis(there, axis, select_measure_columns(rows))
         if figure is not None:
             drawn[axis.title] = figure

@@ -247,7 +247,11 @@ def add_choice_menu(
     """Show the `active` choice; where there are several, a menu at the upper right, outside the
     plot."""
     count, layout = len(figure["data"]), figure["layout"]
-    shown = [[i in choice.traces for i in range(count)] for choice in choices]
+    # A trace that waits in the legend keeps waiting there when its choice is selected.
+    states = [trace.get("visible") == "legendonly" and "legendonly" for trace in figure["data"]]
+    shown = [
+        [i in choice.traces and (states[i] or True) for i in range(count)] for choice in choices
+    ]
     for trace, visible in zip(figure["data"], shown[active]):
         trace["visible"] = visible
     for name, value in choices[active].changes.items():

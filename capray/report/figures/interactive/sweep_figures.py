@@ -78,14 +78,16 @@ def plot_by_duration(rows: Sequence[Row]) -> Plain | None:
 def length_axis(rows: Sequence[Row]) -> Axis:
     """The lengths of the cut, the shortest first."""
     lengths = {row["duration"]: float(row["duration_us"]) for row in rows}
-    said = {text: text if us else "no cut" for text, us in lengths.items()}
-    values = [said[text] for text in sorted(lengths, key=lambda text: (lengths[text], text))]
-    return Axis("length of the cut", values, lambda row: said[row["duration"]])
+    said = {text: text if us else "no partition" for text, us in lengths.items()}
+    ordered = sorted(lengths, key=lambda text: (lengths[text], text))
+    values, seconds = [said[text] for text in ordered], [lengths[text] / 1e6 for text in ordered]
+    return Axis("partition duration", values, lambda row: said[row["duration"]], seconds)
 
 
 def plot_by_cluster_size(rows: Sequence[Row]) -> Plain | None:
     """Every measure against the number of machines; None where there is one."""
-    axis = Axis("machines", [str(nodes) for nodes in sizes(rows)], lambda row: str(row["nodes"]))
+    counts = sizes(rows)
+    axis = Axis("nodes", list(map(str, counts)), lambda row: str(row["nodes"]), counts)
     return _every_measure(rows, axis)
 
 

@@ -82,8 +82,9 @@ class Drawing:
         told = "".join(f' data-{name}="{escape(value)}"' for name, value in data.items())
         place = f'x="-6" y="{top:g}" width="{self.width + 6:g}" height="{self.y - top:g}"'
         self.parts[first:] = [
-            f'<g class="button" tabindex="0" role="button" aria-label="{escape(does)}"{told}>',
-            f'<title>{escape(does)}</title><rect {place} rx="6" fill="transparent"/>',
+            f'<g class="button" tabindex="0" role="button"{told}>',
+            # The title is only a tooltip, because a button's name must be its visible text.
+            f'<rect {place} rx="6" fill="transparent"><title>{escape(does)}</title></rect>',
             *self.parts[first:],
             "</g>",
         ]
@@ -91,8 +92,10 @@ class Drawing:
     def svg(self, title: str) -> str:
         """The whole drawing; `title` is what is read aloud."""
         size = f'viewBox="0 0 {self.width:g} {self.y:g}" width="{self.width:g}" height="{self.y:g}"'
+        # An image cannot contain controls, so a drawing with buttons is a group.
+        role = "group" if any('role="button"' in part for part in self.parts) else "img"
         return (
-            f'<svg xmlns="http://www.w3.org/2000/svg" {size} font-family="{FONT}" role="img">'
+            f'<svg xmlns="http://www.w3.org/2000/svg" {size} font-family="{FONT}" role="{role}">'
             f"<title>{escape(title)}</title>{''.join(self.parts)}</svg>"
         )
 
