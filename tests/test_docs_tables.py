@@ -18,6 +18,7 @@ import pytest
 from support.doc_pages import PAGES, ROOT, rows
 from support.docs_measured import MEASURED, seal
 from support.docs_outputs import incidents, output
+from support.docs_reference import reference_pages
 from support.layers import MAY_IMPORT, PACKAGE
 
 import capray
@@ -266,6 +267,13 @@ def test_the_lessons_pictures_are_those_that_capray_draws() -> None:
         assert (DOCS / name).read_text() == text, ANEW
 
 
+def test_the_reference_pages_are_those_that_the_code_generates() -> None:
+    stored = {str(path.relative_to(DOCS)): path for path in (DOCS / "reference").rglob("*.md")}
+    assert stored.keys() == reference_pages().keys(), ANEW
+    for name, text in reference_pages().items():
+        assert stored[name].read_text() == text, f"{name}: {ANEW}"
+
+
 def test_every_column_has_a_definition_that_the_page_shows() -> None:
     cut = {"shape": "majority", "at": "1s", "for": "2s"}
     scenario = from_dict({"policy": "cassandra", "faults": [cut], "duration": "4s"})
@@ -277,9 +285,17 @@ def test_every_column_has_a_definition_that_the_page_shows() -> None:
         assert found is not None and f"| `{found.measure}` |" in text, column
 
 
-if __name__ == "__main__":
-    for page in PAGES[1:]:
-        anew = partial(written, page, measure="--measure" in sys.argv)
+def regenerate(arguments: list[str]) -> None:
+    """Rewrite the pages named in `arguments`, or all pages, pictures and reference pages."""
+    chosen = [Path(name).resolve() for name in arguments if not name.startswith("-")]
+    for page in chosen or PAGES[1:]:
+        anew = partial(written, page, measure="--measure" in arguments)
         page.write_text(BETWEEN.sub(anew, page.read_text()))
-    for name, text in pictures().items():
-        (DOCS / name).write_text(text)
+    if not chosen:
+        for name, text in {**pictures(), **reference_pages()}.items():
+            (DOCS / name).parent.mkdir(parents=True, exist_ok=True)
+            (DOCS / name).write_text(text)
+
+
+if __name__ == "__main__":
+    regenerate(sys.argv[1:])

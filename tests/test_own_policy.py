@@ -1,12 +1,12 @@
 """docs/own-policy.md: a user's own policy, run from the command line and tested over a fake link,
 without touching the package. Every block is run."""
 
-import re
 import shlex
 import tomllib
 from pathlib import Path
 
 import pytest
+from support.doc_pages import blocks
 
 from capray.errors import InputError
 from capray.measures.measure import measure
@@ -29,7 +29,7 @@ def policy(monkeypatch):
 
 
 GUIDE = (HERE.parent / "docs" / "own-policy.md").read_text()
-BLOCKS = re.findall(r"^```(\w+)(?: file=(\S+))?\n(.*?)^```$", GUIDE, re.MULTILINE | re.DOTALL)
+BLOCKS = blocks(HERE.parent / "docs" / "own-policy.md")
 
 
 def test_the_guide_shows_the_policy_that_is_tested():
