@@ -32,6 +32,7 @@ from capray.replica.monotonic_clock import NEVER_US
 from capray.scenario.scenario import Scenario
 from capray.simulation.events import FAULT, TIMER, Entry, pop, push
 from capray.simulation.net.network import Network
+from capray.simulation.net.wide_messages import WIDE_TAG, pack_if_wide, unpack_wide_arrivals
 from capray.simulation.net.wire_interface import ANNOUNCED, CLOSED, Wire
 from capray.simulation.nodes.node import Node
 from capray.simulation.trial import assemble_record, node_record
@@ -86,7 +87,11 @@ class HostedNode:
         while nothing leaves the node. Returns when it next wakes by itself."""
         queue, node = self.queue, self.node
         if len(arrivals) > 1:  # else it is an empty list
-            for entry in self.decode(arrivals):
+            try:
+                entries: list[Entry] = self.decode(arrivals)
+            except msgspec.ValidationError:
+                entries = unpack_wide_arrivals(arrivals, self.decode, self.node.scenario.messages)
+            for entry in entries:
                 push(queue, entry[:5] + _words(entry[5]) if entry[2] == FAULT else entry)
         while queue:
             due: int = queue[0][0]
@@ -169,8 +174,9 @@ def _failed(slot: int, node: int, error: Exception) -> Entry:
 
 
 def _if_it_travels(report: Entry) -> Entry:
-    """A report; a failure in its place where MessagePack does not carry what was sent."""
+    """Return `report` in a form that MessagePack can encode, or else a report of the failure."""
     try:
+        report = (*report[:3], [(*deed[:6], pack_if_wide(deed[6])) for deed in report[3]])
         encode(report)
     except Exception as error:  # noqa: BLE001  a policy's own
         return _failed(report[0], report[1], error)
@@ -179,7 +185,8 @@ def _if_it_travels(report: Entry) -> Entry:
 
 def _tag(body: msgspec.Raw) -> str:
     """The message's class, which is the first item of its bytes."""
-    return str(msgspec.msgpack.decode(body)[0])
+    items = msgspec.msgpack.decode(body)
+    return str(items[1] if items[0] == WIDE_TAG else items[0])
 
 
 class WindowedTrial:
