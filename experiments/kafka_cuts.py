@@ -1,4 +1,10 @@
-"""capray/studies/kafka_cuts/study.py says what this asks, and takes its options."""
+"""How long is Kafka's write outage during a network partition, and how many writes are lost?
+
+    python experiments/kafka_cuts.py --scale ci
+
+The experiment is defined in capray/studies/kafka_cuts/study.py.
+Run the script with `--help` for its method and its options.
+"""
 
 from capray.commands.experiment import start
 

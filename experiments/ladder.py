@@ -1,4 +1,10 @@
-"""capray/studies/ladder/study.py says what this asks, and takes its options."""
+"""Which consistency level does each configuration keep under each kind of fault?
+
+    python experiments/ladder.py --scale ci
+
+The experiment is defined in capray/studies/ladder/study.py.
+Run the script with `--help` for its method and its options.
+"""
 
 from capray.commands.experiment import start
 

@@ -1,4 +1,10 @@
-"""capray/studies/locks.py says what this asks, and takes its options."""
+"""Can two clients hold the same distributed lock after a pause or a network partition?
+
+    python experiments/locks.py --scale ci
+
+The experiment is defined in capray/studies/locks.py.
+Run the script with `--help` for its method and its options.
+"""
 
 from capray.commands.experiment import start
 

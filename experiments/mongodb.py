@@ -1,4 +1,10 @@
-"""capray/studies/mongodb/study.py says what this asks, and takes its options."""
+"""Is MongoDB CP or AP under each write concern and read concern?
+
+    python experiments/mongodb.py --scale ci
+
+The experiment is defined in capray/studies/mongodb/study.py.
+Run the script with `--help` for its method and its options.
+"""
 
 from capray.commands.experiment import start
 

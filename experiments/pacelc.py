@@ -1,4 +1,10 @@
-"""capray/studies/pacelc/study.py says what this asks, and takes its options."""
+"""How much latency does consistency cost while the network is healthy?
+
+    python experiments/pacelc.py --scale ci
+
+The experiment is defined in capray/studies/pacelc/study.py.
+Run the script with `--help` for its method and its options.
+"""
 
 from capray.commands.experiment import start
 

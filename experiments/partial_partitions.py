@@ -1,4 +1,10 @@
-"""capray/studies/partial_partitions.py says what this asks, and takes its options."""
+"""Which leader-based databases stay available during a partial network partition?
+
+    python experiments/partial_partitions.py --scale ci
+
+The experiment is defined in capray/studies/partial_partitions.py.
+Run the script with `--help` for its method and its options.
+"""
 
 from capray.commands.experiment import start
 

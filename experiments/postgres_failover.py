@@ -1,4 +1,10 @@
-"""capray/studies/postgres_failover/study.py says what this asks, and takes its options."""
+"""How long does a PostgreSQL failover take, and how many acknowledged writes does it lose?
+
+    python experiments/postgres_failover.py --scale ci
+
+The experiment is defined in capray/studies/postgres_failover/study.py.
+Run the script with `--help` for its method and its options.
+"""
 
 from capray.commands.experiment import start
 

@@ -1,4 +1,10 @@
-"""capray/studies/production_latency.py says what this asks, and takes its options."""
+"""What does each database give up with latencies and partitions measured in production?
+
+    python experiments/production_latency.py --scale ci
+
+The experiment is defined in capray/studies/production_latency.py.
+Run the script with `--help` for its method and its options.
+"""
 
 from capray.commands.experiment import start
 

@@ -1,4 +1,10 @@
-"""capray/studies/raft_elections.py says what this asks, and takes its options."""
+"""How long does Raft take to elect a new leader?
+
+    python experiments/raft_elections.py --scale ci
+
+The experiment is defined in capray/studies/raft_elections.py.
+Run the script with `--help` for its method and its options.
+"""
 
 from capray.commands.experiment import start
 

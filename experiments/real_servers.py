@@ -1,4 +1,10 @@
-"""capray/studies/real_server_validation.py says what this asks, and takes its options."""
+"""Do the simulated policies behave as the real servers did?
+
+    python experiments/real_servers.py --scale ci
+
+The experiment is defined in capray/studies/real_server_validation.py.
+Run the script with `--help` for its method and its options.
+"""
 
 from capray.commands.experiment import start
 

@@ -1,4 +1,10 @@
-"""capray/studies/redis_failover.py says what this asks, and takes its options."""
+"""How many acknowledged writes does Redis lose in a split brain?
+
+    python experiments/redis_failover.py --scale ci
+
+The experiment is defined in capray/studies/redis_failover.py.
+Run the script with `--help` for its method and its options.
+"""
 
 from capray.commands.experiment import start
 

@@ -1,4 +1,10 @@
-"""capray/studies/repair_ablation.py says what this asks, and takes its options."""
+"""Which repair mechanism makes Cassandra's replicas converge after a network partition?
+
+    python experiments/repair_ablation.py --scale ci
+
+The experiment is defined in capray/studies/repair_ablation.py.
+Run the script with `--help` for its method and its options.
+"""
 
 from capray.commands.experiment import start
 

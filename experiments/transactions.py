@@ -1,4 +1,10 @@
-"""capray/studies/transactions/study.py says what this asks, and takes its options."""
+"""Do the simulated transactions behave as those of a real PostgreSQL server?
+
+    python experiments/transactions.py --scale ci
+
+The experiment is defined in capray/studies/transactions/study.py.
+Run the script with `--help` for its method and its options.
+"""
 
 from capray.commands.experiment import start
 

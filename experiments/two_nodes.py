@@ -1,4 +1,10 @@
-"""capray/studies/two_nodes.py says what this asks, and takes its options."""
+"""Which requests can two nodes still serve while they are partitioned from each other?
+
+    python experiments/two_nodes.py --scale ci
+
+The experiment is defined in capray/studies/two_nodes.py.
+Run the script with `--help` for its method and its options.
+"""
 
 from capray.commands.experiment import start
 

@@ -1,4 +1,10 @@
-"""capray/studies/zookeeper_minority.py says what this asks, and takes its options."""
+"""How long does a partitioned ZooKeeper minority keep serving stale reads?
+
+    python experiments/zookeeper_minority.py --scale ci
+
+The experiment is defined in capray/studies/zookeeper_minority.py.
+Run the script with `--help` for its method and its options.
+"""
 
 from capray.commands.experiment import start
 

@@ -1,0 +1,119 @@
+"""How does the failure-detection timeout determine the failover time?
+
+    python experiments/timeout_vs_failover.py
+
+The script partitions the leader of a 3-node cluster from the other two nodes, and varies the
+timeout after which they consider the leader dead. It plots the time until the majority acknowledges
+a write again. The plot is drawn with plotly from the table of trials, so that you can adapt it.
+
+By default every node is a Ray actor, and all messages pass through a network actor, which applies
+the partition. Every engine gives identical results, and `--engine local` needs no Ray cluster.
+"""
+
+import argparse
+
+import plotly.express as px
+import polars as pl
+
+import capray
+
+# Each database's policy, and the name of its failure-detection timeout.
+DATABASES = {
+    "etcd": ("etcd", "election_timeout"),
+    "Redis Sentinel": ("redis", "down_after"),
+    "MongoDB": ("mongodb", "election_timeout"),
+}
+
+
+def build_sweep(small: bool) -> capray.Sweep:
+    """Return the trials to run: databases x timeouts x seeds."""
+    variants = tuple(
+        capray.Variant(
+            label=f"{database}, timeout {seconds} s",
+            policy=policy,
+            settings={setting: f"{seconds}s"},
+            shape="isolate-leader",
+            about={"database": database, "timeout_s": seconds},
+        )
+        for database, (policy, setting) in DATABASES.items()
+        for seconds in ((3, 4) if small else (3, 5, 10, 15))
+    )
+    return capray.Sweep(
+        name="timeout-vs-failover-ci" if small else "timeout-vs-failover",
+        variants=variants,
+        grids=(capray.Grid(nodes=(3,), durations=("15s" if small else "60s",)),),
+        seeds=1 if small else 5,
+        after_us=1_000_000,
+        base={"workload": {"rate": 5, "keys": 5}},  # The rate is in requests per second and node.
+    )
+
+
+def plot_failover_time(sweep: capray.Sweep, trials: pl.DataFrame, path: str) -> None:
+    """Plot the mean failover time against the timeout, with the range over the seeds."""
+    timeouts = pl.DataFrame([{"label": each.label, **each.about} for each in sweep.variants])
+    seconds = pl.col("failover_write_us") / 1e6  # The value is null if no failover happened.
+    means = (
+        trials.join(timeouts, on="label")
+        .group_by("database", "timeout_s")
+        .agg(
+            failover_s=seconds.mean(),
+            above=seconds.max() - seconds.mean(),
+            below=seconds.mean() - seconds.min(),
+        )
+        .sort("database", "timeout_s")
+    )
+    figure = px.line(
+        means,
+        x="timeout_s",
+        y="failover_s",
+        error_y="above",
+        error_y_minus="below",
+        color="database",
+        symbol="database",
+        template="simple_white",
+        title=f"Failover time after the leader is isolated (mean and range, n = {sweep.seeds})",
+        labels={
+            "timeout_s": "Failure-detection timeout (s)",
+            "failover_s": "Time until the first acknowledged write (s)",
+            "database": "Database",
+        },
+    )
+    figure.update_xaxes(rangemode="tozero").update_yaxes(rangemode="tozero").write_html(path)
+
+
+if __name__ == "__main__":
+    parser = argparse.ArgumentParser(
+        description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
+    )
+    parser.add_argument(
+        "--engine",
+        default="actors",
+        choices=["actors", "mixed", "tasks", "local"],
+        help="where the trials run (default: actors)",
+    )
+    parser.add_argument("--address", help="the Ray cluster to use (default: start a local cluster)")
+    parser.add_argument(
+        "--scale",
+        default="default",
+        choices=["default", "ci"],
+        help="ci runs only a few short trials",
+    )
+    parser.add_argument(
+        "--out", help="the results directory (default: results/ plus the sweep's name)"
+    )
+    args = parser.parse_args()
+
+    sweep = build_sweep(small=args.scale == "ci")
+    out = args.out or f"results/{sweep.name}"
+    command = (
+        f"python experiments/timeout_vs_failover.py --scale {args.scale} --engine {args.engine}"
+    )
+    try:
+        digest, rows = capray.run_sweep(
+            sweep, out, engine=args.engine, address=args.address, command=command
+        )
+    except capray.InputError as error:
+        parser.exit(2, f"{parser.prog}: {error}\n")
+    plot = f"{out}/plot.html"
+    plot_failover_time(sweep, rows.frame("failover_write_us"), plot)
+    print(f"{len(rows)} trials, digest {digest}. Plot: {plot}")

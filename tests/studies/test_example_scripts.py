@@ -1,0 +1,63 @@
+"""The scripts under experiments/ that users read and copy."""
+
+from __future__ import annotations
+
+import ast
+import runpy
+import sys
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+import capray
+
+EXPERIMENTS = Path(__file__).parents[2] / "experiments"
+EXAMPLES = ("by_partition_duration", "by_cluster_size", "timeout_vs_failover")
+
+
+def run_script(monkeypatch: pytest.MonkeyPatch, name: str, *options: str) -> None:
+    monkeypatch.setattr(sys, "argv", [f"{name}.py", *options])
+    runpy.run_path(str(EXPERIMENTS / f"{name}.py"), run_name="__main__")
+
+
+@pytest.mark.parametrize("name", EXAMPLES)
+def test_an_example_runs_its_trials_and_plots_every_database(name, monkeypatch, tmp_path):
+    run_script(monkeypatch, name, "--scale", "ci", "--engine", "local", "--out", str(tmp_path))
+    rows = list(capray.Results(tmp_path).ordered())
+    page = (tmp_path / "plot.html").read_text(encoding="utf-8")
+    assert len(rows) >= 6 and all(row["label"].partition(",")[0] in page for row in rows)
+    if name == "timeout_vs_failover":
+        for row in rows:
+            timeout_s = int(row["label"].split()[-2])
+            assert row["failover_write_us"] > timeout_s * 0.5e6, row["label"]
+
+
+@pytest.mark.parametrize("name", EXAMPLES)
+def test_an_example_uses_actors_by_default_and_reports_bad_input(name, monkeypatch, capsys):
+    def reject(sweep: capray.Sweep, out: str, **options: Any) -> None:
+        sweep.validate()
+        raise capray.InputError(f"{options['engine']} at {options['address']}")
+
+    monkeypatch.setattr(capray, "run_sweep", reject)
+    with pytest.raises(SystemExit) as ended:
+        run_script(monkeypatch, name, "--address", "my-cluster")
+    assert ended.value.code == 2 and capsys.readouterr().err.endswith(": actors at my-cluster\n")
+
+
+@pytest.mark.parametrize("name", EXAMPLES)
+def test_an_example_uses_only_the_public_api(name):
+    nodes = list(ast.walk(ast.parse((EXPERIMENTS / f"{name}.py").read_text())))
+    used = {
+        node.attr
+        for node in nodes
+        if isinstance(node, ast.Attribute) and getattr(node.value, "id", "") == "capray"
+    }
+    assert used and used <= set(capray.__all__)
+    assert not any(isinstance(node, ast.ImportFrom) and "capray" in node.module for node in nodes)
+
+
+def test_every_script_states_its_question_and_its_command():
+    for path in EXPERIMENTS.glob("*.py"):
+        text = ast.get_docstring(ast.parse(path.read_text()))
+        assert "?" in text and f"python experiments/{path.name}" in text, path.name
