@@ -15,7 +15,7 @@ from capray.commands.terminal.transaction_lines import with_transactions
 from capray.engines.trial_jobs import run_local
 from capray.errors import TrialsFailed
 from capray.measures.consistency.list_anomalous_operations import LOST, OLD
-from capray.measures.inputs.leadership_spans import leaders_at, leadership_spans
+from capray.measures.inputs.leadership_spans import LEADER, leaders_at, leadership_spans
 from capray.measures.inputs.phases import intended_start_us, is_ok, kind_of
 from capray.measures.inputs.replica_values import replica_values_at
 from capray.measures.inputs.transaction_ledger import original_request
@@ -31,7 +31,7 @@ from capray.measures.story_expectations import (
 from capray.play.films import anomalies as judging
 from capray.play.films.remote_clients import without_lock_notifications
 from capray.play.films.verdict import verdict_of
-from capray.record.record import FaultWindow, Operation, Record
+from capray.record.record import FaultWindow, Operation, Record, Version
 from capray.report.prose.story_formatting import (
     NarratedStory,
     StoryLine,
@@ -86,6 +86,7 @@ def narrate_story(story: Story, record: Record, measurement: Mapping[str, Any]) 
     lines += [line for fault in record.faults for line in _fault(fault, machines)]
     lines += _leaders(record, seen.names)
     lines += _exits(record, seen.names)
+    lines += _rollbacks(record, seen.names)
     told = {id(operation) for _, operation in operations}
     lines += _clients(_of_others(story, record, told), record)
     lines.sort(key=lambda line: (line.at_us, ORDER[line.kind]))
@@ -186,18 +187,40 @@ def _exits(record: Record, names: Sequence[str]) -> Iterator[StoryLine]:
 
 
 def _leaders(record: Record, names: Sequence[str]) -> Iterator[StoryLine]:
-    """Each time that a node takes the lead, or takes itself to have it; and where its server stops
-    though the machine runs on."""
+    """Yield a line whenever a node becomes the leader, steps down, or has its server stopped.
+
+    A leadership that ends with a crash gets no line here, because the fault has a line of its own.
+    """
     reigns = sorted(leadership_spans(record))
+    next_roles = {(at, node): role for at, node, role in record.roles or () if role != LEADER}
+    for _, ends, node in reigns[:MOST_LEADERS]:
+        if role := next_roles.get((ends, node)):
+            name = names[node]
+            said = f"the server on {name} stops" if role == "down" else f"{name} steps down"
+            yield StoryLine(at_us=ends, kind="leader", said=said)
     for begins, _, node in reigns[:MOST_LEADERS]:
         yield StoryLine(at_us=begins, kind="leader", said=f"{names[node]} leads")
-    for _, ends, node in reigns[:MOST_LEADERS]:
-        if (ends, node, "down") in (record.roles or ()):
-            yield StoryLine(at_us=ends, kind="leader", said=f"the server on {names[node]} stops")
     if more := reigns[MOST_LEADERS:]:
         yield StoryLine(
             at_us=more[0][0], kind="leader", said=f"the lead changes {len(more)} times more"
         )
+
+
+def _rollbacks(record: Record, names: Sequence[str]) -> Iterator[StoryLine]:
+    """Yield a line whenever a node discards writes together with a branch of its history."""
+    rollbacks: dict[tuple[int, int], list[Version]] = {}
+    for version in record.versions or ():
+        if version.kind == "discard":
+            rollbacks.setdefault((version.at, version.node), []).append(version)
+    for (at, node), versions in rollbacks.items():
+        first = versions[0]
+        if len(versions) > 1:
+            writes = f"{len(versions)} writes"
+        elif first.value is None:
+            writes = f"the deletion of {first.key}"
+        else:
+            writes = f"the write of {format_stored_value(first.value)} to {first.key}"
+        yield StoryLine(at_us=at, kind="fault", said=f"{names[node]} rolls back {writes}")
 
 
 def _of_others(story: Story, record: Record, told: set[int]) -> list[Operation]:

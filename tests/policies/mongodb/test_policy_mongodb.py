@@ -2,6 +2,7 @@
 
 import pytest
 
+from capray.commands.support.narrate_story import narrate_story
 from capray.errors import InputError
 from capray.measures.measure import measure
 from capray.policies.mongodb.messages import FIRST, NOT_PRIMARY, AskVote, Greeting
@@ -514,3 +515,12 @@ def test_clients_outside_are_served_and_windows_leave_the_same_bytes():
 def test_what_mongodb_refuses_is_refused(settings, says):
     with pytest.raises(InputError, match=says):
         from_dict({"policy": "mongodb", "nodes": 3, "settings": settings})
+
+
+def test_a_story_says_when_a_primary_steps_down_and_what_it_rolls_back():
+    steps = "2s cut A|B,C for 25s\n3s write colour = red at A\n45s read colour at A"
+    story = story_from_dict({"policy": "mongodb", "nodes": 3, "settings": {"w": 1}, "steps": steps})
+    record = simulate(story.scenario(), 0)
+    times = {line.said: line.at_us for line in narrate_story(story, record, measure(record)).lines}
+    assert 10 * S < times["A steps down"] <= 12 * S
+    assert times["A rolls back the write of red to colour"] > 27 * S
