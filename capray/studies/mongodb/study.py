@@ -252,8 +252,9 @@ def page(sweep: Sweep, rows: Sequence[Row], found: list[Answer]) -> Page:
     if gaps:
         said.append(
             "<b>It depends on two settings</b>: the write concern and the read concern. With 2 of 5 "
-            "machines cut off for a minute, the primary among them, the other 3 took no write for "
-            f"{format_min_max(gaps, format_duration)} however it was set: that is luck."
+            "machines cut off for a minute, the primary among them, the other 3 acknowledged no "
+            f"write for {format_min_max(gaps, format_duration)}, depending on the write concern and "
+            "on the timing of the heartbeats."
         )
     if within := [one.within for one in found if one.within is not None]:
         said.append(f"Of {len(within)} values of real servers {sum(within)} lie among the trials.")
