@@ -20,6 +20,7 @@ from typing import Any, Literal, NamedTuple
 from capray.clients.base import Time
 from capray.clients.messages import Answer
 from capray.clients.renewed_locks import RenewedLocks, RenewedSettings
+from capray.policies.redis.messages import REFUSED
 from capray.replica import LONG_AGO_US
 from capray.replica.messages import Request
 
@@ -134,6 +135,10 @@ class SentinelClient(RenewedLocks):
         self._forget_command(request.id)
         if answer.error is not None and answer.error.startswith(READ_ONLY):
             self.pools["masters"].server = NOBODY
+        elif answer.error == REFUSED:  # Redis is dead, but the node's Sentinel may still answer
+            for pool in self.pools.values():
+                if pool.server == server:
+                    pool.server = NOBODY
         super().on_answer(server, request, answer)
 
     def on_lost(self, server: int, requests: list[Request]) -> None:

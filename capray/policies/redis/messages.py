@@ -15,6 +15,7 @@ from capray.replica import ACK, WRITE, Message, messages_in
 Branch = tuple[int, int]  # a replication id, and the first offset written under it
 Lineage = tuple[Branch, ...]  # oldest first; Redis itself remembers the last two (replid, replid2)
 NOBODY = -1
+REFUSED = "connection refused: Redis is not running"
 
 
 class Entry(NamedTuple):

@@ -18,6 +18,7 @@ from collections.abc import Callable
 from typing import TYPE_CHECKING, Any
 
 from capray.policies.common.expiring_keys import ENDING, ENDS, apply_lock_request, unexpired_value
+from capray.policies.redis.messages import REFUSED
 from capray.replica import Request
 
 if TYPE_CHECKING:
@@ -54,6 +55,9 @@ def handle_remote_request(redis: Redis, request: Request) -> None:
     held, f = unexpired_value(stored, redis.now), request.f
     if f in SENTINEL:
         redis.reply(request.id, "ok", SENTINEL[f](redis.sentinel))
+        return
+    if not redis.server.is_running:
+        redis.reply(request.id, "fail", None, REFUSED)
         return
     if f == "read":
         redis.tell_client(redis.reply, request.id, "ok", held)

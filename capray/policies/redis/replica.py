@@ -10,6 +10,7 @@ May not know: who is reachable.
     sentinel_watched_process.py         | what a Sentinel knows of one process
     remote_requests.py                  | clients on other machines
     connections.py                      | connections between nodes, and a Sentinel's links
+    server_process.py                   | a Redis that is absent or killed beside its Sentinel
     membership_changes.py               | servers that come and go
     messages.py, settings.py            | messages; settings, with Redis 2.6's values
 
@@ -17,6 +18,9 @@ Clients beside a node ask its Sentinel for the primary before each command. Unde
 may have a primary: "clients ... in the same partition as the old master, may continue to write data
 to the old master. This data will be lost forever since when the partition will heal, the master
 will be reconfigured as a replica of the new master, discarding its data set" (Sentinel, example 2).
+
+Every node runs a Sentinel, because the clients on a node ask the local Sentinel. A node with Redis
+and no Sentinel cannot be expressed, and neither can a Sentinel that dies while its Redis runs.
 
 Simplified, here and as each file says: a Sentinel's REPLICAOF comes with CLIENT KILL ("to make sure
 all the clients are disconnected from the reconfigured instance", Sentinel client spec), which is
@@ -45,6 +49,7 @@ from capray.policies.redis.membership_changes import Members
 from capray.policies.redis.messages import (
     MESSAGES,
     NOBODY,
+    REFUSED,
     Continue,
     Feed,
     FullSync,
@@ -65,6 +70,7 @@ from capray.policies.redis.remote_requests import handle_remote_request
 from capray.policies.redis.replication import ONLINE, Server
 from capray.policies.redis.sentinel import Sentinel
 from capray.policies.redis.sentinel_watched_process import PUBLISH_PERIOD_US
+from capray.policies.redis.server_process import ServerProcess
 from capray.policies.redis.settings import RedisSettings
 from capray.replica import Change, Doing, Message, Replica, Request, Stream, majority
 from capray.replica.status_text import node_placeholder
@@ -99,31 +105,49 @@ class Redis(Replica):
         self.published = (0, 0)  # the newest epochs among the hellos that this Redis relayed
         self.published_at = 0
         self.catching_up = 0  # a subscriber has come (back): until then every hello is relayed
-        server, sentinel, pools = self.server, self.sentinel, self.pools
+        self.process = ServerProcess(self)
+        sentinel, pools = self.sentinel, self.pools
         self.handlers: dict[type[Message], Any] = {
-            Select: self._on_select,
-            Update: self._on_update,
             Startup: self._on_startup,
             Result: pools.answered,
             Ready: pools.ready,
+            Ping: self._on_ping,
+            Pong: sentinel.on_pong,
+            InfoReply: sentinel.on_info,
+            Hello: self._on_hello,
+            IsMasterDown: sentinel.on_is_master_down,
+            IsMasterDownReply: sentinel.on_is_master_down_reply,
+        }
+        self.route_server_messages()
+        self.members = Members(self)
+        self.handlers.update(self.members.handlers())
+
+    def route_server_messages(self) -> None:
+        """Route the messages for Redis to the current server, or drop them if it is not running."""
+        server = self.server
+        handlers: dict[type[Message], Any] = {
+            Select: self._on_select,
+            Update: self._on_update,
             Psync: server.on_psync,
             Continue: server.on_continue,
             FullSync: server.on_full_sync,
             Feed: server.on_feed,
             ReplAck: server.on_ack,
             ReplicaOf: server.on_replica_of,
-            Ping: self._on_ping,
-            Pong: sentinel.on_pong,
             Info: self._on_info,
-            InfoReply: sentinel.on_info,
             Subscribe: self._on_subscribe,
             Publish: self._on_publish,
-            Hello: self._on_hello,
-            IsMasterDown: sentinel.on_is_master_down,
-            IsMasterDownReply: sentinel.on_is_master_down_reply,
         }
-        self.members = Members(self)
-        self.handlers.update(self.members.handlers())
+        self.handlers.update(handlers if server.is_running else dict.fromkeys(handlers, self._drop))
+
+    def _drop(self, src: int, message: Message) -> None:
+        """Drop a message for a Redis that is not running. A client's command fails at once."""
+        if isinstance(message, (Select, Update)):
+            self.send_named(src, message.connection, Result(message.id, "fail", None, REFUSED))
+
+    @classmethod
+    def placement(cls, key: str, nodes: int, settings: Any) -> tuple[int, ...]:
+        return tuple(node for node in range(nodes) if node not in settings.sentinel_only)
 
     @classmethod
     def deletes(cls, settings: Any) -> str:
@@ -142,6 +166,8 @@ class Redis(Replica):
         master, elected = self.server.master, self.sentinel.failover.promoted
         if elected != NOBODY:
             return Doing(f"makes {node_placeholder(elected)} the primary", (elected,), alive)
+        if not self.server.is_running:
+            return Doing("runs only its Sentinel", (), alive)
         if master == NOBODY:
             return Doing("is primary: answers alone, and copies later", (), alive)
         if master in down:
@@ -157,7 +183,7 @@ class Redis(Replica):
     # ---- a process's life ------------------------------------------------------------------------
     def on_start(self) -> None:
         self.members.begin_with(self.first_members)
-        self.server.boot()
+        self.process.boot(None)
         self.sentinel.boot()
 
     def on_restart(self, journal: list[Any]) -> None:
@@ -165,13 +191,18 @@ class Redis(Replica):
         self.subscribers.clear()
         self.pools.lost_at_boot()
         self.sentinel.reboot(journal)
-        self.server.reboot(journal)
+        self.process.boot(journal)
 
     def on_join(self, wiped: bool) -> None:
         if wiped:
             self.server.forget_all()
         self.on_restart([])
         self.members.begin_anew()
+
+    def persist(self, record: Any, sync: bool = True) -> None:
+        if self.process.is_target:
+            self.process.journal.append(record)
+        super().persist(record, sync)
 
     def on_change(self, change: Change) -> None:
         self.members.on_change(change)
@@ -189,6 +220,8 @@ class Redis(Replica):
     def on_connected(self, peer: int, name: str = "") -> None:
         if name == connection_name(REPLICATION, self.node):
             self.server.connected()
+        elif self.process.refuses(peer, name):
+            self.close_named(peer, name)
         else:
             self.sentinel.connected(peer, name)
 
@@ -233,6 +266,8 @@ class Redis(Replica):
         self.send_named(src, message.connection, Ready(message.id))
 
     def _on_ping(self, src: int, message: Ping) -> None:
+        if not (message.sentinel or self.server.is_running):
+            return
         what = SENTINEL if message.sentinel else COMMANDS
         self.tell_sentinel(src, what, Pong(message.sentinel, self.now - self.published_at))
 
@@ -263,5 +298,5 @@ class Redis(Replica):
             told = message.sender, message.epoch, message.master, message.config_epoch
             relayed = Hello(*told, relayed=True)
             for node in range(self.nodes):
-                if node in self.subscribers and self.sentinel.watches(node):
+                if node in self.subscribers and (node == self.node or node in self.sentinel.known):
                     self.tell_sentinel(node, HELLOS, relayed)

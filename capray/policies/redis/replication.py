@@ -32,6 +32,7 @@ from capray.policies.common.expiring_keys import written_value
 from capray.policies.redis.connections import REPLICATION, connection_name
 from capray.policies.redis.messages import (
     NOBODY,
+    REFUSED,
     Continue,
     Entry,
     Feed,
@@ -86,6 +87,7 @@ class Server:
         self.cron_loops = 0
         self.dirty = 0
         self.saved_at = 0
+        self.is_running = True
 
     @property
     def offset(self) -> int:
@@ -104,7 +106,8 @@ class Server:
         now = self.owner.now
         self.heard = self.saved_at = now
         if self.master == NOBODY:
-            others = [node for node in self.owner.first_members if node != self.owner.node]
+            no_replica = (self.owner.node, *self.settings.sentinel_only)
+            others = [node for node in self.owner.first_members if node not in no_replica]
             self.replicas = {node: Attached(0, now) for node in others}
             self.good_replicas = len(self.replicas)
         else:
@@ -145,6 +148,13 @@ class Server:
         if self.master != NOBODY:
             self._connect()
 
+    def stop(self) -> None:
+        """End this process while its node runs on: stop the timer and close the replication links."""
+        self.is_running = False
+        self.owner.never(self.on_cron)
+        self._detach_all()
+        self._hang_up()
+
     def forget_all(self) -> None:
         """The disk was emptied: a history that has nothing of the old one. For the record, which
         orders writes by how many branches were before them, it has one for each 10 s so far."""
@@ -168,6 +178,8 @@ class Server:
 
     def write(self, key: str, value: Any) -> str | None:
         """SET: the error, or None where it was done."""
+        if not self.is_running:
+            return REFUSED
         if self.master != NOBODY:
             return READ_ONLY
         if self.good_replicas < self.needed:

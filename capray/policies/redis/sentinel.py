@@ -155,7 +155,8 @@ class Sentinel:
 
     def watches(self, node: int) -> bool:
         """Whether this Sentinel knows the Redis there."""
-        return node in self.known or node == self.owner.node
+        is_known = node in self.known or node == self.owner.node
+        return is_known and node not in self.settings.sentinel_only
 
     # ---- what it has promised, and tells ---------------------------------------------------------
     def flush(self) -> None:

@@ -7,11 +7,12 @@ cut in 2013: `down_after` 5 s, `quorum` 3, `failover_delay` 5 s, `failover_delay
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from typing import Annotated, ClassVar, Literal
 
 from msgspec import Meta
 
-from capray.errors import describe_failed_checks
+from capray.errors import Check, describe_failed_checks
 from capray.replica import Settings
 
 Count = Annotated[int, Meta(ge=1)]
@@ -54,6 +55,14 @@ class RedisSettings(Settings, frozen=True):
         the clients' 1 s deadline
     reset_sentinels: SENTINEL RESET is sent to all after a server was taken away, as Sentinel's
         documentation asks; false: by choice, as it is forgotten
+    sentinel_only: the nodes that run a Sentinel and no Redis server; node numbers from 0; by
+        default none
+    kill_at: the time at which one Redis server is killed while the Sentinel on its node keeps
+        running; microseconds; by default 0, which means never
+    kill_for: how long the killed Redis server stays down before it restarts from its files;
+        microseconds; by default 0, which means until its whole node restarts
+    kill_node: the node whose Redis server `kill_at` kills; a node number from 0; by default the
+        first primary
     """
 
     usual: ClassVar = {
@@ -79,6 +88,15 @@ class RedisSettings(Settings, frozen=True):
     query_timeout_us: Time = 1_000_000
     connect_timeout_us: Time = 900_000
     reset_sentinels: bool = False
+    sentinel_only: tuple[int, ...] = ()
+    kill_at_us: Pause = 0
+    kill_for_us: Pause = 0
+    kill_node: int | None = None
+
+    @property
+    def killed_node(self) -> int:
+        """The node whose Redis server `kill_at` kills."""
+        return self.primary if self.kill_node is None else self.kill_node
 
     def problems(self, nodes: int) -> list[str]:
         most, copies = max(nodes, 2), self.min_replicas_to_write
@@ -92,4 +110,17 @@ class RedisSettings(Settings, frozen=True):
             ("min_replicas_to_write", copies, 0 <= copies < most, replicas),
             ("replica_priorities", priorities, fits, f"nothing, or {nodes} whole numbers from 0"),
         ]
-        return describe_failed_checks(checks)
+        return describe_failed_checks([*checks, *self._process_checks(nodes)])
+
+    def _process_checks(self, nodes: int) -> Iterator[Check]:
+        """Yield the checks of the settings that separate Redis from its Sentinel."""
+        is_valid = set(self.sentinel_only) <= set(range(nodes)) - {self.primary}
+        accepts = f"nodes from 0 to {nodes - 1} other than the primary, which is {self.primary}"
+        yield "sentinel_only", list(self.sentinel_only), is_valid, accepts
+        if self.kill_node is not None:
+            has_redis = 0 <= self.kill_node < nodes and self.kill_node not in self.sentinel_only
+            accepts = f"a node from 0 to {nodes - 1} that runs a Redis server"
+            yield "kill_node", self.kill_node, has_redis, accepts
+        if self.kill_for_us or self.kill_node is not None:
+            accepts = "a time above 0 if kill_for or kill_node is set"
+            yield "kill_at_us", self.kill_at_us, self.kill_at_us > 0, accepts

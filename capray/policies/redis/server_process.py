@@ -1,0 +1,90 @@
+"""A node's Redis process, which can be absent or dead while the node's Sentinel runs.
+
+The faults of a scenario strike a whole node, so a crash kills both Redis and Sentinel. This module
+implements the settings that separate the two processes: `kill_at`, `kill_for` and `kill_node` kill
+and restart Redis alone, and `sentinel_only` lists the nodes that never run Redis. The Sentinel
+documentation uses both cases in its examples ("Testing the failover", "Example 3: Sentinel in the
+client boxes").
+
+While Redis is not running, its port refuses connections. The simulated network accepts connections
+for a whole node, so a refusal is modelled as a connection that is closed as soon as it is opened,
+and a client's command fails with `REFUSED`.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any
+
+from capray.policies.redis.connections import COMMANDS, HELLOS, REPLICATION, connection_name
+
+if TYPE_CHECKING:
+    from capray.policies.redis.replica import Redis
+
+
+class ServerProcess:
+    """Starts, kills and restarts the Redis server of one node."""
+
+    def __init__(self, owner: Redis) -> None:
+        self.owner = owner
+        settings = owner.settings
+        self.is_installed = owner.node not in settings.sentinel_only
+        self.is_target = bool(settings.kill_at_us) and owner.node == settings.killed_node
+        # A replica receives its journal only when the whole node restarts. So the node on which
+        # Redis alone will restart keeps a copy of the records that it persists.
+        self.journal: list[Any] = []
+
+    def boot(self, journal: list[Any] | None) -> None:
+        """Start Redis with its node. `journal` is None at the start of the trial."""
+        owner = self.owner
+        if not self.is_installed:
+            owner.server.is_running = False
+            owner.route_server_messages()
+            owner.role("sentinel")
+            return
+        if self.is_target:
+            self.journal = list(journal or ())
+            delay_us = owner.settings.kill_at_us - (0 if journal is None else owner.elapsed)
+            if delay_us > 0:
+                owner.later(delay_us, self.kill)
+        if journal is None:
+            owner.server.boot()
+        else:
+            owner.server.reboot(journal)
+
+    def kill(self) -> None:
+        """Kill Redis as SIGKILL does: its connections are reset, and its files stay."""
+        owner = self.owner
+        owner.server.stop()
+        owner.route_server_messages()
+        owner.subscribers.clear()
+        for peer in range(owner.nodes):
+            if peer != owner.node:
+                for purpose in (COMMANDS, HELLOS):
+                    owner.close_named(peer, connection_name(purpose, peer))
+        self._reset_local_links()
+        owner.role("down")
+        if owner.settings.kill_for_us:
+            owner.later(owner.settings.kill_for_us, self.restart)
+
+    def restart(self) -> None:
+        """Start a new Redis process from the files that the killed process left."""
+        owner = self.owner
+        owner.server = owner.SERVER(owner, owner.settings)
+        owner.runid = owner.stream.bits() >> 1
+        owner.published = (0, 0)
+        owner.route_server_messages()
+        owner.server.reboot(list(self.journal))
+        self._reset_local_links()
+
+    def refuses(self, peer: int, name: str) -> bool:
+        """Return whether the connection `name` from `peer` is for a Redis that is not running."""
+        purposes = COMMANDS, HELLOS, REPLICATION
+        return not self.owner.server.is_running and any(
+            name == connection_name(purpose, peer) for purpose in purposes
+        )
+
+    def _reset_local_links(self) -> None:
+        """Make the Sentinel on this node connect and subscribe to the local Redis again."""
+        node = self.owner.node
+        for purpose in (COMMANDS, HELLOS):
+            self.owner.sentinel.redis[node].disconnected_from(connection_name(purpose, node))
