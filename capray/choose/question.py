@@ -11,9 +11,9 @@ import shlex
 import warnings
 from collections.abc import Iterator, Mapping, Sequence
 from difflib import get_close_matches
-from itertools import product
-from types import MappingProxyType
-from typing import Any, NamedTuple
+from itertools import pairwise, product
+from types import MappingProxyType, UnionType
+from typing import Annotated, Any, Literal, NamedTuple, Union, get_args, get_origin
 
 from capray.choose.constraints import Constraint
 from capray.choose.named_fault_templates import (
@@ -23,10 +23,13 @@ from capray.choose.named_fault_templates import (
 )
 from capray.choose.transaction_comparison_metrics import default_transaction_settings
 from capray.choose.yearly_cost import validate_frequencies
-from capray.errors import InputError, InputWarning, invalid_value
+from capray.clients.transactions.settings import ApplicationSettings
+from capray.errors import InputError, InputWarning, invalid_value, warn_input
 from capray.policies import load
+from capray.scenario.parse_settings import fields_of
 from capray.scenario.scenario import Scenario, from_dict
-from capray.scenario.transaction_clients import apply_setting_overrides
+from capray.scenario.transaction_clients import PREFIX, apply_setting_overrides
+from capray.scenario.unused_settings import describe_hidden_settings, reason_unused
 from capray.theme import policy_name
 
 Raw = dict[str, Any]  # a scenario as plain data
@@ -34,6 +37,7 @@ Moves = Mapping[str, tuple[str, ...]]  # settings that go together -> their valu
 REQUESTS = 4_000  # of a trial, where nobody says how many: enough to tell shares apart
 MOST_A_SECOND = 20  # of each client: what a scenario has by default
 MOST = 60  # settings: more would take hours
+MOST_CHOICES = 8  # `--move NAME` tries all values of a setting that has at most this many
 OF_THE_CLUSTER = ("nodes", "link", "disk")  # what may move beside a store's settings
 CLUSTER = "cluster"  # what several files are values of
 # a value: commas are its own within brackets or quotes
@@ -141,7 +145,21 @@ def enumerate_candidates(asked: TuningQuestion) -> list[Candidate]:
         raise invalid_value("move", ", ".join(asked.moves) or "nothing", takes)
     if len(found) > MOST:
         raise invalid_value("move", f"{len(found)} settings", f"at most {MOST}: name fewer values")
+    _note_ineffective_settings(asked, found)
     return found
+
+
+def _note_ineffective_settings(asked: TuningQuestion, candidates: Sequence[Candidate]) -> None:
+    """Print a note for each varied or typed setting that does not reach the trials."""
+    typed = [pair.partition("=")[0] for flag, pair in pairwise(asked.typed) if flag == "--set"]
+    names = dict.fromkeys([*typed, *(name for one in candidates for name in one.moved)])
+    notes = [note for one in candidates for note in describe_hidden_settings(one.scenario, names)]
+    for name in names:
+        reasons = [reason_unused(one.scenario, name) for one in candidates]
+        if all(reasons):
+            notes.append(f"{name} has no effect here, because {reasons[0]}")
+    for note in dict.fromkeys(notes):
+        warn_input(note)
 
 
 def _of_store(asked: TuningQuestion, policy: str, by_itself: bool) -> Iterator[Candidate]:
@@ -193,7 +211,7 @@ def _accepted(
             found.append(value)
         except InputError as error:
             refused.append(error)
-            if names in asked.moves:  # somebody asked for it
+            if asked.moves.get(names):  # the user typed this value
                 raise
     return tuple(found)
 
@@ -225,7 +243,7 @@ def _fixed(asked: TuningQuestion, policy: str) -> dict[str, str]:
 
 def _moves(asked: TuningQuestion, policy: str) -> Moves:
     """The settings that move: those that were named, or all that the store names and nobody set. One
-    without values has its usual ones."""
+    without values has its usual ones, or all its values if there are few."""
     usual = {
         names: values
         for names, values in default_transaction_settings(
@@ -242,20 +260,39 @@ def _moves(asked: TuningQuestion, policy: str) -> Moves:
     for names, values in asked.moves.items():
         if not values:
             known = next((both for both in usual if names in both.split()), "")
-            fields = load(policy).Settings.__struct_fields__
-            there = {field.removesuffix("_us") for field in fields}
-            if not known and not there.issuperset(names.split()):
-                near = get_close_matches(names, there, 3) or sorted(there)
-                raise invalid_value(
-                    "move", names, f"a setting of {policy}, such as {', '.join(near)}"
-                )
-            if not known:
-                raise invalid_value(
-                    "move", names, f"{names}=VALUE,VALUE,...: {policy} names no usual ones"
-                )
-            names, values = known, usual[known]
+            names, values = (known, usual[known]) if known else (names, _all_values(policy, names))
         found[names] = values
     return found
+
+
+def _all_values(policy: str, name: str) -> tuple[str, ...]:
+    """Return all values of a boolean or of a short list of choices, with the default first.
+
+    Raises InputError if there is no such setting, or if the user has to name the values.
+    """
+    fields = {**fields_of(load(policy).Settings)}
+    if name.startswith(PREFIX):
+        fields = {PREFIX + own: field for own, field in fields_of(ApplicationSettings).items()}
+    known = {field.removesuffix("_us") for field in fields}
+    if not known.issuperset(name.split()):
+        near = get_close_matches(name, known, 3) or sorted(known)
+        raise invalid_value("move", name, f"a setting of {policy}, such as {', '.join(near)}")
+    choices = _choices(fields[name].type) if name in fields else []
+    if not 1 < len(choices) <= MOST_CHOICES:
+        raise invalid_value("move", name, f"{name}=VALUE,VALUE,...: {policy} names no usual ones")
+    choices.sort(key=lambda choice: choice != fields[name].default)
+    return tuple(str(one).lower() if isinstance(one, bool) else str(one) for one in choices)
+
+
+def _choices(kind: Any) -> list[Any]:
+    """Return the values of a `bool` or `Literal` type, even an optional one, and otherwise []."""
+    if kind is bool:
+        return [False, True]
+    if get_origin(kind) is Literal:
+        return list(get_args(kind))
+    inner = [part for part in get_args(kind) if part is not type(None)]
+    is_optional = get_origin(kind) in (Union, UnionType) and len(inner) == 1
+    return _choices(inner[0]) if is_optional or get_origin(kind) is Annotated else []
 
 
 def name_candidates(

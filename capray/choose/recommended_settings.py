@@ -11,7 +11,15 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import NamedTuple
 
-from capray.choose.comparison_metrics import ANSWERED, AT_WORST, CUT_OFF, LOST, OTHERS, Criterion
+from capray.choose.comparison_metrics import (
+    ANSWERED,
+    AT_WORST,
+    CUT_OFF,
+    LOST,
+    OTHERS,
+    SAME,
+    Criterion,
+)
 from capray.choose.elimination_race import Standing
 from capray.choose.prose import RecommendationText, format_setting_values
 from capray.choose.question import (
@@ -176,8 +184,18 @@ class _Table:
     def _gives_up(self, one: int) -> str:
         """What another one has, and this one has not."""
         row, lacks = self.found.row(one), self.found.lacks(one, self.found.left)
-        said = [count.gives_up(count.value(row) or 0.0, row) for count in lacks]
+        said = [
+            count.gives_up(count.value(row) or 0.0, row) + self._unavoidable_loss(count)
+            for count in lacks
+        ]
         return join_names([*dict.fromkeys(filter(None, said))]) if any(said) else ""
+
+    def _unavoidable_loss(self, count: Criterion) -> str:
+        """Say how much availability even the best setting loses, because the faults cause that."""
+        if count not in (ANSWERED, AT_WORST):
+            return ""
+        loss = 1 - max(count.value(self.found.row(one)) or 0.0 for one in self.found.left)
+        return f" (even the most available setting loses {percent(loss)})" if loss > SAME else ""
 
     def _called(self, one: int) -> str:
         """`QUORUM` for `QUORUM / QUORUM`; a value that says little by itself with its setting."""

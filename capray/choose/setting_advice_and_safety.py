@@ -68,8 +68,24 @@ def _attempts(value: str, values: Values) -> str:
     )
 
 
+def _on_nodes(name: str) -> Said:
+    """Phrase a setting whose value lists node numbers, which a reader could take for a count."""
+
+    def phrase(value: str, _: Values) -> str:
+        if not value[:1].isdecimal():
+            return f"set {name} to {value}"
+        return f"set {name} to {'nodes' if ',' in value else 'node'} {value}"
+
+    return phrase
+
+
+NODE_SETTINGS = (
+    *("arbiters", "brokers", "controllers", "active_controller", "etcd"),
+    *("primary", "server", "standby", "standbys"),
+)
 STANDBY = _either("confirm only what a standby has", "confirm before a standby has it")
 ADVICE: dict[str, Said] = {
+    **{name: _on_nodes(name) for name in NODE_SETTINGS},
     "cluster": lambda value, _: f"take {value}",
     "nodes": lambda value, _: f"take {value} machine{'s' * (value != '1')}",
     "down_after": _wait,

@@ -15,6 +15,7 @@ from capray.scenario.fault_kinds import KINDS
 from capray.scenario.faults import Fault
 from capray.scenario.links import Link
 from capray.scenario.transaction_clients import unused_transaction_settings
+from capray.scenario.unused_settings import describe_unused_settings
 from capray.scenario.workload import Workload
 
 if TYPE_CHECKING:
@@ -40,6 +41,7 @@ def find_contradictions(scenario: Scenario) -> Iterator[str]:
             f"centre i mod {centres}, so {centres - scenario.nodes} of them have no node"
         )
     yield from _idle_in_tables(scenario)
+    yield from describe_unused_settings(scenario)
     yield from _written_twice(scenario)
     yield from settings.input_notes()
     yield from unused_transaction_settings(scenario)

@@ -30,6 +30,11 @@ def fields_of(struct: type[msgspec.Struct]) -> dict[str, Any]:
     return {field.name: field for field in msgspec.structs.fields(struct)}
 
 
+def field_name(struct: type[msgspec.Struct], name: str) -> str:
+    """Return the field that a user's `name` refers to: `read_timeout` is `read_timeout_us`."""
+    return f"{name}_us" if name not in fields_of(struct) else name
+
+
 def settings_of(policy: type[Replica], given: dict[str, Any]) -> Settings:
     """A policy's settings from what a user wrote. Raises InputError naming an unknown setting or a
     value that does not fit."""

@@ -7,16 +7,17 @@ May not know: how a library chooses (capray.clients), messages, when a fault beg
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
+from contextlib import suppress
 from typing import Any, NamedTuple
 
 import msgspec
 
-from capray.clients import default_library, load_library
+from capray.clients import LIBRARIES, default_library, load_library
 from capray.clients.base import Library
 from capray.errors import describe_failed_checks
 from capray.replica.messages import Settings
-from capray.scenario.parse_settings import settings_of
+from capray.scenario.parse_settings import fields_of, settings_of
 from capray.scenario.partition_shapes import Pairs, ResolvedPartition
 
 MOST = 1000
@@ -24,6 +25,10 @@ RATES = "operations a second, up to 100000, or 0 for none"
 SHARES = "a share from 0 to 1"
 OUTSIDE = -1
 SIDES = {"minority": -2, "majority": -3}
+# Names that mean one thing in a policy and another thing in a built-in client library. For example,
+# a policy's `tcp_user_timeout` applies to the server's socket, and Patroni's `ttl` is the lease of
+# the leader key and not of a client's lock.
+NOT_INHERITED = frozenset({"tcp_user_timeout_us", "ttl_us", "retry_us", "version"})
 
 
 class ClientGroup(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
@@ -33,7 +38,7 @@ class ClientGroup(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_on
     or the `majority`'s; left out, they stand outside of every cut and reach all servers.
     `knows`: the servers that they are told of (none named: all that are members at first).
     `library`: how they choose among them; left out, the one that the store's users have.
-    `settings`: the library's.
+    `settings`: the library's settings. They override the scenario's settings of the same name.
     `rate`: operations a second of each, `read_share`: how many of them are reads (left out: the
     workload's).
     """
@@ -74,17 +79,46 @@ class ClientHost(NamedTuple):
     read_share: float | None = None  # the same
 
 
-def build_client_hosts(
-    groups: Iterable[ClientGroup], members: tuple[int, ...], policy: str
-) -> tuple[ClientHost, ...]:
-    """Each client's machine, in the order of the groups. `members`: the servers at first.
+def library_of(group: ClientGroup, policy: str) -> type[Library]:
+    """Return the client library that `group` uses with `policy`. Raises InputError."""
+    return load_library(group.library or default_library(policy))
 
-    Raises InputError.
+
+def inherited_settings(library: type[Library], given: Mapping[str, Any]) -> dict[str, Any]:
+    """Return those of a scenario's settings, `given` by field name, that `library` starts from.
+
+    A field whose default is None is left out, because None already means that the server's value
+    applies. A value that the library does not accept is left out too, because the value is valid
+    for the clients on the nodes. For example, libpq has no `connect_timeout` below 2 s.
+    """
+    fields = fields_of(library.Settings)
+    is_built_in = f"{library.__module__}:{library.__name__}" in LIBRARIES.values()
+    inherited = {}
+    for name, value in given.items():
+        is_homonym = is_built_in and name in NOT_INHERITED
+        if name in fields and fields[name].default is not None and not is_homonym:
+            with suppress(msgspec.ValidationError):
+                inherited[name] = msgspec.convert(value, fields[name].type)
+    return inherited
+
+
+def build_client_hosts(
+    groups: Iterable[ClientGroup],
+    members: tuple[int, ...],
+    policy: str,
+    scenario_settings: Mapping[str, Any] | None = None,
+) -> tuple[ClientHost, ...]:
+    """Return one host for each client, in the order of the groups.
+
+    `members` are the initial servers. `scenario_settings` holds the policy settings that the
+    scenario sets, by field name. A group starts from those that its library also has, such as
+    Kafka's `acks`, and the group's own settings override them. Raises InputError.
     """
     found = []
     for group in groups:
-        library = load_library(group.library or default_library(policy))
-        settings = settings_of(library, group.settings)
+        library = library_of(group, policy)
+        inherited = inherited_settings(library, scenario_settings or {})
+        settings = settings_of(library, inherited | group.settings)
         stands = OUTSIDE if group.beside is None else group.beside
         beside = SIDES[stands] if isinstance(stands, str) else stands
         servers = group.knows or members

@@ -39,8 +39,14 @@ from capray.scenario.faults import Fault
 from capray.scenario.latency.distributions import AnyDistribution
 from capray.scenario.links import Link, disk_preset, link_preset, load_files, region_names
 from capray.scenario.membership_changes import initial_non_members, unsupported_change_problems
-from capray.scenario.parse_settings import fields_of, settings_of
-from capray.scenario.remote_clients import ClientGroup, ClientHost, build_client_hosts
+from capray.scenario.parse_settings import field_name, fields_of, settings_of
+from capray.scenario.remote_clients import (
+    ClientGroup,
+    ClientHost,
+    build_client_hosts,
+    inherited_settings,
+    library_of,
+)
 from capray.scenario.toml_format import convert_units
 from capray.scenario.transaction_clients import (
     application_settings_by_host,
@@ -118,7 +124,7 @@ class Scenario(
             between={k: load_files(v, f"link.between.{k}") for k, v in used.between.items()},
         )
         disk = load_files(self.storage, "disk")
-        settings = _set_fields(settings_of(self.policy_class, self.settings))
+        settings = self._settings_to_keep()
         scenario = msgspec.structs.replace(self, link=link, disk=disk, settings=settings)
         faults = [fault.numbered(self.nodes, scenario.regions) for fault in self.faults]
         scenario = msgspec.structs.replace(scenario, faults=tuple(faults))
@@ -127,6 +133,27 @@ class Scenario(
         for said in find_contradictions(scenario):
             warn_input(said)
         return scenario
+
+    def _settings_to_keep(self) -> dict[str, Any]:
+        """Return the settings that differ from a default, by field name.
+
+        A value that equals the policy's default is kept if a named client inherits the value and
+        its library has another default, as pgjdbc has for `connect_timeout`.
+        """
+        kept = _set_fields(settings_of(self.policy_class, self.settings))
+        for group in resolve_client_groups(self):
+            library = library_of(group, self.policy)
+            for name, value in inherited_settings(library, self.given_settings).items():
+                if value != fields_of(library.Settings)[name].default:
+                    kept[name] = value
+        return kept
+
+    @cached_property
+    def given_settings(self) -> dict[str, Any]:
+        """The parsed value of each setting that the scenario names, by field name."""
+        parsed = settings_of(self.policy_class, self.settings)
+        names = [field_name(type(parsed), name) for name in self.settings]
+        return {name: getattr(parsed, name) for name in names}
 
     def _problems(self) -> Iterator[str]:
         """Complaints, each naming field, value and what it takes."""
@@ -283,7 +310,9 @@ class Scenario(
     @cached_property
     def visitors(self) -> tuple[ClientHost, ...]:
         """The machines of clients that know several servers."""
-        return build_client_hosts(resolve_client_groups(self), self.first_members, self.policy)
+        groups = resolve_client_groups(self)
+        given = self.given_settings if groups else {}
+        return build_client_hosts(groups, self.first_members, self.policy, given)
 
     @cached_property
     def hosts(self) -> int:

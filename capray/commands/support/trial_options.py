@@ -20,6 +20,7 @@ from capray.scenario.scenario import Scenario, from_dict
 from capray.scenario.stories.story import Story, apply_variant, is_story, story_from_dict
 from capray.scenario.toml_format import read_toml
 from capray.scenario.transaction_clients import apply_setting_overrides
+from capray.scenario.unused_settings import describe_hidden_settings
 
 
 class FaultOptions(msgspec.Struct, frozen=True):
@@ -67,7 +68,8 @@ def trial_from_options(
     raw |= drop_unset_options(**fields)
     if rate is not None:
         raw["workload"] = {**_table(raw, "workload"), "rate": rate}
-    raw = apply_setting_overrides(raw, parse_settings(settings))
+    overrides = parse_settings(settings)
+    raw = apply_setting_overrides(raw, overrides)
     if cut.shape is not None:
         raw["faults"] = _faults(cut.shape, cut, seed)
     if cut.fears:
@@ -75,13 +77,10 @@ def trial_from_options(
             raise invalid_value("fear", " ".join(cut.fears), "no --partition beside it")
         raw = apply_fault_profiles(raw, [parse_fault_profile(one) for one in cut.fears])
     story = story_from_dict(raw) if is_story(raw) else None
-    return NamedTrial(
-        scenario=story.scenario() if story else from_dict(raw),
-        seed=seed,
-        story=story,
-        raw=raw,
-        file=file,
-    )
+    scenario = story.scenario() if story else from_dict(raw)
+    for note in describe_hidden_settings(scenario, overrides):
+        warn_input(note)
+    return NamedTrial(scenario=scenario, seed=seed, story=story, raw=raw, file=file)
 
 
 def _read_scenario(path: Path | None, variant: str) -> dict[str, Any]:
