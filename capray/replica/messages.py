@@ -31,11 +31,15 @@ class Message(msgspec.Struct, frozen=True, array_like=True, tag=True, gc=False):
     servers spares it where clients stand outside of it. It stands for a pool's connections, not the
     servers' own: what a cut holds back of it is not lost when the two nodes close theirs. As CONTROL
     it stands for a SYN, and is.
+
+    Set `between_servers` as well if a server sends the message as a client of another server, as a
+    failover manager does. A network partition then stops the message wherever the clients stand.
     """
 
     kind: ClassVar[int] = CONTROL
     size: ClassVar[int] = 100
     client: ClassVar[bool] = False
+    between_servers: ClassVar[bool] = False
 
 
 class Notice(msgspec.Struct, frozen=True, array_like=True, tag="notice of a connection", gc=False):

@@ -35,6 +35,7 @@ class LeaseRenew(Message, frozen=True):
     """A member asks the leader to renew a lease, for its call `id`."""
 
     client: ClassVar[bool] = True
+    between_servers: ClassVar[bool] = True
     id: int
     lease: int
 
@@ -44,6 +45,7 @@ class LeaseRenewed(Message, frozen=True):
 
     kind: ClassVar[int] = RESPONSE
     client: ClassVar[bool] = True
+    between_servers: ClassVar[bool] = True
     id: int
     ttl_us: int
 

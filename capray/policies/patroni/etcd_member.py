@@ -36,7 +36,7 @@ PIPELINE = "raft pipeline"  # members' own, beside the streams
 class Call(Message, frozen=True):
     """A question or its answer, by its number, on a connection for questions of its kind."""
 
-    client = True
+    client = between_servers = True
     channel: ClassVar[str] = COMMANDS
     id: int
 

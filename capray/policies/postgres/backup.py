@@ -29,7 +29,7 @@ class Fetch(Message, frozen=True):
     """The next part of the data directory, please."""
 
     kind = READ
-    client = True
+    client = between_servers = True
     last: bool
 
 
@@ -37,7 +37,7 @@ class Part(Message, frozen=True):
     """A part; the last one has the log with it. Not `primary`: there is none to be had here."""
 
     kind = WRITE
-    client = True
+    client = between_servers = True
     primary: bool
     timeline: int = 0
     forks: tuple[Fork, ...] = ()
@@ -47,7 +47,7 @@ class Part(Message, frozen=True):
 class Stop(Message, frozen=True):
     """An operator stops this server for good, and all that runs beside it."""
 
-    client = True
+    client = between_servers = True
 
 
 MESSAGES = messages_in(__name__)

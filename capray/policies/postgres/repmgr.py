@@ -47,7 +47,7 @@ class Ping(Message, frozen=True):
     """A manager looks at another server, and says what its own is: a primary, on this timeline,
     which left the older ones at these forks."""
 
-    client = True
+    client = between_servers = True
     id: int
     primary: bool
     timeline: int
@@ -59,7 +59,7 @@ class Pong(Message, frozen=True):
     `lsn`."""
 
     kind = RESPONSE
-    client = True
+    client = between_servers = True
     id: int
     primary: bool
     lsn: int = 0
@@ -68,13 +68,13 @@ class Pong(Message, frozen=True):
 class Follow(Message, frozen=True):
     """A new primary tells a standby to follow it (notify_follow_primary)."""
 
-    client = True
+    client = between_servers = True
 
 
 class Register(Message, frozen=True):
     """A standby is there, or there again, or for good not (repmgr standby register, unregister)."""
 
-    client = True
+    client = between_servers = True
     node: int
     there: bool = True
 

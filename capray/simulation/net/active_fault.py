@@ -125,6 +125,12 @@ class ActiveFault:
     def cut(self, where: str) -> None:
         """No message passes these links."""
         network, cut, window = self.network, self._links(where), self.window
+        servers = tuple([node for node in cut.unplugged if node < self.nodes])
+        if servers and network.clients_outside:
+            network.unplug(self.index, servers)
+            for node in servers:
+                network.tell(self.now, node, "unplug", self.index)
+                self.hits.append((node, "unplug"))
         if self.index in network.cuts:  # once more within one turn
             cut = partition_from_links(self.nodes, (*window.blocked, *cut.blocked))
         self.cuts = True

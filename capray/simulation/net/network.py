@@ -191,10 +191,19 @@ class Network(Transport):
         if self.cut_mode != "deliver":
             self._judge_in_flight(self._is_cut_off, self._meets_cut)
 
+    def unplug(self, index: int, nodes: tuple[int, ...]) -> None:
+        """Cut the clients with `client_placement = "outside"` off from `nodes`, until `heal`."""
+        self.unplugged[index] = (*self.unplugged.get(index, ()), *nodes)
+        self.look_again()
+        if self.cut_mode != "deliver":
+            self._judge_in_flight(_is_of_outside_client, self._passes_unplugged)
+
+    def _passes_unplugged(self, message: Delivery) -> bool:
+        return not self.drop_if_unplugged(message)
+
     def _is_cut_off(self, message: Delivery) -> bool:
         """Whether a message in flight is on a link that is cut, and no client's from outside."""
-        kind = message.kind
-        spared = kind >= 0 and kind & CLIENT_LANE and not kind & ORPHANED
+        spared = _is_of_outside_client(message)
         return not spared and bool(self.unreachable[message.src] >> message.dst & 1)
 
     def _meets_cut(self, message: Delivery) -> bool:
@@ -232,6 +241,7 @@ class Network(Transport):
     def heal(self, t: int, index: int) -> None:
         """Open the links that a fault blocked."""
         self.cuts.pop(index, None)
+        self.unplugged.pop(index, None)
         self.update_reachability()
         self.sockets.reopen(t)
 
@@ -308,6 +318,12 @@ class Network(Transport):
         if removed:
             self.away.add(node)
         self.crash(t, node, False, -1)
+
+
+def _is_of_outside_client(message: Delivery) -> bool:
+    """Return whether a message travels between a server and a client outside of all partitions."""
+    kind = message.kind
+    return bool(kind >= 0 and kind & CLIENT_LANE and not kind & ORPHANED)
 
 
 def _is_on_its_way(entry: Entry) -> bool:

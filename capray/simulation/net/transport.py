@@ -23,6 +23,7 @@ from capray.scenario.latency.distributions import inverse_cdf_table
 from capray.scenario.latency.inverse_cdf import InverseCdf
 from capray.scenario.scenario import Scenario
 from capray.simulation.events import (
+    CLIENT,
     CLIENT_LANE,
     DELIVERY,
     NAMED,
@@ -56,7 +57,8 @@ class Transport(Wire):
         *("cut_messages", "cut_mode", "cuts", "dead", "double_ppm", "down", "drawn_ahead"),
         *("dropped", "end", "heard", "label", "loss_ppm", "lossy", "messages", "n", "named"),
         *("names", "out", "pairs", "queue", "rto_us", "scenario", "seed", "sockets", "tables"),
-        *("tcp", "trace", "traced_until", "unreachable", "usual", "windows", "worse", "worsened"),
+        *("tcp", "trace", "traced_until", "unplugged", "unreachable", "usual", "windows", "worse"),
+        "worsened",
     )
 
     def __init__(self, scenario: Scenario, seed: int, queue: list[Entry]) -> None:
@@ -98,6 +100,7 @@ class Transport(Wire):
         self.unreachable = [0] * self.n
         self.down = 0  # bit set: no process
         self.dead = 0  # bit set: no host
+        self.unplugged: dict[int, tuple[int, ...]] = {}  # by fault, the nodes that it has unplugged
         self.cleared: list[Lane] = []  # those that were found clear since the last change
         # no lane is clear: links lose or delay messages, or a fault waits for one
         self.all_careful = self.lossy
@@ -204,8 +207,11 @@ class Transport(Wire):
         self.messages += 1
         self.bytes += size
         lane = self.out[src][dst]
-        if kind >= CLIENT_LANE and lane is not None:
-            lane = lane.beside.get(kind)
+        if kind >= CLIENT_LANE:
+            if self.clients_outside and kind & CLIENT_LANE and max(src, dst) >= self.scenario.nodes:
+                kind += CLIENT - CLIENT_LANE  # a named client is placed by its own `beside`
+            if kind >= CLIENT_LANE and lane is not None:
+                lane = lane.beside.get(kind)
         if lane is None:
             lane = self._lane(src, dst) if kind < CLIENT_LANE else self._lane_of(src, dst, kind)
         ahead = lane.ahead
@@ -276,6 +282,8 @@ class Transport(Wire):
                 if not connection.ordinary(t):
                     return 0
                 connection.lanes[0].connection = connection.lanes[1].connection = None
+        elif self.unplugged:
+            return -1
         lane.clear = True
         self.cleared.append(lane)
         return 0
@@ -285,13 +293,28 @@ class Transport(Wire):
         if self.heard is not None:
             self.heard(message)
         judged: Delivery | None = message
-        if not message.kind & CLIENT_LANE:  # else it meets no fault
+        if not message.kind & CLIENT_LANE:
             if self.worse:
                 judged = self._worsened(message, lane)
             if judged is not None:
                 judged = self._judge(judged, lane)
+        elif self.drop_if_unplugged(message):  # the only network fault that outside clients meet
+            return
         if judged is not None and (self.tcp or not self._is_lost(judged, lane)):
             self.deliver(judged, lane)
+
+    def drop_if_unplugged(self, message: Delivery) -> bool:
+        """Drop an outside client's message if one of its ends is unplugged, and return whether so.
+
+        The message is not retransmitted, because outside clients have no simulated TCP connection.
+        """
+        for index, nodes in self.unplugged.items():
+            if message.src in nodes or message.dst in nodes:
+                self.cut_messages += 1
+                self.touch(index, "dropped")
+                self.drop(message, "cut")
+                return True
+        return False
 
     def _is_lost(self, message: Delivery, lane: Lane) -> bool:
         """Whether the link itself loses a datagram; it may double one, too."""

@@ -37,11 +37,13 @@ class Machine:
         *("kernel_phase", "least_service_us", "offset_us", "own_offset_us", "paused", "peers"),
         *("plain", "replica", "scenario", "service_us", "skews", "slow", "slow_service_us"),
         *("slowness", "stash", "stopped", "stream", "tcp", "timers", "touched", "true_clock", "up"),
+        "unplugged",
     )
 
     def __init__(self, scenario: Scenario, node: int, seed: int) -> None:
         self.scenario = scenario
         self.id = node
+        self.unplugged = 0  # how many faults cut this node off from its outside client
         self.stream = Stream(seed, "replica", node)
         self.disk = Disk(sync_times(inverse_cdf_table(scenario.storage), seed, node))
         self.service_us = scenario.service_us
@@ -83,7 +85,9 @@ class Machine:
         """Note in `plain` whether nothing is wrong here, so that messages can be handled at once. To be
         called after any change to these."""
         self.plain = (
-            self.up and self.true_clock and not (self.paused or self.busy or self.least_service_us)
+            self.up
+            and self.true_clock
+            and not (self.paused or self.busy or self.least_service_us or self.unplugged)
         )
 
     def _boot(self) -> Replica:

@@ -234,6 +234,8 @@ class Node(Process):
 
     def _ask(self, t: int, request: int, may_wait: bool = False) -> None:
         """A request meets the node as it is: down, paused, ready, or busy, so that it `may_wait`."""
+        if self.unplugged and may_wait:
+            return  # the outside client's request does not arrive, and ends at its deadline
         if not self.up:
             if self.host_up or not self.clients_outside:  # else nobody answers, the deadline will
                 why = "connection refused" if self.host_up else "host down"
@@ -321,7 +323,7 @@ class Node(Process):
         self._push(t, REQUEST, SCHEDULED, (f, key, value, False, level, to, True))
 
     def _go_down(self, t: int, host: bool, index: int) -> None:
-        if self.up and (not host or not self.clients_outside):
+        if self.up and not (self.unplugged or (host and self.clients_outside)):
             self.client.lose(t, "connection reset" if not host else "host down")
         up, unsynced = self.up, self._crash(host)
         counts = self.touched.setdefault(index, {})
@@ -348,6 +350,12 @@ class Node(Process):
             self.busy = 0
             for served in pop_pending_service(self.queue, self.id, self.generation):
                 self._hold(served)
+
+    def _unplug(self, t: int, index: int) -> None:
+        self.unplugged += 1
+
+    def _plug_in(self, t: int, index: int) -> None:
+        self.unplugged -= 1
 
     def _fill_disk(self, t: int, index: int) -> None:
         self.disk.filled.append(index)
@@ -381,6 +389,8 @@ HAPPENINGS: Final[dict[str, Callable[..., None]]] = {
     "stays-down": Node._stay_down,
     "pause": Node._stand_still,
     "end-pause": Node._go_on,
+    "unplug": Node._unplug,
+    "end-unplug": Node._plug_in,
     "disk-full": Node._fill_disk,
     "end-disk-full": Node._empty_disk,
     "slow": Node._change_pace,

@@ -126,7 +126,8 @@ class Process(Machine):
                 if effect[2] and self._sync(t, todo, effect):
                     break
             elif tag == REPLY:
-                self.client.finish(t, effect[1], effect[2], effect[3], effect[4])
+                if not self.unplugged:
+                    self.client.finish(t, effect[1], effect[2], effect[3], effect[4])
             elif tag == WHEN_SYNCED:
                 self._when_synced(t, effect[1], effect[2])
             elif tag == SEND_ALL:
@@ -153,9 +154,9 @@ class Process(Machine):
         require_declared_message(
             self.scenario.policy_class.__qualname__, self.scenario.messages, what
         )
+        is_outside = self.clients_outside and not message.between_servers
         facts = (
-            message.kind
-            + ((CLIENT_LANE if self.clients_outside else CLIENT) if message.client else 0),
+            message.kind + ((CLIENT_LANE if is_outside else CLIENT) if message.client else 0),
             message.size if isinstance(what.size, int) else -1,
         )
         if isinstance(what.kind, int) and isinstance(what.client, bool):
