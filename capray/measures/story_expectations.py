@@ -96,7 +96,11 @@ def classify_response(operation: Operation) -> str:
 
 
 def judge_answer(expect: str, operation: Operation) -> ExpectationResult:
-    """Does an answer come as expected: a word of `answered`, `not ok`, or what was read?"""
+    """Check the response to one request.
+
+    `expect` is a result of `classify_response`, `not ok`, the value that a read returns, or the
+    total that an increment returns.
+    """
     word = classify_response(operation)
     found = word
     if word == "ok" and operation.f in READS:
@@ -106,10 +110,13 @@ def judge_answer(expect: str, operation: Operation) -> ExpectationResult:
         holds = holds or (expect == "refused" and operation.error == UNSENT)
     elif operation.f in READS:
         holds = word == "ok" and found == _tidy(expect)
+    elif operation.f == "increment" and re.fullmatch(r"-?\d+", expect):
+        found = format_stored_value(operation.result) if word == "ok" else word
+        holds = word == "ok" and operation.result == int(expect)
     else:
-        raise invalid_value(
-            "expect", expect, f"ok, refused, no answer or not ok, of a {operation.f}"
-        )
+        total = ", or the total" if operation.f == "increment" else ""
+        accepts = f"ok, refused, no answer or not ok{total}, because the request is no read"
+        raise invalid_value("expect", expect, accepts)
     return ExpectationResult(expect=expect, holds=holds, found=found)
 
 

@@ -132,6 +132,8 @@ def _request(step: Step, operation: Operation, seen: MeasuredRecord, wrong: str)
     if word == "ok":
         reads = READS.get(operation.f)
         answer = "ok" if reads is None else format_stored_value(reads(operation.result))
+        if operation.f == "increment" and operation.result is not None:
+            answer = f"ok (total {operation.result})"
     else:
         answer = word if operation.error in (None, "timeout") else f"{word} ({operation.error})"
     node = seen.names[operation.node or 0]

@@ -9,7 +9,7 @@ money_lost: by how much they hold less
 overdrawn: accounts that were below zero, although every payer had looked first
 transfers_lost: transactions that were confirmed, and that the server lacks which leads in the end
 paid_twice: payments that were made again by a retry
-nobody_on_call: pairs of doctors of whom both have left
+nobody_on_call: pairs (or cycles) of doctors who all left while relying on each other
 harmful: the tries that did any of these, or overwrote a payment unseen
 aborted: the share of tries that were refused, to be tried again: SQLSTATE 40001, 40P01, 55P03
 deadlocks: tries that were refused for one

@@ -120,10 +120,25 @@ def _overwriting(record: Record, pays: Sequence[Operation]) -> list[Operation]:
 
 
 def _last_to_leave(kept: Sequence[Operation], books: ServerLedger) -> list[Operation]:
-    """Of each two doctors who have both left, the later."""
-    leaves = [one for one in kept if one.value["do"] == "leave"]
-    by_pair = {frozenset(one.value["rows"]): one for one in leaves}
-    return [one for pair, one in by_pair.items() if all(books.now.get(row) == 0 for row in pair)]
+    """Return the last doctor to leave in each cycle of doctors who relied on each other to stay.
+
+    A chain is no anomaly. If Ann relies on Bob and Bob relies on Cat, who stays, then Ann before
+    Bob is a valid serial order.
+    """
+    relied_on: dict[str, str] = {}
+    last: dict[frozenset[str], Operation] = {}
+    for attempt in kept:
+        if attempt.value["do"] != "leave":
+            continue
+        doctor, colleague = attempt.value["rows"]
+        relied_on[doctor] = colleague
+        chain = {doctor}
+        while colleague in relied_on and colleague not in chain:
+            chain.add(colleague)
+            colleague = relied_on[colleague]
+        if colleague == doctor and all(books.now.get(row) == 0 for row in chain):
+            last[frozenset(chain)] = attempt
+    return list(last.values())
 
 
 def _of_readers(tries: Sequence[Operation]) -> Iterator[BankAnomaly]:

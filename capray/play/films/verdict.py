@@ -12,9 +12,11 @@ from typing import NamedTuple
 
 import msgspec
 
+from capray.checkers.check import check
 from capray.measures.applications.bank_anomalies import find_bank_anomalies
 from capray.measures.applications.locks import find_lock_holds, overlapping_holds
 from capray.measures.inputs.phases import is_ok
+from capray.measures.inputs.transaction_ledger import BUSY, transaction_attempts
 from capray.measures.inputs.trial_data import LOCKS
 from capray.play.films.anomalies import TrialAnomalies
 from capray.play.films.remote_clients import without_lock_notifications
@@ -30,6 +32,8 @@ from capray.theme import format_duration, join_names
 YES, NO, OPEN = "yes", "no", "open"
 TRUTH, IN_TURN = "One truth told?", "One at a time?"
 NOBODY_ASKED = "Nobody has asked yet"
+
+HARMLESS_ANOMALY = "The transactions were not serializable, but the stored data is correct."
 
 
 class Verdict(msgspec.Struct, frozen=True, kw_only=True):
@@ -84,6 +88,10 @@ def verdict_of(
     faults[:0] = [
         ConsistencyViolation(harm.at_us, "no", harm.said) for harm in find_bank_anomalies(record)
     ]
+    anomaly = [] if faults else _serialization_anomaly(record)
+    if any(op.value["do"] == "check" for op in anomaly):
+        said = "a reader saw a state that no serial order of the transactions gives"
+        faults.append(ConsistencyViolation(max(op.complete or 0 for op in anomaly), "no", said))
     undecided = [doubt for doubt in doubts if doubt.until is None]
     unserved = _unserved(record)
     if faults:
@@ -95,6 +103,8 @@ def verdict_of(
         truth, answer, reach = OPEN, "Nobody can say", ""
     else:
         truth, answer, reach = YES, "Yes", unserved or _unasked(record, names)
+        if anomaly:
+            reach = f"{HARMLESS_ANOMALY} {reach}".strip()
     only_locks = bool(record.history) and all(op.f in LOCKS for op in record.history)
     return Verdict(
         question=IN_TURN if only_locks else TRUTH,
@@ -105,6 +115,15 @@ def verdict_of(
         figure=_figure(faults, doubts, found.judged.linearizable == "unknown"),
         rivals=[doubt.writes for doubt in doubts],
     )
+
+
+def _serialization_anomaly(record: Record) -> list[Operation]:
+    """Return the transactions that prove a history not serializable, or [] if there is no proof."""
+    attempts = transaction_attempts(record.history)
+    if not attempts:
+        return []
+    evidence = check(attempts, "serializable").evidence
+    return [attempts[i] for i in evidence.operations] if evidence else []
 
 
 def _shared_locks(record: Record) -> Iterator[ConsistencyViolation]:
@@ -197,9 +216,15 @@ def _unserved(record: Record) -> str:
         since = min((op.invoke for op in asked if is_ok(op)), default=0)
         since = max(since, min((fault.at for fault in record.faults), default=0))
         asked = [op for op in asked if op.invoke >= since]
-    if missing := sum(not is_ok(op) for op in asked):
-        were = "was" if missing == 1 else "were"
-        return f"{missing:,} of {len(asked):,} requests {were} not answered."
+    failed = [op for op in asked if not is_ok(op)]
+    if failed:
+        aborted = sum(op.f == "txn" and (op.error or "").startswith(BUSY) for op in failed)
+        counts = {"not answered": len(failed) - aborted, "aborted by a conflict": aborted}
+        return " ".join(
+            f"{count:,} of {len(asked):,} requests {'was' if count == 1 else 'were'} {outcome}."
+            for outcome, count in counts.items()
+            if count
+        )
     waited = any(
         (cut := partition_active_at(record, op.invoke))
         and cut.until

@@ -129,7 +129,7 @@ def print_story(title: str, told: NarratedStory, heading: str, width: int = 80) 
             below = " " * (widths[0] + widths[1] + 8) + held
             console.print(below if len(below) <= width else held.rjust(width), style=style)
         if line.judged is not None and failed:
-            so = f"EXPECTED {line.judged.expect}, not {line.judged.found}"
+            so = f"EXPECTED {line.judged.expect}, but got {line.judged.found}"
             console.print(" " * (widths[0] + 6) + so, style=style)
     for one in told.expect:
         so = f"as expected ({one.found})" if one.holds else f"NOT SO: {one.found}"

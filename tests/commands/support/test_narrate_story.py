@@ -471,7 +471,7 @@ def test_what_did_not_come_is_status_1_and_the_line_is_named(
         "write_consistency=QUORUM",
     )
     status, out, err = call(monkeypatch, capsys, *given)
-    assert status == 1 and "EXPECTED ok, not no answer" in out
+    assert status == 1 and "EXPECTED ok, but got no answer" in out
     assert (
         err
         == "capray: not as expected: 3s write bicycle = ann at London, expect ok: no answer; and 2 more\n"

@@ -1,0 +1,57 @@
+"""What a story says about increments, aborted transactions and serialization anomalies."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import pytest
+
+from capray.commands.support.narrate_story import narrate_story
+from capray.measures.measure import measure
+from capray.report.prose.story_formatting import NarratedStory
+from capray.scenario.stories.story import story_from_dict
+from capray.simulation.trial import simulate
+
+
+def narrate(steps: str, **fields: Any) -> NarratedStory:
+    raw = {"story": "A test", "policy": "rdbms", "nodes": 1, "workload": {"deadline": "9s"}}
+    story = story_from_dict({**raw, "steps": steps, **fields})
+    record = simulate(story.scenario(), 0)
+    return narrate_story(story, record, measure(record))
+
+
+@pytest.mark.parametrize("policy", ["redis", "postgres", "etcd", "mongodb"])
+def test_the_total_of_an_increment_is_shown_and_can_be_expected(policy: str) -> None:
+    steps = "3s kim adds 4 to hits, expect 4\n4s kim adds 3 to hits, expect 3"
+    told = narrate(steps, policy=policy, nodes=3, workload={}, duration="5s")
+    answers = [line.answer for line in told.lines if line.kind == "request"]
+    assert answers == ["ok (total 4)", "ok (total 7)"]
+    assert [(result.expect, result.found) for _, result in told.failed()] == [("3", "7")]
+
+
+def test_a_deadlock_victim_counts_as_aborted_and_not_as_unanswered() -> None:
+    steps = "2s kim pays 3 from a to b\n2s lee pays 4 from b to a"
+    told = narrate(steps, transactions={"style": "for_update", "think": "50ms"})
+    assert told.verdict.endswith("Yes. 1 of 2 requests was aborted by a conflict.")
+
+
+def test_a_read_only_anomaly_makes_the_verdict_no() -> None:
+    told = narrate(
+        "1s kim leaves if lee stays\n2s max pays 2 from till to lee\n3s ned checks kim and lee",
+        settings={"isolation": "repeatable-read"},
+        transactions={"style": "in_place", "balances": {"till": 9}},
+        clients=[{"name": "kim", "settings": {"think": "4s"}}, {"name": "max"}, {"name": "ned"}],
+    )
+    assert told.wrong == "a reader saw a state that no serial order of the transactions gives"
+
+
+def test_an_anomaly_without_harm_is_mentioned_after_the_yes() -> None:
+    steps = "1s kim pays 3 from a to b\n1.1s lee pays 4 from a to c"
+    told = narrate(steps, transactions={"style": "in_place", "think": "1s"})
+    assert told.truth == "yes" and "not serializable" in told.verdict
+
+
+@pytest.mark.parametrize(("last", "wrong"), [("ned", ""), ("kim", "nobody was on call")])
+def test_nobody_is_on_call_only_if_the_doctors_relied_on_each_other(last: str, wrong: str) -> None:
+    steps = f"1s kim leaves if lee stays\n1s lee leaves if max stays\n1s max leaves if {last} stays"
+    assert narrate(steps, transactions={"think": "1s"}).wrong == wrong
