@@ -10,6 +10,7 @@ GIVEN_AWAY: dict[str, tuple[str, ...]] = {
         "capray.benchmarks.checkers",
         "capray.benchmarks.timing",
     ),
+    "capray.browser.course.grading": ("capray.browser.course.submissions",),
     "capray.checkers.linearizability.counter_total_bounds": ("capray.checkers.verdict",),
     "capray.checkers.linearizability.evidence": ("capray.report.figures.violation",),
     "capray.checkers.linearizability.zones": ("capray.checkers.linearizability.check",),

@@ -79,8 +79,10 @@ def _touch_page(tasks: Sequence[Exercise]) -> str:
 def render_editor_page(tasks: Sequence[Exercise], beside: Mapping[str, str] = {}) -> str:
     """A page with a text field, which opens with the first of these. `beside`: pages that it leads
     to, with what each link says."""
-    body = Template(_text("own.html")).substitute(TASKS=_json(tasks), MOST=MOST_NODES)
-    return _page(tasks[0].title, _links(beside) + _task_links(tasks), body, "editor", "own")
+    public = [task.without_solution() for task in tasks]
+    body = Template(_text("own.html")).substitute(TASKS=_json(public), MOST=MOST_NODES)
+    links = _links(beside) + _task_links(tasks)
+    return _page(tasks[0].title, links, body, "editor", "own")
 
 
 def _page(title: str, links: str, body: str, *modules: str) -> str:

@@ -1,56 +1,89 @@
-"""`capray course`: exercises as a page, and their grades in a terminal.
+"""`capray course`: check programming exercises, write their web page, and grade answers.
 
-Decides: its options, which files it writes, and how grades are printed.
-May not know: how checks are made, what stands on the page.
+This module reads the options and prints the results. `capray.browser.course` generates the checks
+and computes the grades.
 """
 
 from __future__ import annotations
 
-import re
+import json
 import shlex
 import sys
 from collections.abc import Mapping, Sequence
 from pathlib import Path
-from typing import TYPE_CHECKING, Annotated
+from typing import TYPE_CHECKING, Annotated, NamedTuple
 
 import typer
 
-from capray.commands.terminal.wrap_and_progress import show_progress_line
-from capray.errors import InputError, TrialsFailed, invalid_value
+from capray.commands.support import options
+from capray.commands.terminal.wrap_and_progress import columns, show_progress_line, wrap_line
+from capray.errors import InputError, TrialsFailed, invalid_value, warn_input
 
 if TYPE_CHECKING:
     from capray.browser.course.exercise import Exercise
+    from capray.browser.course.submissions import StudentAnswer
+
+SCHEDULES = 100
+
+
+class GradeRow(NamedTuple):
+    """One answer in the grade book. The fields are those of `--json` and the columns of `--csv`."""
+
+    submission: str
+    student: str
+    exercise: str
+    passed: bool
+    checks_passed: int
+    checks: int
+    reason: str
+    seed: int
+    schedules: int
 
 
 def course(
-    folder: Annotated[Path, typer.Argument(help="An exercise, or a folder of them.")],
+    folder: Annotated[Path, typer.Argument(help="An exercise, or a folder of exercises.")],
     handed_in: Annotated[
         list[str] | None,
-        typer.Argument(help="With --grade: links, files that hold one, or files of code."),
+        typer.Argument(
+            help="The answers for --grade: links, files with links or code, or folders of files."
+        ),
     ] = None,
-    out: Annotated[Path | None, typer.Option(help="The folder to write the page into.")] = None,
+    out: Annotated[Path | None, typer.Option(help="Write the web page into this folder.")] = None,
     new: Annotated[
-        bool, typer.Option("--new", help="Begin the folder with capray's own three exercises.")
+        bool, typer.Option("--new", help="Create the folder with three example exercises.")
     ] = False,
     grade: Annotated[
         bool,
-        typer.Option("--grade", help="Grade what was handed in. That runs its code, as you."),
+        typer.Option(
+            "--grade", help="Grade the answers. This runs the students' code with your permissions."
+        ),
     ] = False,
     seed: Annotated[
-        int | None, typer.Option(min=0, help="Of the grades; default: one that nobody knows.")
+        int | None,
+        typer.Option(min=0, help="The seed of the hidden schedules. By default it is random."),
     ] = None,
     schedules: Annotated[
-        int, typer.Option(min=0, help="How many are drawn against each answer, beside the checks.")
-    ] = 100,
+        int, typer.Option(min=0, help="The number of hidden schedules that each answer must pass.")
+    ] = SCHEDULES,
+    json_: options.Json = False,
+    csv: Annotated[
+        Path | None, typer.Option(help="Also write the grades to this CSV file.")
+    ] = None,
 ) -> None:
-    """Make a page of exercises that students solve in their browsers, or grade their answers."""
+    """Write a page of exercises that students solve in their browsers, or grade their answers."""
     if grade != bool(handed_in):
         raise InputError(
-            "grade: --grade and what was handed in go together: --grade ann.py bob.txt"
+            "grade: give --grade and the answers together, for example: --grade ann.py answers/"
         )
     if out is not None and out.exists() and not out.is_dir():
         raise invalid_value("out", str(out), "a folder")
-    run_course_command(folder, new, out, handed_in or (), seed, schedules)
+    if csv is not None and not grade:
+        raise InputError("csv: --csv writes grades, so it needs --grade and the answers")
+    if csv is not None and (csv.is_dir() or not csv.parent.is_dir()):
+        raise invalid_value("csv", str(csv), "a file in a folder that exists")
+    if not grade and (seed is not None or schedules != SCHEDULES):
+        warn_input("--seed and --schedules have no effect without --grade.")
+    run_course_command(folder, new, out, handed_in or (), seed, schedules, json_, csv)
 
 
 def run_course_command(
@@ -60,20 +93,30 @@ def run_course_command(
     given: Sequence[str],
     seed: int | None,
     schedules: int,
+    as_json: bool = False,
+    csv: Path | None = None,
 ) -> None:
-    """What the command does, once its options go together."""
+    """Run `capray course` with options that have been validated. `given` are the answers."""
     if new:
         _begin(folder)
     exercises = _read(folder)
     if out is not None:
-        print(_write_page(exercises, out))
+        page = _write_page(exercises, out)
+        print(json.dumps({"page": str(page)}) if as_json else page)
     if given:
-        _grade(exercises, given, seed, schedules)
+        _grade(exercises, given, seed, schedules, as_json, csv)
+    elif out is None and as_json:
+        for exercise in exercises:
+            print(json.dumps({"exercise": exercise.name, "checks": len(exercise.checks)}))
     elif out is None:
-        for one in exercises:
-            checks = f"{len(one.checks)} check{'s' * (len(one.checks) != 1)}"
-            print(f"{one.name}: {checks}, passed by the right answer and by no wrong one")
-        print(f"Their page:\n  capray course {shlex.quote(str(folder))} --out site")
+        print("The right answers pass all checks, and every wrong answer fails at least one.")
+        for exercise in exercises:
+            print(f"  {exercise.name}: {_count(len(exercise.checks), 'check')}")
+        print(f"To write the web page, run:\n  capray course {shlex.quote(str(folder))} --out site")
+
+
+def _count(number: int, noun: str) -> str:
+    return f"{number} {noun}" if number == 1 else f"{number} {noun}s"
 
 
 def _begin(folder: Path) -> None:
@@ -87,14 +130,14 @@ def _begin(folder: Path) -> None:
         raise invalid_value(
             "folder", str(folder), f"a new folder, for --new ({error.strerror})"
         ) from None
-    print(f"{folder} is new: it has capray's own exercises, to change or to copy", file=sys.stderr)
+    print(f"Created {folder} with three example exercises.", file=sys.stderr)
 
 
 def _read(folder: Path) -> list[Exercise]:
     from capray.browser.course.exercise import folders_in, name_of, read_exercise
 
     def made(file: Path) -> None:
-        print(f"{file} is new: a search has found it against a wrong answer", file=sys.stderr)
+        print(f"Wrote the check {file}, because a wrong answer passed the others.", file=sys.stderr)
 
     folders = folders_in(folder)
     if len({*map(name_of, folders)}) < len(folders):
@@ -103,7 +146,7 @@ def _read(folder: Path) -> list[Exercise]:
         )
     exercises = []
     for one in folders:
-        show_progress_line(f"{one}: its answers are tried")
+        show_progress_line(f"Checking the answers of {one}")
         exercises.append(read_exercise(one, made))
     return exercises
 
@@ -116,14 +159,16 @@ def _write_page(exercises: Sequence[Exercise], out: Path) -> Path:
     try:
         engine = engine_files(show_progress_line)
     except EngineBuildError as why:
-        raise TrialsFailed(f"the page needs capray's engine for browsers: {why}") from None
+        raise TrialsFailed(f"The page needs the browser engine, but {why}") from None
     _write(out, {**engine, "index.html": render_editor_page(exercises)})
     return out / "index.html"
 
 
 def write_interactive_pages(out: Path) -> bool:
-    """Write the pages of a gallery that run in their reader's browser. Returns whether it could;
-    where not, it says why."""
+    """Write the gallery's pages that run capray in the browser, and return whether that worked.
+
+    If the browser engine cannot be built, the reason is printed to standard error.
+    """
     from capray.browser.packaging.engine_bundle import engine_files
     from capray.browser.packaging.pinned_packages import EngineBuildError
     from capray.browser.pages import gallery_pages
@@ -131,13 +176,13 @@ def write_interactive_pages(out: Path) -> bool:
     try:
         engine = engine_files(show_progress_line)
     except EngineBuildError as why:
-        print(f"Films alone, without the engine to touch them: {why}", file=sys.stderr)
+        print(f"The gallery has no interactive pages, because {why}", file=sys.stderr)
         return False
     _write(out, {**engine, **gallery_pages()})
     return True
 
 
-def _write(out: Path, files: Mapping[str, str | bytes]) -> None:
+def _write(out: Path, files: Mapping[str, str | bytes], option: str = "out") -> None:
     from capray.atomic_write import make_write_error, replace_file
 
     try:
@@ -145,50 +190,75 @@ def _write(out: Path, files: Mapping[str, str | bytes]) -> None:
         for name, content in files.items():
             replace_file(out / name, content)
     except OSError as error:
-        raise make_write_error("out", error) from None
+        raise make_write_error(option, error) from None
 
 
 def _grade(
-    exercises: Sequence[Exercise], given: Sequence[str], seed: int | None, schedules: int
+    exercises: Sequence[Exercise],
+    given: Sequence[str],
+    seed: int | None,
+    schedules: int,
+    as_json: bool,
+    csv: Path | None,
 ) -> None:
-    """Print a line for each answer. Raises TrialsFailed where any has not passed."""
+    """Grade the answers and print a row for each. Raises TrialsFailed if any answer failed."""
     from secrets import randbelow
 
-    from capray.browser.course.grading import grade
+    from capray.browser.course.submissions import collect_answers
+    from capray.text_files import format_csv
 
-    answers = [_answer(exercises, one) for one in given]  # a slip is told before any code runs
+    answers = collect_answers(exercises, given, skip=csv)
     seed = randbelow(10**9) if seed is None else seed
-    print(f"The checks, and {schedules} schedules of --seed {seed}:")
-    names = [f"link {at}" if "://" in one else one for at, one in enumerate(given, 1)]
-    failed = 0
-    for name, (exercise, code) in zip(names, answers):
-        show_progress_line(f"{name} is graded")
-        found = grade(exercise, code, seed, schedules)
-        failed += bool(found.says)
-        cells = [name.ljust(max(map(len, names))), "failed" if found.says else "passed"]
-        cells += [exercise.name, f"{found.survived} of {len(exercise.checks)} checks", found.says]
-        line = "  ".join(cells).rstrip()
-        print("".join(one if one.isprintable() else " " for one in line), flush=True)
-    if failed:
-        raise TrialsFailed(f"{failed} of {len(given)} did not pass")
+    if not as_json:
+        hidden = _count(schedules, "hidden schedule")
+        print(f"Grading {_count(len(answers), 'answer')} with {hidden} (--seed {seed}).")
+    width = max(len(_label(answer.source, answer.student)) for answer in answers)
+    rows = []
+    for answer in answers:
+        show_progress_line(f"Grading {_printable(answer.source)}")
+        row = _grade_answer(answer, seed, schedules)
+        print(json.dumps(row._asdict()) if as_json else _format_row(row, width), flush=True)
+        rows.append(row)
+    if csv is not None:
+        _write(csv.parent, {csv.name: format_csv([GradeRow._fields, *rows])}, "csv")
+    if failed := sum(not row.passed for row in rows):
+        raise TrialsFailed(f"{failed} of {_count(len(rows), 'answer')} did not pass.")
 
 
-def _answer(exercises: Sequence[Exercise], given: str) -> tuple[Exercise, str]:
-    """What was handed in, and for which exercise: the one that its link names, or whose class it
-    has."""
-    from capray.browser.course.grading import read_submission
+def _grade_answer(answer: StudentAnswer, seed: int, schedules: int) -> GradeRow:
+    from capray.browser.course.grading import Grade, grade
 
-    code, name = read_submission(given)
-    fitting = [one for one in exercises if one.name == name] if name else list(exercises)
-    if len(fitting) > 1:
-        fitting = [one for one in fitting if _last_class(one.code) == _last_class(code)]
-    if len(fitting) != 1:
-        names = ", ".join(one.name for one in exercises)
-        raise invalid_value(
-            "grade", given[:60], f"an answer to {names}; name the folder of its exercise"
-        )
-    return fitting[0], code
+    exercise = answer.exercise
+    result = (
+        grade(exercise, answer.code, seed, schedules) if exercise else Grade(says=answer.problem)
+    )
+    return GradeRow(
+        # A file name need not be valid UTF-8, but the CSV file must be.
+        submission=answer.source.encode(errors="replace").decode(),
+        student=answer.student,
+        exercise=exercise.name if exercise else "",
+        passed=not result.says,
+        checks_passed=result.survived,
+        checks=len(exercise.checks) if exercise else 0,
+        reason=f"{result.says.removesuffix('.')}." if result.says else "",
+        seed=seed,
+        schedules=schedules,
+    )
 
 
-def _last_class(code: str) -> list[str]:
-    return re.findall(r"^class (\w+)", code, re.MULTILINE)[-1:]
+def _format_row(row: GradeRow, width: int) -> str:
+    """Format a grade for the terminal, with the reason for a failure on the following lines."""
+    cells = [_label(row.submission, row.student).ljust(width), "passed" if row.passed else "failed"]
+    if row.exercise:
+        cells += [row.exercise, f"{row.checks_passed} of {_count(row.checks, 'check')}"]
+    reason = wrap_line(f"  {_printable(row.reason)}", columns()) if row.reason else []
+    return "\n".join(["  ".join(cells), *reason])
+
+
+def _label(source: str, student: str) -> str:
+    return _printable(f"{source} ({student[:40]})" if student else source)
+
+
+def _printable(text: str) -> str:
+    """Replace control characters, so that a student's text cannot rewrite the terminal."""
+    return "".join(letter if letter.isprintable() else " " for letter in text)

@@ -20,7 +20,7 @@ from support.browser_samples import ASKED, MENDED, SAMPLE, line_of
 from support.chromium import CHROMIUM, driven
 
 from capray.browser.course.exercise import OURS, fill_in_answer
-from capray.browser.course.grading import read_submission
+from capray.browser.course.submissions import read_submission
 from capray.browser.runtime.user_policy import LOOPS
 from capray.browser.runtime.worker import Worker
 from capray.commands.course import write_interactive_pages

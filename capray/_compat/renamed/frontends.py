@@ -8,9 +8,9 @@ RENAMED: dict[str, dict[str, str]] = {
         "Wrong": "WrongAnswer",
         "filled": "fill_in_answer",
     },
-    "capray.browser.course.grading": {
+    "capray.browser.course.grading": {"grade_here": "grade_in_process"},
+    "capray.browser.course.submissions": {
         "HandedIn": "Submission",
-        "grade_here": "grade_in_process",
         "handed_in": "read_submission",
     },
     "capray.browser.packaging.pinned_packages": {

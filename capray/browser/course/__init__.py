@@ -1,1 +1,1 @@
-"""Programming exercises (`exercise.py`) and the grading of submitted answers (`grading.py`)."""
+"""Programming exercises for a course, and the grading of the answers that students hand in."""

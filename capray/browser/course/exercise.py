@@ -5,16 +5,16 @@
     answers.toml    the right answer, and wrong ones
     checks/*.toml   stories that an answer is to survive
 
-Decides: that the right answer survives every check, and no wrong one all of them: against one that
-does a search finds another check. The policy as it is handed out counts as a wrong answer.
-May not know: pages, who hands in.
+The right answer must pass every check, and each wrong answer must fail at least one. If a wrong
+answer passes them all, `read_exercise` searches for a new check. The policy as it is handed out
+counts as a wrong answer.
 """
 
 from __future__ import annotations
 
 import re
 import textwrap
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from itertools import count
 from pathlib import Path
@@ -22,6 +22,7 @@ from pathlib import Path
 import msgspec
 
 from capray.atomic_write import make_write_error, replace_file
+from capray.browser.course.hidden_checks import generate_hidden_checks
 from capray.browser.runtime.counterexample_story import first_complaint, search_counterexample
 from capray.browser.runtime.user_policy import (
     UserCodeError,
@@ -29,15 +30,17 @@ from capray.browser.runtime.user_policy import (
     guard_user_code,
     load_policy_from_code,
 )
-from capray.errors import InputError, invalid_value, translate_msgspec_error
+from capray.errors import InputError, invalid_value, translate_msgspec_error, warn_input
 from capray.scenario.toml_format import read_toml
-from capray.searching.generate import FAULTS
+from capray.searching.claims import CLAIMS
+from capray.searching.generate import FAULTS, WHERE_NAMED
 from capray.text_files import read_text
 
 OURS = Path(__file__).parents[1] / "exercises"
 HOLE = re.compile(r"^(?P<indent> *).*# your turn *\n(?:.*# your turn *\n)*", re.MULTILINE)
 SIZES = (3, 4, 5)  # of the clusters of a grade, beside those that wrong answers name
 SCHEDULES = 500  # that are tried against a wrong answer
+FURTHER_SCHEDULES = 60  # of each other sort, if those schedules find nothing
 
 
 class WrongAnswer(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
@@ -56,8 +59,10 @@ class AnswerKey(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
 
 class Exercise(msgspec.Struct, frozen=True, kw_only=True):
-    """All that a page knows of it, and so every student. `checks` are stories in TOML; `sizes` the
-    numbers of machines on which it is graded."""
+    """An exercise. `checks` are stories in TOML, and `sizes` are the cluster sizes for grading.
+
+    `solution` is the code with the right answer. Students may see all other fields.
+    """
 
     name: str
     title: str
@@ -67,6 +72,11 @@ class Exercise(msgspec.Struct, frozen=True, kw_only=True):
     faults: list[str]
     sizes: list[int]
     checks: list[str]
+    solution: str = ""
+
+    def without_solution(self) -> Exercise:
+        """Return the exercise as students may see it."""
+        return msgspec.structs.replace(self, solution="")
 
 
 def folders_in(folder: Path) -> list[Path]:
@@ -100,7 +110,10 @@ def read_exercise(folder: Path, made: Callable[[Path], object] | None = None) ->
     with _about(str(folder / "policy.py")):
         claims = claims_of(load_policy_from_code(code))
     if not claims:
-        accepts = 'a policy that claims what `capray search` knows, such as claims = "linearizable"'
+        accepts = (
+            f"a policy whose `claims` lists, with commas, at least one of {', '.join(CLAIMS)}, "
+            'or a limit on a metric such as "gap_write < 3s"'
+        )
         raise invalid_value("policy", str(folder / "policy.py"), accepts)
     checks = []
     for file in sorted(folder.glob("checks/*.toml")):
@@ -125,6 +138,7 @@ def read_exercise(folder: Path, made: Callable[[Path], object] | None = None) ->
         faults=list(answers.faults),
         sizes=sorted({*SIZES, *(one.nodes for one in answers.wrong)}),
         checks=[*checks, *found],
+        solution=fill_in_answer(code, answers.right),
     )
 
 
@@ -156,22 +170,61 @@ def _against_wrong_answers(
     for one in answers.wrong:
         called = f"{folder / 'answers.toml'}, wrong answer {one.answer.strip()!r}"
         tried.append((called, fill_in_answer(code, one.answer), one.nodes))
+    solution = fill_in_answer(code, answers.right)
     found: list[str] = []
     for called, mistaken, nodes in tried:
         with _about(called):
-            policy = load_policy_from_code(mistaken)
-            if any(first_complaint(policy, check, claims) for check in (*checks, *found)):
+            if _fails_any(mistaken, [*checks, *found], claims):
                 continue
-            breach = search_counterexample(
-                policy, claims, nodes, schedules=SCHEDULES, faults=answers.faults
+            check = _search_check(mistaken, claims, nodes, answers.faults, SCHEDULES)
+            unlisted = ""
+            if not check:
+                check, unlisted = _search_further(mistaken, solution, claims, nodes, answers.faults)
+        _hold_to(check, f"{folder / 'answers.toml'}, the right answer", solution, claims)
+        if unlisted:
+            warn_input(
+                f'{called} fails only under the fault "{unlisted}". Add that fault to `faults` in '
+                "answers.toml, so that grading injects it too."
             )
-            if breach is None or not first_complaint(policy, breach.story, claims):
-                advice = "name other faults or nodes, or write a check against it into checks/"
-                raise InputError(f"{SCHEDULES} schedules did not break it; {advice}")
-        right = f"{folder / 'answers.toml'}, the right answer"
-        _hold_to(breach.story, right, fill_in_answer(code, answers.right), claims)
-        found.append(breach.story)
+        found.append(check)
     return found
+
+
+def _fails_any(code: str, checks: Sequence[str], claims: list[str]) -> bool:
+    policy = load_policy_from_code(code)
+    return any(first_complaint(policy, check, claims) for check in checks)
+
+
+def _search_check(
+    code: str, claims: list[str], nodes: int, faults: Sequence[str], schedules: int
+) -> str:
+    """Return a story that the policy in `code` fails, or "" if the search finds none."""
+    policy = load_policy_from_code(code)
+    found = search_counterexample(policy, claims, nodes, schedules=schedules, faults=faults)
+    return found.story if found and first_complaint(policy, found.story, claims) else ""
+
+
+def _search_further(
+    mistaken: str, solution: str, claims: list[str], nodes: int, faults: Sequence[str]
+) -> tuple[str, str]:
+    """Find a story that `mistaken` fails and `solution` passes, after the usual search has failed.
+
+    Returns the story, and the kind of fault that it needs if `faults` does not list that kind.
+    Raises InputError if there is no such story.
+    """
+    for check in generate_hidden_checks(solution, claims, faults, [nodes], 0, FURTHER_SCHEDULES):
+        if _fails_any(mistaken, [check], claims):
+            return check, ""
+    for kind in FAULTS:
+        if kind not in (*faults, *WHERE_NAMED):
+            check = _search_check(mistaken, claims, nodes, [kind], FURTHER_SCHEDULES)
+            if check and not _fails_any(solution, [check], claims):
+                return check, kind
+    raise InputError(
+        f"{SCHEDULES} schedules on {nodes} nodes did not break it, and neither did slow links, "
+        "slow disks or other kinds of faults. Set other `nodes` for the answer, or write a check "
+        "against it in checks/."
+    )
 
 
 def _keep(folder: Path, check: str) -> Path:
@@ -189,7 +242,7 @@ def _keep(folder: Path, check: str) -> Path:
 def _hold_to(check: str, called: str, code: str, claims: list[str]) -> None:
     """Raises InputError where this code does not survive a check."""
     with _about(called):
-        if says := first_complaint(load_policy_from_code(code), check, claims):
+        if says := first_complaint(load_policy_from_code(code), check, claims, technical=True):
             raise InputError(says)
 
 

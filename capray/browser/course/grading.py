@@ -1,139 +1,134 @@
-"""What a student has handed in, held to an exercise's checks and to schedules that no page knows.
+"""Grade a student's code against the checks of an exercise and against hidden schedules.
 
-Decides: what counts as passed, and how a link holds code.
-May not know: how a grade is printed.
-
-Each answer runs in a process of its own, so that one that never ends or ends Python spoils no
-other. That process is no sandbox: it may do all that its user may.
+An answer passes if it passes the checks on the page, the checks from `hidden_checks.py` and a
+schedule search. Each answer runs in its own process, so an answer that hangs or ends Python does
+not affect the others. That process is no sandbox and has all the rights of the user.
 """
 
 from __future__ import annotations
 
-import base64
-import binascii
 import os
 import subprocess
 import sys
 import tempfile
-import zlib
-from contextlib import redirect_stdout
+import tomllib
+from functools import lru_cache
 from pathlib import Path
-from typing import NamedTuple
-from urllib.parse import parse_qs
 
 import msgspec
 
+from capray.atomic_write import replace_file
 from capray.browser.course.exercise import Exercise
+from capray.browser.course.hidden_checks import generate_hidden_checks
 from capray.browser.runtime.counterexample_story import first_complaint, search_counterexample
 from capray.browser.runtime.user_policy import UserCodeError, guard_user_code, load_policy_from_code
-from capray.errors import InputError, invalid_value
-from capray.text_files import read_text
+from capray.errors import InputError
 
-LONGEST = 1_000_000  # bytes of the code in a link
 LONGEST_S = 600  # of one answer
 
-
-class Submission(NamedTuple):
-    """Code, and the exercise that its link names; "" where it came as a file."""
-
-    code: str
-    exercise: str = ""
+_generate_once = lru_cache(maxsize=32)(generate_hidden_checks)  # a class shares its hidden checks
 
 
 class Grade(msgspec.Struct, kw_only=True):
-    """How many of the checks were `survived`; `says`: the first thing that went wrong, if any."""
+    """The number of the page's checks that an answer `survived`, and its first failure (`says`).
+
+    `says` is empty if the answer passed.
+    """
 
     survived: int = 0
     says: str = ""
 
 
 class _Job(msgspec.Struct):
+    """What the grading process receives. `searched` is the number of schedules to search."""
+
     exercise: Exercise
     code: str
     seed: int
-    schedules: int
-
-
-def read_submission(given: str) -> Submission:
-    """From a link, a file that holds one, or a file of code. Raises InputError."""
-    text = given if _is_link(given) else read_text(given)
-    if not _is_link(text):
-        return Submission(text)
-    words = parse_qs("".join(text.split()).strip("<>").partition("#")[2])  # as mail breaks it
-    if "code" not in words:
-        raise invalid_value(
-            "grade", _short(given), "a link that holds code; this has the task as it was"
-        )
-    unpacker = zlib.decompressobj()
-    try:
-        code = unpacker.decompress(base64.urlsafe_b64decode(words["code"][0] + "=="), LONGEST)
-        if unpacker.eof:
-            return Submission(code.decode(), words.get("do", [""])[0])
-    except (binascii.Error, zlib.error, ValueError):
-        pass
-    raise invalid_value("grade", _short(given), "a link that is whole, as “Copy link” gives it")
-
-
-def _is_link(text: str) -> bool:
-    return text.strip().lstrip("<").startswith(("http://", "https://", "file://"))
-
-
-def _short(given: str) -> str:
-    return given if len(given) <= 60 or not _is_link(given) else f"{given[:60]}…"
+    hidden_checks: list[str]
+    searched: int
 
 
 def grade(exercise: Exercise, code: str, seed: int, schedules: int) -> Grade:
-    """Every check as the page has it and under `seed`, then so many schedules drawn from `seed`."""
-    job = msgspec.json.encode(_Job(exercise, code, seed, schedules))
+    """Grade `code` in a new process.
+
+    Each check of the page runs with its own seed and with `seed`. Then `schedules` hidden
+    schedules are generated from `seed`.
+    """
+    job = msgspec.json.encode(_plan_job(exercise, code, seed, schedules))
     found_by = os.pathsep.join([str(Path(__file__).parents[3]), os.environ.get("PYTHONPATH", "")])
-    with tempfile.TemporaryDirectory() as empty:
+    with tempfile.TemporaryDirectory() as empty, tempfile.TemporaryDirectory() as private:
+        # The grade comes back in a file, because the answer may print anything at any time.
+        result = Path(private, "grade.json")
         try:
             done = subprocess.run(
-                [sys.executable, "-m", __name__],
+                [sys.executable, "-m", __name__, str(result)],
                 input=job,
-                capture_output=True,
+                stdout=subprocess.DEVNULL,
+                stderr=subprocess.DEVNULL,
                 cwd=empty,
                 env={**os.environ, "PYTHONPATH": found_by},
                 timeout=LONGEST_S,
                 check=False,
             )
-            return msgspec.json.decode(done.stdout.rpartition(b"\n")[2], type=Grade)
+            return msgspec.json.decode(result.read_bytes(), type=Grade)
         except subprocess.TimeoutExpired:
-            return Grade(says=f"it did not end within {LONGEST_S} s")
-        except msgspec.DecodeError:
-            return Grade(says=f"it ended Python (exit status {done.returncode})")
+            return Grade(says=f"The code did not finish within {LONGEST_S} s")
+        except (FileNotFoundError, msgspec.DecodeError):
+            return Grade(says=f"The code ended Python with exit code {done.returncode}")
 
 
 def grade_in_process(exercise: Exercise, code: str, seed: int, schedules: int) -> Grade:
-    """The same, in this process."""
-    claims, found = exercise.claims, Grade()
+    """Grade `code` as `grade` does, but in this process."""
+    return _run_job(_plan_job(exercise, code, seed, schedules))
+
+
+def _plan_job(exercise: Exercise, code: str, seed: int, schedules: int) -> _Job:
+    """Divide the schedules between hidden checks and the search, and remove the solution."""
+    hidden = []
+    if exercise.solution and schedules > 1:
+        about = map(tuple, (exercise.claims, exercise.faults, exercise.sizes))
+        hidden = _generate_once(exercise.solution, *about, seed, schedules // 2)
+    return _Job(exercise.without_solution(), code, seed, hidden, schedules - len(hidden))
+
+
+def _run_job(job: _Job) -> Grade:
+    claims, result = job.exercise.claims, Grade()
     try:
         with guard_user_code():
-            policy = load_policy_from_code(code)
-            for check in exercise.checks:
-                says = first_complaint(policy, check, claims) or first_complaint(
-                    policy, check, claims, seed
+            policy = load_policy_from_code(job.code)
+            for check in job.exercise.checks:
+                says = first_complaint(policy, check, claims, technical=True) or first_complaint(
+                    policy, check, claims, job.seed, technical=True
                 )
-                found.survived += not says
-                found.says = found.says or says
-            for number, nodes in enumerate(exercise.sizes):
-                share = len(range(number, schedules, len(exercise.sizes)))
-                how = {"schedules": share, "faults": exercise.faults, "seed": seed}
-                if (
-                    share
-                    and not found.says
-                    and (breach := search_counterexample(policy, claims, nodes, **how))
-                ):
-                    found.says = f"in a schedule that the page does not know: {breach.says}"
-    except UserCodeError as slip:
-        found.says = slip.with_line().partition("\n")[0]
+                result.survived += not says
+                result.says = result.says or says
+            result.says = result.says or _first_hidden_failure(policy, job)
+    except UserCodeError as error:
+        result.says = error.with_line().partition("\n")[0]
     except InputError as error:
-        found.says = str(error)
-    return found
+        result.says = str(error)
+    return result
+
+
+def _first_hidden_failure(policy: str, job: _Job) -> str:
+    """Describe the first hidden schedule that `policy` fails. Return "" if it passes them all."""
+    exercise = job.exercise
+    for check in job.hidden_checks:
+        if says := first_complaint(policy, check, exercise.claims, technical=True):
+            story = tomllib.loads(check)
+            return f'The hidden check "{story["story"]}" failed on {story["nodes"]} nodes. {says}'
+    for number, nodes in enumerate(exercise.sizes):
+        share = len(range(number, job.searched, len(exercise.sizes)))
+        how = {"schedules": share, "faults": exercise.faults, "seed": job.seed}
+        if share and (found := search_counterexample(policy, exercise.claims, nodes, **how)):
+            says = first_complaint(policy, found.story, exercise.claims, technical=True)
+            return f"A schedule search found a counterexample. {says or found.says}"
+    return ""
 
 
 if __name__ == "__main__":
-    asked = msgspec.json.decode(sys.stdin.buffer.read(), type=_Job)
-    with open(os.devnull, "w", encoding="utf-8") as nowhere, redirect_stdout(nowhere):
-        graded = grade_in_process(asked.exercise, asked.code, asked.seed, asked.schedules)
-    sys.stdout.buffer.write(b"\n" + msgspec.json.encode(graded))
+    result_file = Path(sys.argv.pop())
+    graded = _run_job(msgspec.json.decode(sys.stdin.buffer.read(), type=_Job))
+    replace_file(result_file, msgspec.json.encode(graded))
+    os._exit(0)  # The answer's threads and exit handlers must not delay the next student.

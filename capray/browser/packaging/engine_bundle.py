@@ -92,7 +92,7 @@ def _sources() -> dict[str, bytes]:
 
 def _build(sources: dict[str, bytes], tell: Callable[[str], object]) -> dict[str, bytes]:
     node = find_program("node")
-    tell("the engine for browsers: its parts are fetched")
+    tell("Downloading the parts of the browser engine")
     with tarfile.open(fileobj=io.BytesIO(fetch_package(PYODIDE))) as archive:
         opened = {Path(one.name).name: archive.extractfile(one) for one in archive}
         pyodide = {name: file.read() for name, file in opened.items() if file}
@@ -100,7 +100,7 @@ def _build(sources: dict[str, bytes], tell: Callable[[str], object]) -> dict[str
     for wheel in WHEELS:
         with zipfile.ZipFile(io.BytesIO(fetch_package(wheel))) as packed:
             libraries |= {name: packed.read(name) for name in packed.namelist()}
-    tell("the engine for browsers: it is built")
+    tell("Building the browser engine")
     with tempfile.TemporaryDirectory() as name:
         folder = Path(name)
         for part, data in pyodide.items():
@@ -109,7 +109,7 @@ def _build(sources: dict[str, bytes], tell: Callable[[str], object]) -> dict[str
             for part, data in sorted({**sources, **libraries}.items()):
                 packed.writestr(part, data)
         replace_file(folder / "pack.mjs", (WEB / "pack.js").read_bytes())
-        run([node, str(folder / "pack.mjs")], "node could not build it")
+        run([node, str(folder / "pack.mjs")], "node could not build the engine")
         parts = {part: (folder / f"{part}.packed").read_bytes() for part in ("stdlib", "capray")}
     lock = {**json.loads(pyodide["pyodide-lock.json"]), "packages": {}}
     parts |= {"wasm": pyodide["pyodide.asm.wasm"], "lock": json.dumps(lock).encode()}

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import hashlib
 import os
+import re
 import shutil
 import subprocess
 import sys
@@ -21,6 +22,8 @@ from capray.atomic_write import replace_file
 
 PATIENCE_S = 10  # with a registry that does not answer
 LONGEST_S = 600  # of one program
+ERROR_LINE = re.compile(r"npm (error|ERR!)|[\w.]*error( \[\w+\])?:", re.IGNORECASE)
+WARNING_LINE = re.compile(r"(npm |\(node:\d+\) |\[)?\w*(warn|notice|deprecat)", re.IGNORECASE)
 
 
 class EngineBuildError(Exception):
@@ -82,7 +85,13 @@ def fetch_package(package: Package) -> bytes:
         return data
     with tempfile.TemporaryDirectory() as folder:
         command = (_by_npm if package == PYODIDE else _by_pip)(package, folder)
-        run(command, f"{package.name} {package.version} could not be fetched")
+        try:
+            run(command, f"{package.name} {package.version} could not be fetched")
+        except EngineBuildError as error:
+            # pip reports an unreachable registry only as a version that it cannot find.
+            raise EngineBuildError(
+                f"{error}. Is this machine offline, or behind a proxy?"
+            ) from None
         data = b"".join(file.read_bytes() for file in Path(folder).iterdir())
     if not _is(package, data):
         raise EngineBuildError(
@@ -106,7 +115,7 @@ def _by_npm(package: Package, folder: str) -> list[str]:
 
 def _by_pip(package: Package, folder: str) -> list[str]:
     if find_spec("pip") is None:
-        raise EngineBuildError("it takes pip to fetch its parts: install capray[browser]")
+        raise EngineBuildError("pip is missing. Install capray with the extra `browser`.")
     return [
         *(sys.executable, "-m", "pip", "download", f"{package.name}=={package.version}"),
         *("--no-deps", "--only-binary=:all:", "--implementation=cp", f"--dest={folder}"),
@@ -120,8 +129,8 @@ def find_program(name: str) -> str:
     if found := shutil.which(name):
         return found
     raise EngineBuildError(
-        f"it takes Node.js 18 or later with npm to build, and there is no {name} here "
-        "(apt install npm, brew install node, or conda install nodejs)"
+        f"{name} is not installed. Building the browser engine needs Node.js 18 or later with npm "
+        "(apt install npm, brew install node, or conda install nodejs)."
     )
 
 
@@ -141,5 +150,13 @@ def run(command: Sequence[str], failed: str) -> None:
     except subprocess.TimeoutExpired:
         raise EngineBuildError(f"{failed} within {LONGEST_S} s") from None
     if done.returncode:
-        why = done.stderr.strip().partition("\n")[0][:200] or f"exit status {done.returncode}"
+        why = _error_line(done.stderr)[:200] or f"exit code {done.returncode}"
         raise EngineBuildError(f"{failed} ({why})")
+
+
+def _error_line(stderr: str) -> str:
+    """Return the line of `stderr` that states the error, skipping warnings and stack traces."""
+    lines = [line.strip() for line in stderr.splitlines() if line.strip()]
+    errors = [line for line in lines if ERROR_LINE.match(line)]
+    others = [line for line in lines if not WARNING_LINE.match(line)]
+    return errors[0] if errors else (others or lines or [""])[-1]

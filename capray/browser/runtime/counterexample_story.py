@@ -29,7 +29,7 @@ from capray.theme import format_duration
 
 OF_STALE_READS = ("linearizable", "regular", "no-lost-writes", "fresh-in-the-end")
 WORDS = {
-    "linearizable": "People are not told one truth: no single copy would have answered so",
+    "linearizable": "People are not told one truth (not linearizable): no single copy answers so",
     "sequential": "People see the writes in different orders",
     "regular": "Somebody reads what nobody should have read",
     "no-lost-writes": "A write that was answered, or that somebody has read, is lost",
@@ -87,24 +87,42 @@ def _on_as_many(find: Counterexample, nodes: int) -> dict[str, Any]:
         return find.scenario
 
 
-def first_complaint(policy: str, check: str, claims: Sequence[str], seed: int | None = None) -> str:
-    """What a story in TOML has against a policy, or nothing: a claim that is broken, or an answer
-    that is not as its step expects. `seed`: in place of the story's."""
+def first_complaint(
+    policy: str,
+    check: str,
+    claims: Sequence[str],
+    seed: int | None = None,
+    technical: bool = False,
+) -> str:
+    """Run the story `check` (TOML) with `policy`, and describe its first failure, or return "".
+
+    A failure is a violated claim, or a response that a step does not expect. `seed` replaces the
+    story's seed. The description has plain words for students unless `technical` is set.
+    """
     story = story_from_dict({**tomllib.loads(check), "policy": policy})
     ended = run(story.scenario(), story.seed if seed is None else seed)
     for claim in (*claims, *story.expect):
         if complaint := claim_named(claim)[0](ended):
+            if technical:
+                detail = complaint.splitlines()[0].removeprefix(f"not {claim}").lstrip(": ")
+                violated = f'The property "{claim}" is violated'
+                return f"{violated}: {name_nodes_by_letter(detail)}" if detail else violated
             return _in_words(claim, complaint, ended, story)
     for step in story.steps:
         if step.do in ASKS and step.expect:
-            judged = judge_answer(step.expect, _asked_by(step, story, ended.record.history))
-            if not judged.holds:
-                words = format_step_action(step).partition(", expect")[0]
-                return f"The answer to “{words}” should be {step.expect}; it is: {judged.found}"
+            judged = judge_answer(step.expect, operation_of_step(step, story, ended.record.history))
+            if judged.holds:
+                continue
+            words = format_step_action(step).partition(", expect")[0]
+            if technical:
+                request = f'The request "{words}" at {format_duration(step.at_us)}'
+                return f"{request} should return {step.expect}, but its result is: {judged.found}"
+            return f"The answer to “{words}” should be {step.expect}; it is: {judged.found}"
     return ""
 
 
-def _asked_by(step: Step, story: Story, history: Sequence[Operation]) -> Operation:
+def operation_of_step(step: Step, story: Story, history: Sequence[Operation]) -> Operation:
+    """Return the operation in `history` that the request `step` of `story` started."""
     names = story.node_names()
     then = [op for op in history if (op.invoke, op.key) == (step.at_us, step.key)]
     there = [op for op in then if op.node is not None and names[op.node] == step.on]

@@ -1,7 +1,8 @@
-"""Stops code of one's own that never ends, at its line, where no thread can.
+"""Stop a user's code that never ends, and name its line, in a browser that has no threads.
 
-Decides: when such code is going nowhere. Before each of its statements it reports its line.
-May not know: policies, browsers.
+`instrument_module` makes the code call `LoopGuard.at` before each statement. A browser has only a
+wall clock, and a long time on that clock may only mean that the device is slow. The guard therefore
+blames the code only if the code has also run far more statements than a working policy needs.
 """
 
 from __future__ import annotations
@@ -13,6 +14,9 @@ from collections.abc import Callable
 AT = "__at__"  # what such code calls; within a class a name with two ends like these stays as it is
 STILL_S = 4.0  # of the wall's clock, in which no virtual time passed: a browser tells no other
 WHOLE_S = 20.0  # of one trial
+STILL_STATEMENTS = 20_000  # without virtual time passing; a handler runs some dozens
+WHOLE_STATEMENTS = 300_000  # in one trial
+SLOW_DEVICE_S = 60.0  # after which a trial is stopped although no loop was seen
 LONGEST_STEP_S = 0.5  # more between two statements was a checker's, or the machine slept
 ALIVE_EVERY_S = 1.0
 
@@ -42,21 +46,37 @@ class LoopGuard:
         """A trial begins. `progress`: what changes as virtual time passes."""
         self.progress, self.seen = progress, progress()
         self.still_s = self.whole_s = 0.0
+        self.still_statements = self.whole_statements = 0
         self.last = time.perf_counter()
+        self.leave_line()
+
+    def leave_line(self) -> None:
+        """Report that the line that was last reported to `alive` has finished."""
+        if self.is_in_new_line:
+            self.is_in_new_line = False
+            self.alive(0)
 
     def at(self, line: int) -> bool:
         """The code is at this line. Raises EndlessLoop."""
         now, seen = time.perf_counter(), self.progress()
         passed_s, self.last = min(now - self.last, LONGEST_STEP_S), now
         self.still_s = self.still_s + passed_s if seen == self.seen else 0.0
+        self.still_statements = self.still_statements + 1 if seen == self.seen else 0
         self.seen = seen
         self.whole_s += passed_s
-        if self.still_s > STILL_S:
+        self.whole_statements += 1
+        if self.still_s > STILL_S and self.still_statements > STILL_STATEMENTS:
             raise EndlessLoop(
                 f"This never ends: in {STILL_S:g} s no time passed in the cluster", line
             )
-        if self.whole_s > WHOLE_S:
+        if self.whole_s > WHOLE_S and self.whole_statements > WHOLE_STATEMENTS:
             raise EndlessLoop(f"This comes too often: one run took more than {WHOLE_S:g} s", line)
+        if self.whole_s > SLOW_DEVICE_S:
+            raise EndlessLoop(
+                f"This device is slow, or the code waits for something: one run took more than "
+                f"{SLOW_DEVICE_S:g} s, but no endless loop was seen",
+                0,
+            )
         is_new = line not in self.reached
         if is_new or self.is_in_new_line or now - self.said > ALIVE_EVERY_S:
             self.reached.add(line)

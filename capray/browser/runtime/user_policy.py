@@ -15,6 +15,7 @@ from contextlib import contextmanager
 from types import ModuleType
 
 from capray.browser.runtime.loop_guard import AT, EndlessLoop, LoopGuard, instrument_module
+from capray.browser.runtime.machine_isolation import ModuleCopies, mark_classes
 from capray.engines import watchdog
 from capray.errors import InputError, TrialsFailed, error_text, summarize_traceback
 from capray.policies import load
@@ -68,18 +69,24 @@ def parse_user_code_error(reason: str) -> UserCodeError:
 
 
 def load_policy_from_code(code: str) -> str:
-    """Run this code as a module. Returns the name of its last policy. Raises UserCodeError."""
+    """Run `code` as a module, and return the name of its last policy. Raises UserCodeError.
+
+    Each replica of that policy gets its own copy of the module's variables.
+    """
     module = sys.modules[MODULE] = ModuleType(MODULE)
-    vars(module).update({"__file__": FILE, AT: LOOPS.at})
     load.cache_clear()
     LOOPS.reached.clear()
     with guard_user_code():
         tree = ast.parse(code, FILE)
         _refuse_numpy(tree)
-        exec(compile(instrument_module(tree), FILE, "exec", dont_inherit=True), vars(module))  # noqa: S102
+        compiled = compile(instrument_module(mark_classes(tree)), FILE, "exec", dont_inherit=True)
+        copies = ModuleCopies(compiled, {"__name__": MODULE, "__file__": FILE, AT: LOOPS.at})
+        copies.run(vars(module))
+        LOOPS.leave_line()
         for part in reversed(tree.body):
             policy = vars(module).get(part.name) if isinstance(part, ast.ClassDef) else None
             if isinstance(policy, type) and issubclass(policy, Replica):
+                copies.isolate(policy, part.name)
                 return _accepted(policy, part.lineno)
     raise UserCodeError("There is no policy here: it begins with  class Mine(Replica):")
 

@@ -42,12 +42,13 @@ NOBODY_ASKS = {"workload": {"rate": 0}}
 # Each machine is asked once, unseen: so most slips show as soon as the code is run.
 TRIED = "1s write x = 1 at A\n1s write x = 2 at B\n2s read x at A\n2s read x at C"
 JSON = "application/json"
+LEAST_SCHEDULES = 50  # that a search tries, however long they take on a slow device
 
 
 class StageSpec(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """A stage. In the words of `capray play`: `story` is an incident, the lesson, or "" for a
     cluster that nobody has asked yet. Or a policy's `code`, and the story that is `told` of it, in
-    TOML."""
+    TOML. `claims` replace the policy's own claims when that story is judged."""
 
     story: str = ""
     policy: tuple[str, ...] = ()
@@ -58,6 +59,7 @@ class StageSpec(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     seed: int | None = None
     code: str | None = None
     told: str = ""
+    claims: tuple[str, ...] = ()
 
 
 class WorkerRequest(msgspec.Struct, forbid_unknown_fields=True):
@@ -132,13 +134,19 @@ class Worker:
     def _break(self, policy: str, nodes: int, asked: WorkerRequest) -> Outcome:
         claims = asked.claims or claims_of(policy)
         outcome = Outcome(tried=0, survived=0, claims=claims)
+        progress = "Schedules tried:"
 
         def tell(tried: int, search: Any) -> None:
             outcome.tried = tried
-            self.tell("Broken. Making it small…" if search.found else f"Schedules tried: {tried}")
+            self.tell("Broken. Making it small…" if search.found else f"{progress} {tried}")
 
         how = {"budget": f"{asked.seconds}s", "faults": asked.faults, "seed": asked.seed}
-        if breach := search_counterexample(policy, claims, nodes, tell=tell, **how):
+        breach = search_counterexample(policy, claims, nodes, tell=tell, **how)
+        if not breach and outcome.tried < LEAST_SCHEDULES:
+            progress = f"This device is slow. Of {LEAST_SCHEDULES} schedules, it has tried"
+            how["schedules"] = LEAST_SCHEDULES
+            breach = search_counterexample(policy, claims, nodes, tell=tell, **how)
+        if breach:
             outcome.told, outcome.says = breach
         outcome.survived = outcome.tried - bool(breach)
         return outcome
@@ -183,8 +191,11 @@ def _own(code: str, cast: StageSpec) -> Stage:
     """A stage of the policy in this code, under that policy's own name."""
     policy = load_policy_from_code(code)
     build_stage_from_dict({"nodes": 3, "steps": TRIED, "policy": policy}).show()
-    idle = {"story": f"Your store on {_machines(cast.nodes)}", "nodes": cast.nodes, **NOBODY_ASKS}
-    raw = {**tomllib.loads(cast.told), "story": "These steps broke it"} if cast.told else idle
+    raw = {"story": f"Your store on {_machines(cast.nodes)}", "nodes": cast.nodes, **NOBODY_ASKS}
+    if cast.told:
+        fails = first_complaint(policy, cast.told, cast.claims or claims_of(policy))
+        heading = "These steps broke it" if fails else "It survives these steps now"
+        raw = {**tomllib.loads(cast.told), "story": heading}
     stage = build_stage_from_dict({**raw, "policy": policy})
     title = load(policy).__name__
     stage.stores = tuple(replace(store, title=title) for store in stage.stores)

@@ -47,7 +47,25 @@ def test_without_a_network_the_gallery_says_what_npm_said(install, tmp_path, cap
     install("node", "exit 0")
     install("npm", "echo 'npm error code ENOTFOUND' >&2; echo more >&2; exit 1")
     assert not write_interactive_pages(tmp_path / "site")
-    assert capsys.readouterr().err.endswith("could not be fetched (npm error code ENOTFOUND)\n")
+    assert capsys.readouterr().err.endswith(
+        "fetched (npm error code ENOTFOUND). Is this machine offline, or behind a proxy?\n"
+    )
+
+
+@pytest.mark.parametrize(
+    ("before", "error", "after"),
+    [
+        ("npm warn config old", "npm error code E503", "npm error see the log"),
+        ("WARNING: the cache is off", "ERROR: No matching distribution", "[notice] new pip"),
+        ("file:///pack.mjs:3", "RangeError: out of memory", "    at main"),
+        ("(node:7) ExperimentalWarning: x", "Killed", "npm notice new npm"),
+    ],
+)
+def test_a_failed_program_is_reported_by_its_error_line(install, before, error, after):
+    install("tool", f"printf '%s\\n' '{before}' '{error}' '{after}' >&2; exit 1")
+    with pytest.raises(EngineBuildError) as raised:
+        pinned_packages.run(["tool"], "it failed")
+    assert str(raised.value) == f"it failed ({error})"
 
 
 def test_a_package_is_taken_by_its_hash_alone_and_then_kept(install, monkeypatch):

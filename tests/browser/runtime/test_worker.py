@@ -29,6 +29,7 @@ def ask(monkeypatch):
     """Asks a worker; `ask.lines` has what it said of being alive."""
     monkeypatch.setattr(watchdog, "without_threads", None)
     monkeypatch.setattr(LOOPS, "alive", None)
+    monkeypatch.setattr(LOOPS, "is_in_new_line", False)
     ticks = itertools.count()  # each statement takes a millisecond, however busy the machine is
     monkeypatch.setattr(
         loop_guard, "time", SimpleNamespace(perf_counter=lambda: next(ticks) / 1000)
@@ -97,15 +98,67 @@ def test_a_loop_is_stopped_though_it_catches_everything(ask):
 
 def test_timers_without_end_are_stopped_too(ask, monkeypatch):
     monkeypatch.setattr(loop_guard, "WHOLE_S", 1)
+    monkeypatch.setattr(loop_guard, "WHOLE_STATEMENTS", 1_000)
     code = SAMPLE.replace('self.role("leader" if', 'self.later(1, self.on_start); self.role("x" if')
     status, slip = ask("/stage", {"code": code})
     assert (status, slip["line"]) == (422, line_of("self.role(")) and "too often" in slip["says"]
 
 
+def test_a_slow_device_is_not_told_that_its_code_never_ends(ask, monkeypatch):
+    ticks = itertools.count()  # each statement takes 0.4 s
+    monkeypatch.setattr(loop_guard, "time", SimpleNamespace(perf_counter=lambda: next(ticks) * 0.4))
+    assert "no policy here" in ask("/stage", {"code": "x = 1\n" * 100})[1]["says"]
+    slip = ask("/stage", {"code": "x = 1\n" * 200})[1]
+    assert slip["line"] == 0 and slip["says"].startswith("This device is slow")
+
+
+def test_a_search_tries_a_minimum_of_schedules_however_little_time_it_has(ask, monkeypatch):
+    monkeypatch.setattr("capray.browser.runtime.worker.LEAST_SCHEDULES", 3)
+    clock = itertools.count(step=100)
+    monkeypatch.setattr("capray.searching.api.time", SimpleNamespace(monotonic=clock.__next__))
+    found = ask("/break", {"code": MENDED}, faults=["cut"], seconds=1)[1]
+    assert (found["tried"], found["survived"]) == (3, 3)
+
+
+SHARING = """
+import enum
+from capray.replica import Message, Replica
+DATA = {}
+class Store(Replica):
+    class Kind(enum.Enum):
+        HELLO = 1
+    class Hello(Message, frozen=True):
+        sort: object
+        data: dict
+    MESSAGES, on_class = (Hello,), {}
+    def on_start(self):
+        self.sent = {}
+        if self.node == 0:
+            self.send_all((1, 2), self.Hello(self.Kind.HELLO, self.sent))
+    def on_message(self, src, message):
+        assert isinstance(message, self.Hello) and message.sort is self.Kind.HELLO
+        self.sent = message.data
+    def on_request(self, request):
+        if request.f == "write":
+            PLACE[request.key] = request.value
+        self.reply(request.id, "ok", PLACE.get(request.key) if request.f == "read" else None)
+"""
+
+
+@pytest.mark.parametrize("place", ["DATA", "Store.on_class", "self.sent"])
+def test_machines_share_no_variables(ask, place):
+    check = (
+        'nodes = 3\nsteps = """\n1s write y = 7 at B\n2s read y at B, expect 7\n3s read y at C"""'
+    )
+    code = SHARING.replace("PLACE", place)
+    found = ask("/check", {"code": code}, checks=[check], claims=["linearizable"])[1]
+    assert found["says"].startswith("7 is written at B") and "C answers “nothing”" in found["says"]
+
+
 def test_a_line_that_is_begun_is_told_and_then_that_it_is_over(ask):
     """So the page knows where a loop within C is."""
     ask("/stage", {"code": "for _ in range(3):\n    x = 1\ny = 2"})
-    assert ask.lines == [1, 2, 0, 3]
+    assert ask.lines == [1, 2, 0, 3, 0]
 
 
 def test_code_without_a_whole_policy_is_told_what_it_lacks(ask):
@@ -121,7 +174,9 @@ def test_the_sample_is_broken_and_its_mend_survives_the_same_steps(ask):
     assert tomllib.loads(found["told"])["nodes"] == 3
     _, shown = ask("/stage", {"code": SAMPLE, "told": found["told"]})
     assert sorted(scene["do"] for scene in shown["scenes"]) == ["cut", "read", "write"]
-    assert shown["stores"][0]["title"] == "Copies"
+    assert shown["stores"][0]["title"] == "Copies" and shown["title"] == "These steps broke it"
+    mended = ask("/stage", {"code": MENDED, "told": found["told"]})[1]
+    assert mended["title"] == "It survives these steps now"
     again = [ask("/check", {"code": one}, checks=[found["told"]])[1] for one in (SAMPLE, MENDED)]
     assert [(one["survived"], one["says"]) for one in again] == [(0, found["says"]), (1, "")]
 
