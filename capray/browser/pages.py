@@ -24,6 +24,7 @@ from capray.play.films.select_compared_policies import (
     build_stage_from_file,
 )
 from capray.play.player_page import render_player_page
+from capray.play.site.gallery import sample_policy_code
 from capray.play.site.incidents import chapters
 from capray.policies import POLICIES
 
@@ -35,8 +36,12 @@ ALLOWED = (
     "base-uri 'none'; form-action 'none'"
 )
 GALLERY = {"index.html": "capray", "play.html": "Touch a cluster"}
-OWN_TASK = """This store promises one truth, and has a mistake. “Break it” looks for the cut
-that shows it. Mend the code, or write a store of your own: it runs in your browser alone."""
+OWN_TASK = """This store promises one truth (it claims to be linearizable), but it has a mistake.
+“Break it” looks for the cut (a network partition) that shows the mistake. Mend the code, or write a
+store of your own. The code runs only in your browser."""
+NOTES_TASK = """This is the store from the first page. It promises only that all machines give the
+same answer in the end (eventual consistency), but nobody tells a machine what it missed. “Break it”
+looks for the cut (a network partition) that shows this. Can you mend the code?"""
 
 
 def gallery_pages() -> dict[str, str]:
@@ -51,7 +56,15 @@ def gallery_pages() -> dict[str, str]:
         sizes=[],
         checks=[],
     )
-    tasks = [sample, *map(read_exercise, folders_in(OURS))]
+    notes = msgspec.structs.replace(
+        sample,
+        name="notes",
+        title="The smallest store",
+        task=NOTES_TASK,
+        code=sample_policy_code() + "\n",
+        claims=["eventual"],
+    )
+    tasks = [sample, notes, *map(read_exercise, folders_in(OURS))]
     return {"play.html": _touch_page(tasks), "own.html": render_editor_page(tasks, GALLERY)}
 
 
@@ -82,7 +95,7 @@ def render_editor_page(tasks: Sequence[Exercise], beside: Mapping[str, str] = {}
     public = [task.without_solution() for task in tasks]
     body = Template(_text("own.html")).substitute(TASKS=_json(public), MOST=MOST_NODES)
     links = _links(beside) + _task_links(tasks)
-    return _page(tasks[0].title, links, body, "editor", "own")
+    return _page(tasks[0].title, links, body, "drafts", "editor", "own")
 
 
 def _page(title: str, links: str, body: str, *modules: str) -> str:

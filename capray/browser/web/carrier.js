@@ -1,6 +1,7 @@
 // Carries questions to capray in a worker of this page, which engine.js beside the page brings.
 
-const SILENT_MS = 15_000; // after so long without a word, code of one's own is taken never to end
+const SILENT_MS = 15_000; // a user's code is stopped after this time without a message from the worker
+const STARTS_OF_SILENCE = 3; // or after this multiple of the engine's start-up time, on a slow device
 const STARTING = "The databases are starting in your browser…";
 const MISSING = "engine.js is missing beside this page, or could not be loaded";
 // Once the engine is there, neither the page nor code in its worker may load anything more.
@@ -14,6 +15,7 @@ export class Carrier {
   constructor(tell) {
     this.tell = tell;
     this.turn = Promise.resolve();
+    this.silentMs = SILENT_MS;
   }
 
   /** Status, kind and body of the answer, after those to earlier questions. `cast` names the stage. */
@@ -37,11 +39,17 @@ export class Carrier {
 
   async _start() {
     const {source, parts} = await engine();
+    const began = performance.now();
     this.worker = new Worker(URL.createObjectURL(new Blob([source], {type: "text/javascript"})));
     return new Promise((done) => {
       const cannot = (why) => done(`The databases cannot start: this browser, or who serves this page, does not let them (${why})`);
       this.worker.onerror = (error) => cannot(error.message ?? "no workers");
-      this.worker.onmessage = ({data}) => (data.failed ? cannot(data.failed) : data.started && done(""));
+      this.worker.onmessage = ({data}) => {
+        if (data.failed) cannot(data.failed);
+        if (!data.started) return;
+        this.silentMs = Math.max(this.silentMs, STARTS_OF_SILENCE * (performance.now() - began));
+        done("");
+      };
       this.worker.postMessage(parts);
     });
   }
@@ -54,7 +62,7 @@ export class Carrier {
       const wait = () => {
         clearTimeout(patience);
         if (cast.code === undefined) return;
-        patience = setTimeout(() => this.stop(`This never ends: it was stopped after ${SILENT_MS / 1000} s`, line), SILENT_MS);
+        patience = setTimeout(() => this._giveUp(line), this.silentMs);
       };
       this.answer = (answer) => {
         clearTimeout(patience);
@@ -71,6 +79,13 @@ export class Carrier {
       wait();
       this.worker.postMessage([path, JSON.stringify(cast), question]);
     });
+  }
+
+  /** Stop a silent worker. `line` is the line that it began last, or 0 if that line has finished. */
+  _giveUp(line) {
+    const why = line ? "Either this line never ends, or this device is slow" : "No endless loop was seen, so this device may be slow";
+    this.stop(`The code was stopped after ${Math.round(this.silentMs / 1000)} s. ${why}. The next try gets twice as long.`, line);
+    this.silentMs *= 2;
   }
 
   /** End the worker with what it was asked. The next question starts another. */

@@ -18,11 +18,11 @@ export class Editor {
     return this.text.value;
   }
 
-  /** Show this code, at the first line that holds `where`. */
-  load(code, where) {
+  /** Show `code`, scrolled to the line with the index `line`. */
+  load(code, line) {
     this.text.value = code;
     this._numbers();
-    const line = code.split("\n").findIndex((one) => one.includes(where));
+    this.wrong(null);
     this.text.scrollTop = Math.max(0, line - 5) * this._height();
   }
 

@@ -1,12 +1,15 @@
 // own.html, and a course's page: a policy in a text field, beside the machines that run it. The
-// address keeps code and clicks; code that comes by an address runs by a click alone.
+// address holds the code and the clicks, and the browser keeps a draft of each exercise. Code that
+// comes with an address runs only after a click.
 
 import {NOT_WHOLE, address, copyLink, keep, unpacked} from "./address.js";
 import {Carrier, slipOf} from "./carrier.js";
+import {draftOf, saveDraft, store, stored} from "./drafts.js";
 import {Editor} from "./editor.js";
 import {$, Player} from "./player.js";
 
-const THEIRS = "This code came with the link. Read it, and press Run if you want it to run in your browser.";
+const THEIRS = "This code came with the link. Read it, and press “Run the code” if you want it to run in your browser.";
+const NOT_SAVED = "This browser does not save your code. Copy the link before you leave this exercise.";
 const many = (count, noun) => `${count} ${noun}${count === 1 ? "" : "s"}`;
 
 class Own {
@@ -17,12 +20,15 @@ class Own {
     this.player = new Player(this.carrier, () => this.keep());
     this.player.failed = (slip) => this.editor.wrong(slip);
     this.player.answered = ({printed}) => this._printed(printed);
-    this.editor = new Editor(() => this.do(() => this.run()), () => this.keep());
+    this.editor = new Editor(() => this.do(() => this.run()), () => this.edited());
     this.told = ""; // the story on stage, in TOML: what broke this code, or code before it
     this.searches = 0; // that found nothing: the next one tries other schedules
     this.turn = Promise.resolve();
     for (const id of ["run", "break", "check", "clear"]) $(id).addEventListener("click", () => this.do(() => this[id]()));
     $("nodes").addEventListener("change", () => this.isTheirs || this.do(() => this.clear()));
+    $("reset").addEventListener("click", () => this.replaceCode(this.task.code));
+    $("earlier").addEventListener("click", () => this.replaceCode(this._earlierCode()));
+    $("student").addEventListener("input", () => { store("student", {name: $("student").value}); this.keep(); });
     $("stop").addEventListener("click", () => this.carrier.stop(""));
     $("link").addEventListener("click", async () => this.tell(await copyLink("your code and your clicks")));
   }
@@ -38,15 +44,64 @@ class Own {
     this.carrier.start();
     const texts = await Promise.all(["code", "told", "steps"].map((name) => unpacked(words.get(name)))).catch(() => null);
     const [code, told, steps] = texts ?? [null, null, null];
-    this.editor.load(code ?? task.code, task.checks.length ? "# your turn" : "(Replica):");
+    const draft = draftOf(task.name);
+    this._load(code ?? draft.code ?? task.code);
+    this.savedCode = this.editor.code; // the draft that the next edit continues
+    $("student").value = (code === null ? stored("student").name : words.get("name")) ?? "";
+    this._showDrafts();
     this.told = told ?? "";
     this.player.steps = steps?.split("\n") ?? null;
     $("nodes").value = words.get("nodes") ?? 3;
-    this.isTheirs = code !== null;
+    this.isTheirs = code !== null || Boolean(draft.unread);
     if (this.isTheirs) $("stage").textContent = THEIRS;
     else await this.do(() => this.run());
     if (!texts) this.tell(NOT_WHOLE, "wrong");
     else if (words.has("do") && words.get("do") !== task.name) this.tell(`There is no exercise “${words.get("do")}” here`, "wrong");
+  }
+
+  /** Show `code` in the text field, scrolled to where the work is. */
+  _load(code) {
+    const first = this.task.code.split("\n").findIndex((line) => line.includes(this.task.checks.length ? "# your turn" : "(Replica):"));
+    this.editor.load(code, first);
+  }
+
+  edited() {
+    this.save({solved: false});
+    this.keep();
+  }
+
+  /** Save the text field as the draft. A different draft, from a time before a link was opened or from another tab, stays available. */
+  save(changes) {
+    const {code} = this.editor, {name} = this.task, old = draftOf(name).code;
+    const isReplaced = ![undefined, this.savedCode, this.task.code, code].includes(old);
+    if (!saveDraft(name, {code, unread: this.isTheirs, ...(isReplaced && {earlier: old}), ...changes})) this.tell(NOT_SAVED, "wrong");
+    this.savedCode = code;
+    this._showDrafts();
+  }
+
+  /** Put `code` into the text field. The draft that it replaces stays available. */
+  replaceCode(code) {
+    this._load(code);
+    this.savedCode = undefined;
+    this.isTheirs = code !== this.task.code; // an earlier draft may have come with a link
+    this.save({solved: false});
+    this.keep();
+  }
+
+  /** The saved code that the text field does not show, if there is any. */
+  _earlierCode() {
+    const {code, earlier} = draftOf(this.task.name);
+    return [code, earlier].find((one) => one !== undefined && one !== this.editor.code && one !== this.task.code);
+  }
+
+  /** Mark the solved exercises in the header, and show the buttons that apply to this draft. */
+  _showDrafts() {
+    for (const link of document.querySelectorAll("nav a[data-task]")) {
+      link.querySelector(".solved")?.remove();
+      if (draftOf(link.dataset.task).solved) link.append(Object.assign(document.createElement("span"), {className: "solved", textContent: " ✓ solved"}));
+    }
+    $("reset").hidden = this.editor.code === this.task.code;
+    $("earlier").hidden = this._earlierCode() === undefined;
   }
 
   /** Its title and text, in which `this` is code. */
@@ -57,19 +112,20 @@ class Own {
       paragraph.append(...text.split("`").map((part, at) => (at % 2 ? Object.assign(document.createElement("code"), {textContent: part}) : part)));
       return paragraph;
     }));
-    $("check").hidden = !checks.length;
+    $("check").hidden = $("student").parentElement.hidden = !checks.length;
     $("break").classList.toggle("main", !checks.length);
     $("by").options[0].textContent = `by ${faults.join(", ")}`;
     for (const link of document.querySelectorAll("nav a[data-task]")) if (link.dataset.task === name) link.setAttribute("aria-current", "page");
   }
 
   get cast() {
-    return {code: this.editor.code, told: this.told, nodes: Math.round($("nodes").value) || 3};
+    return {code: this.editor.code, told: this.told, claims: this.task.claims, nodes: Math.round($("nodes").value) || 3};
   }
 
   /** Do what a button says, after what was pressed before. It resolves to a mistake, or to nothing. */
   do(does) {
     this.isTheirs = false;
+    if (draftOf(this.task.name).code === this.editor.code) this.save({});
     this.turn = this.turn.then(async () => {
       document.body.classList.add("working");
       this.editor.wrong(null);
@@ -81,9 +137,18 @@ class Own {
         this.editor.wrong(slip.says ? slip : null);
         if (!this.player.page) $("stage").textContent = "No machines run this code yet.";
       }
+      this._followFilm();
       document.body.classList.remove("working");
     });
     return this.turn;
+  }
+
+  /** Show the number of machines that are playing, because a check brings its own number. */
+  _followFilm() {
+    const playing = this.player.page?.shown.stores[0].film.names.length;
+    if (!this.told || !playing) return;
+    $("nodes").value = playing;
+    this.keep();
   }
 
   /** The machines run this code, under the steps that are on stage. */
@@ -107,17 +172,20 @@ class Own {
     const faults = $("by").selectedIndex ? [] : this.task.faults;
     const {slip, tried, claims, says} = await this._look("/break", {faults, seed: this.searches});
     if (slip) return slip;
-    if (says) return this.tell(`Broken. ${says}. Mend the code, and press Run.`, "broken");
+    if (says) return this.tell(`Broken. ${says}. Mend the code, and press “Run the code”.`, "broken");
     this.searches += 1;
     const held = claims.join(", ") || "what any store should keep";
     return this.tell(`${many(tried, "schedule")} did not break it (${held}). That is no proof: press again for others.`, "well");
   }
 
   async check() {
+    const {code} = this.editor;
     const {slip, tried, survived, says} = await this._look("/check", {checks: this.task.checks});
     if (slip) return slip;
+    // Checking the code of somebody else's link leaves the student's own draft as it is.
+    if (code === this.editor.code && (draftOf(this.task.name).code ?? code) === code) this.save({solved: !says});
     if (says) return this.tell(`It survives ${survived} of ${many(tried, "check")}. ${says}.`, "broken");
-    return this.tell(`It survives all ${many(tried, "check")}. To hand it in, send the link.`, "well");
+    return this.tell(`It survives all ${many(tried, "check")}. To hand it in, enter your name and send the link.`, "well");
   }
 
   /** Look for a story that this code does not survive, and play it. */
@@ -143,7 +211,8 @@ class Own {
 
   keep() {
     const {code, told, nodes} = this.cast, {name} = this.task;
-    const words = {...(name && {do: name}), ...(nodes !== 3 && {nodes})};
+    const student = this.task.checks.length && $("student").value.trim();
+    const words = {...(name && {do: name}), ...(student && {name: student}), ...(nodes !== 3 && {nodes})};
     return keep(words, {code: code === this.task.code ? null : code, told: told || null, steps: this.player.steps?.join("\n") ?? null});
   }
 }

@@ -29,7 +29,8 @@ def draw_accounts(picture: MachinesDrawing, bank: Bank) -> None:
     picture.x, y = left + len(heads) * (BOX + GAP) + 18 * bank.on_call, HEAD
     for i, head in enumerate(heads):
         wide = 18 * (bank.on_call and i == len(bank.rows))
-        picture.text(left + i * (BOX + GAP) + (BOX + wide) / 2, 11, head[:10], 12, "faint", False)
+        x, size = left + i * (BOX + GAP) + (BOX + wide) / 2, 14 if len(head) < 8 else 12
+        picture.text(x, 12, head[:10], size, "faint", False)
     for i, group in enumerate(filter(None, groups)):
         if i:
             line = f'stroke="{picture.colour("cut")}" stroke-width="2.5" stroke-dasharray="5 4"'

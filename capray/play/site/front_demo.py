@@ -26,14 +26,15 @@ CLICKS = """
 STEP = """
 <div class="step {on}"{hidden}><div class="say"><p>{says}</p><span>{then}</span></div>
 <div class="sides">{sides}</div></div>"""
-SIDE = '<div class="{kind}"><h3>{name}</h3>{machines}<b>{told}</b></div>'
+SIDE = '<div class="{kind}"><h2>{name}</h2>{machines}<b>{told}</b></div>'
 BUTTON = '<button class="go" type="button">{}</button>'
-DONE = """<b>You did it.</b> Redis said ok to cleo, and threw her write away.
-<small>etcd lost nothing, but left her without an answer. While the network is cut, no database can
-answer everybody and keep its word. That is the CAP theorem.</small>"""
+DONE = """<b>You did it.</b> Redis said ok to cleo, and threw her write away (a lost write).
+<small>etcd lost nothing, but left her without an answer. While the network is cut (a network
+partition), no database can answer everybody (availability) and keep its word (consistency). That is the CAP theorem.</small>"""
 AFTER = f"""<a class="also" href="{PICTURE}" download>The picture</a>
 <button class="also again" type="button">Once more</button>"""
-TOUCH = '<a class="go" href="play.html">Now break it your own way</a>'
+LIVE_CLUSTER = "play.html#policy=redis&amp;policy=etcd&amp;nodes=5"  # the cluster of the clicks
+TOUCH = f'<a class="go" href="{LIVE_CLUSTER}">Now break it your own way</a>'
 LESSON = '<a class="go" href="lesson.html">Why? The lesson</a>'
 
 

@@ -15,8 +15,9 @@ from pathlib import Path
 from typing import NamedTuple
 
 from capray.play.player_page import read_web_asset
+from capray.play.site.front_demo import LIVE_CLUSTER
 from capray.play.site.incidents import chapters, featured_incidents
-from capray.play.site.key_moments import films_of, is_busy, moments_of
+from capray.play.site.key_moments import films_of, moments_of
 from capray.play.site.machines_svg import machines_svg
 from capray.play.site.share_card import worst_moment_index
 from capray.play.site.story_page import static_page
@@ -25,27 +26,40 @@ from capray.theme import ValueColours, policy_name
 
 FRAMES = 7  # of a card
 TITLE = "Make Redis lose a write: capray, the CAP theorem measured"
+DESCRIPTION = (
+    "capray is a simulator that shows what databases such as Redis, etcd, Kafka and PostgreSQL do "
+    "when their network is cut (a network partition). It measures how many requests fail and how "
+    "many answers are wrong."
+)
+HEAD = f"""
+<meta name="description" content="{DESCRIPTION}"><meta property="og:title" content="{TITLE}">
+<meta property="og:description" content="{DESCRIPTION}">"""
+LIVE_LINKS = f"""
+<a href="{LIVE_CLUSTER}">Touch a cluster</a><a href="own.html#do=majority">Exercises</a>"""
 INDEX = """
-<header><b>capray</b><a href="lesson.html">Lesson</a><a href="#incidents">Incidents</a>
-<a class="far" href="#own">Your own store</a><a class="far" href="#measured">Measured</a></header>
+<header><b>capray</b><a href="lesson.html">Lesson</a><a href="#incidents">Incidents</a>{live}
+<a class="far" href="#own">Your own store</a><a class="far" href="#measured">Measured</a>
+<a href="#install">Install</a></header>
+<main><p class="what">{description} <a href="#install">Install it on your computer.</a></p>
 <h1>Make Redis lose a write</h1>
 <p class="lead faint">Three clicks, and you have seen the CAP theorem happen.</p>{clicks}
 <nav class="who" aria-label="Where to begin">
 <a href="lesson.html"><b>New to CAP?</b>Two people buy one seat. 2 minutes.</a>
-<a href="#incidents"><b>Had an outage?</b>{count} that happened, and what helps.</a>
+<a href="#incidents"><b>Had an outage?</b>{count} cases, and what helps.</a>
 <a href="#measured"><b>Need a slide?</b>All databases in one picture.</a>
 <a href="#own"><b>Wrote a store?</b>See what a cut does to it.</a>
 <a href="report.html"><b>Need numbers?</b>Every database, every length of a cut.</a>
-<a href="#log"><b>Have a log?</b>Was it one truth? capray says.</a></nav>
-<h2 id="incidents">{count} incidents that happened</h2>
-<p class="faint">Each plays step by step, and says what helps.</p>
+<a href="#log"><b>Have a log?</b>Was it one truth (linearizable)?</a></nav>
+<h2 id="incidents">{count} cases of what goes wrong</h2>
+<p class="faint">The cases come from outage reports, bug reports, manuals and courses. Each case
+plays step by step, and says what helps.</p>
 <div class="chips"><span>what broke</span>{harms}</div>
 <div class="chips"><span>database</span>{databases}</div>
 <div class="cards">{cards}</div><p class="none faint" hidden>No incident is both.</p>
 <button class="go all" type="button" hidden>Show all {count}</button>
 <h2 id="own">Write your own store</h2>
-<p class="faint">These {lines} lines are a whole one. Each machine keeps what it hears.</p>
-<div class="own"><pre>{code}</pre><div><h3>Save it as notes.py, and cut its network</h3>
+<p class="faint">These {lines} lines are a whole store. Each machine keeps what it hears.</p>
+<div class="own"><pre tabindex="0">{code}</pre><div><h3>Save it as notes.py, and cut its network</h3>
 <pre>capray run --policy notes:Notes \\\n  --partition leader-minority --for 20s</pre>
 <p class="answer">{met}</p>
 <p>Nobody tells a machine what it missed. Mend that, and run it again.</p>{touch}</div></div>
@@ -57,9 +71,17 @@ INDEX = """
 <p class="faint">What the clients of a real database asked and were told, as CSV, JSON lines or
 Jepsen's EDN. capray says whether one copy could have given those answers, and if not, which.</p>
 <pre>capray check history.csv --figure why.html</pre>
+<h2 id="install">Install capray</h2>
+<p>You need Python 3.11 or later, git, and Linux or another Unix. capray is not on PyPI, so clone
+its git repository and run these commands in the clone. The last command runs the main experiment
+and writes a report.</p>
+<pre>python3 -m venv .venv
+source .venv/bin/activate
+pip install -c constraints.txt -e .
+capray sweep</pre></main>
 <footer class="faint">
 The machines are simulated, and the databases' protocols written anew.</footer>"""
-TOUCH = '<p><a class="go" href="own.html">Write one here, and break it</a></p>'
+TOUCH = '<p><a class="go" href="own.html#do=notes">Run it here, and break it</a></p>'
 CARD = """
 <a class="card" href="{name}.html" data-still="{still}" data-is="{harm}|{database}">
 <div class="film">{frames}<span class="bar"></span></div>
@@ -91,14 +113,10 @@ def index_page(
     own.html."""
     kinds = _IS.findall("".join(cards.values()))
     order = dict.fromkeys([*(name for name in featured_incidents() if name in cards), *cards])
-    code = (
-        Path(__file__)
-        .with_name("sample_policy.py")
-        .read_text(encoding="utf-8")
-        .split('"""')[2]
-        .strip()
-    )
+    code = sample_policy_code()
     body = INDEX.format(
+        description=DESCRIPTION,
+        live=LIVE_LINKS if touch else "",
         clicks=lesson if isinstance(lesson, str) else lesson["lesson.svg"],
         count=len(cards),
         harms=_chips(Counter(harm for harm, _ in kinds).items()),
@@ -117,7 +135,14 @@ def index_page(
         body,
         read_web_asset("site.css") + read_web_asset("gallery.css"),
         read_web_asset("gallery.js"),
+        HEAD,
     )
+
+
+def sample_policy_code() -> str:
+    """Return the source of the small store on the first page, without its module docstring."""
+    source = Path(__file__).with_name("sample_policy.py").read_text(encoding="utf-8")
+    return source.split('"""')[2].strip()
 
 
 def _chips(counted: Iterable[tuple[str, int]]) -> str:
@@ -136,7 +161,7 @@ def incident_card(told: StoryPresentation) -> str:
             on=" on" * (i == still),
             says=escape(f"{moment.broke} {moment.says}".strip()),
             machines=machines_svg(
-                film, "" if is_busy(film) else moment.key, moment.cells[0].at, cast
+                film, moment.key, moment.cells[0].at, cast, moment.cells[0].answered
             ),
             told=escape(moment.cells[0].told),
         )

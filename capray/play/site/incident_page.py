@@ -16,14 +16,13 @@ from capray.play.site.key_moments import (
     Moment,
     MomentOutcome,
     films_of,
-    is_busy,
     moments_of,
     verdict_cell,
 )
 from capray.play.site.machines_svg import machines_svg
 from capray.play.site.mitigations import Mitigation, MitigationCell, MitigationTable
 from capray.play.site.share_card import pick_key_moments
-from capray.play.site.story_page import render_story_tables, static_page
+from capray.play.site.story_page import COUNTS, render_story_tables, shows_counts, static_page
 from capray.play.site.story_presentation import (
     StoryPresentation,
     VariantGroup,
@@ -35,27 +34,27 @@ from capray.theme import ValueColours, format_duration
 INCIDENT = """
 <header><b><a href="index.html">capray</a></b>
 <a href="index.html#incidents">All incidents</a></header>
-<p class="faint kicker">{title}</p><h1>{line}</h1><p class="lead">{story}</p>
+<main><p class="faint kicker">{title}</p><h1>{line}</h1><p class="lead">{story}</p>
 <div class="poster">{poster}</div>
 <section class="movie" hidden aria-label="The film"><div aria-live="polite">{frames}</div>
 <div class="steer"><button type="button" data-by="-1" aria-label="back">◂</button>
 <button type="button" data-by="0">Pause</button>
 <button type="button" data-by="1" aria-label="next">▸</button>
-<a href="{player}">With every message</a><span class="dots"></span></div></section>
+<a href="{player}">With every message</a><span class="dots"></span></div></section>{key}
 <p class="below"><button class="go watch" type="button">▶ Watch it happen</button>
 <a class="also" href="{name}.svg" download>This picture for a slide, SVG</a></p>
 {helps}
 <details><summary>Step by step, with what each machine held</summary>{tables}</details>
 <h2>Change it</h2>{touch}<pre>capray play {name}</pre>
-<h2>It happened</h2><p>{source}. capray tells it with simulated machines.</p>
-<p><a href="{next}.html">Next: {next_title}</a></p>"""
+<h2>Where this case comes from</h2><p>{source}. capray tells it with simulated machines.</p>
+<p><a href="{next}.html">Next: {next_title}</a></p></main>"""
 TOUCH = """
 <p><a class="go" href="play.html#story={name}">Touch it here</a>
 <span class="faint">or on your machine:</span></p>"""
 STILL = '<div class="{kind}"><p><time>{at}</time>{says}</p>{machines}<b>{told}</b></div>'
 FRAME = """
 <div class="moment" hidden><p><time>{at}</time>{says}</p><div class="sides">{sides}</div></div>"""
-PANEL = '<div class="{kind}"><h3>{name}</h3>{machines}<b>{told}</b><small>{small}</small></div>'
+PANEL = '<div class="{kind}"><h2>{name}</h2>{machines}<b>{told}</b><small>{small}</small></div>'
 HELPS = """
 <h2>What helps</h2><div class="cure"><p>{says}</p>{lines}</div>
 <table class="tried"><thead><tr><th>tried</th>{heads}</tr></thead><tbody>{rows}</tbody></table>
@@ -82,6 +81,7 @@ def incident_page(
             _still(side, moment, cast) for moment in pick_key_moments(moments, shows=told.shows)
         ),
         frames=frames,
+        key=f'<p class="faint below">{COUNTS}</p>' if shows_counts(side) else "",
         player=player_file(told.name),
         helps=_helps(told.helps) if told.helps else "",
         tables=render_story_tables(told),
@@ -91,7 +91,9 @@ def incident_page(
         next=after.file,
         next_title=escape(after.title),
     )
-    head = PREVIEW.format(**about, url=escape(url.rstrip("/")), picture=picture) if url else ""
+    head = f'<meta name="description" content="{about["line"]}">'
+    if url:
+        head += PREVIEW.format(**about, url=escape(url.rstrip("/")), picture=picture)
     return static_page(
         told.line,
         body,
@@ -122,8 +124,8 @@ def _says(moment: Moment) -> str:
 
 
 def _machines(side: VariantGroup, column: int, moment: Moment, cast: ValueColours) -> str:
-    film = films_of(side.shown)[column]
-    return machines_svg(film, "" if is_busy(film) else moment.key, moment.cells[column].at, cast)
+    film, cell = films_of(side.shown)[column], moment.cells[column]
+    return machines_svg(film, moment.key, cell.at, cast, cell.answered)
 
 
 def _still(side: VariantGroup, moment: Moment, cast: ValueColours) -> str:

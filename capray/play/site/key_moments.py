@@ -7,6 +7,7 @@ May not know: how a moment is drawn.
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Iterator, Sequence
 from itertools import pairwise
 from typing import Any, NamedTuple
@@ -35,12 +36,14 @@ OK, WRONG, NONE = "ok", "stale", "none"  # kinds of a cell
 class MomentOutcome(NamedTuple):
     """What one database's people were told, with a smaller line below it. `kind`: OK, WRONG (out of
     date, lost, two at once), NONE (refused, no answer), or empty; `at`: when its machines are
-    shown."""
+    shown. If there are too many requests to show values, `answered` has the number of requests
+    that each machine answered until the next moment."""
 
     told: str = ""
     small: str = ""
     kind: str = ""
     at: int = 0
+    answered: tuple[int, ...] = ()
 
 
 class Moment(NamedTuple):
@@ -62,13 +65,42 @@ def moments_of(shown: PlayerData) -> list[Moment]:
     if not scenes:  # nothing happens but what people ask
         last = max((op.at for op in films[0].asked), default=0)
         cells = [_load(film, 0, last + 1, last) for film in films]
-        return [Moment(0, "", "People write and read. Nothing is broken.", key, cells)]
+        calm = Moment(0, "", "People write and read. Nothing is broken.", key, cells)
+        return [_with_answer_counts(calm, films, shown.until)]
     moments = []
     for scene, after in zip(scenes, [*(scene.at for scene in scenes[1:]), shown.until]):
         key = scene.key or key
         cells = [_cell(film, scene, key, after) for film in films]
         moments.append(Moment(scene.at, *_words(scene), key, cells))
-    return sorted([*moments, *_between(films, moments)], key=lambda moment: moment.at)
+    moments = sorted([*moments, *_between(films, moments)], key=lambda moment: moment.at)
+    return [
+        _with_answer_counts(
+            moment,
+            films,
+            min((one.at for one in moments if one.at > moment.at), default=shown.until),
+        )
+        for moment in moments
+    ]
+
+
+def _with_answer_counts(moment: Moment, films: Sequence[Film], until: int) -> Moment:
+    """Add to each busy film's cell how many requests each machine answered from `moment` on.
+
+    The count ends at `until`, or earlier if a fault ends, because the picture shows that fault.
+    """
+    cells = []
+    for film, cell in zip(films, moment.cells):
+        if is_busy(film):
+            heals = [one.until for one in film.faults if one.until and one.until > cell.at]
+            end = min([until, *heals])
+            served = Counter(
+                op.node
+                for op in film.asked
+                if op.type == "ok" and op.ended is not None and moment.at <= op.ended < end
+            )
+            cell = cell._replace(answered=tuple(served[node] for node in range(len(film.names))))
+        cells.append(cell)
+    return moment._replace(cells=cells)
 
 
 def films_of(shown: PlayerData) -> list[Film]:

@@ -7,7 +7,7 @@ May not know: what is said of it.
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from html import escape
 
 from capray.play.films.film import Film
@@ -53,9 +53,10 @@ class MachinesDrawing:
             f'fill="{self.colour(colour)}">{escape(said)}</text>'
         )
 
-    def machines(self, key: str) -> None:
-        """All machines, parted as the cut parts them. Without a key, as where many ask, what they
-        hold is not shown."""
+    def machines(self, key: str, answered: Sequence[int] = ()) -> None:
+        """Draw all machines, grouped by the partition. Each shows its value for `key`, or its
+        number of successful requests if `answered` is given."""
+        key = "" if answered else key
         held = self.now.held(key) if key else {}
         line = f'stroke="{self.colour("cut")}" stroke-width="2.5" stroke-dasharray="5 4"'
         middle = {}
@@ -65,6 +66,8 @@ class MachinesDrawing:
                 self.x += GAP
             for node in group:
                 self.machine(node, held.get(node, []), bool(key))
+                if answered and self.now.look(node).up:
+                    self.count(node, answered[node])
                 middle[node] = self.x + STEP / 2
                 self.x += STEP
         for a, b in self.now.links:
@@ -99,6 +102,14 @@ class MachinesDrawing:
             )
             self.text(x + 15, 15, "★", 11, "paper", bold=False)
 
+    def count(self, node: int, answered: int) -> None:
+        """Write into the circle of `node` how many requests the machine answered."""
+        if self.now.look(node).role != KEEPS_NOTHING:
+            x, number = self.x + STEP / 2, f"{answered:,}"
+            colour = "answered" if answered else "faint"
+            self.text(x, MIDDLE + 2, number, min(14, 44 / len(number)), colour, bold=True)
+            self.text(x, MIDDLE + 14, "ok", 10, colour, bold=False)
+
     def owners(self) -> None:
         """Who has the lock: filled; who has it not: a rim."""
         people, has, y = self.now.film.people, self.now.owners, self.high + 6
@@ -117,7 +128,12 @@ class MachinesDrawing:
 
 
 def draw_machines(
-    film: Film, key: str, at: int, cast: ValueColours, colour: Colours = css_colour_variable
+    film: Film,
+    key: str,
+    at: int,
+    cast: ValueColours,
+    colour: Colours = css_colour_variable,
+    answered: Sequence[int] = (),
 ) -> tuple[str, float, float]:
     """The inside of an SVG whose texts are centred, its width and its height."""
     picture = MachinesDrawing(Instant(film, at), cast, colour)
@@ -125,15 +141,19 @@ def draw_machines(
     if film.bank:
         draw_accounts(picture, film.bank)
     elif parted or not has_locks(film):
-        picture.machines(key)
+        picture.machines(key, answered)
     if has_locks(film):
         picture.owners()
     return "".join(picture.parts), picture.x + 4, picture.high
 
 
-def machines_svg(film: Film, key: str, at: int, cast: ValueColours) -> str:
+def machines_svg(
+    film: Film, key: str, at: int, cast: ValueColours, answered: Sequence[int] = ()
+) -> str:
     """The picture for a page."""
-    inside, wide, high = draw_machines(film, key, at, cast)
+    inside, wide, high = draw_machines(film, key, at, cast, answered=answered)
     size = f'viewBox="0 0 {wide:g} {high:g}" width="{wide:g}" height="{high:g}"'
     kind = "machines low" if high < HIGH else "machines"
+    if film.bank:
+        kind += " accounts"
     return f'<svg class="{kind}" {size} text-anchor="middle" aria-hidden="true">{inside}</svg>'

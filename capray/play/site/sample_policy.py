@@ -23,3 +23,6 @@ class Notes(Replica):
 
     def on_message(self, src: int, note: Note) -> None:
         self.notes[note.key] = note.value
+
+    def peek(self, key: str) -> int | None:
+        return self.notes.get(key)

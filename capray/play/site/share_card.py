@@ -12,7 +12,7 @@ from html import escape
 from textwrap import wrap
 
 from capray.errors import duration_us
-from capray.play.site.key_moments import NONE, OK, WRONG, Moment, films_of, is_busy, moments_of
+from capray.play.site.key_moments import NONE, OK, WRONG, Moment, films_of, moments_of
 from capray.play.site.machines_svg import draw_machines, make_literal_colours
 from capray.play.site.story_presentation import StoryPresentation
 from capray.theme import FONT, LIGHT, ValueColours, format_duration, policy_name
@@ -66,8 +66,8 @@ def render_share_card(told: StoryPresentation) -> str:
     wide = (WIDTH - 2 * EDGE - GAP * (len(chosen) - 1)) / len(chosen)
     for i, moment in enumerate(chosen):
         cell = moment.cells[0]
-        key = "" if is_busy(film) else moment.key
-        machines = draw_machines(film, key, cell.at, cast, make_literal_colours())
+        colours = make_literal_colours()
+        machines = draw_machines(film, moment.key, cell.at, cast, colours, cell.answered)
         drawing.moment(EDGE + i * (wide + GAP), top, wide, moment, machines)
     name = policy_name(told.policy, len(film.names), plain=True)
     drawing.text(EDGE, 598, f"{name}, simulated", 22, "faint")

@@ -39,11 +39,12 @@ POLICY = (
     "frame-src 'self'"
 )
 KEY = "A circle is a machine, with what it holds. ★ leads. The dashed line is the cut."
+COUNTS = "The number in a machine counts the requests that it answered ok until the next step."
 BANK = "Each line of boxes is what a server shows. A padlock says who has the row locked."
 LOCKS = "Who takes the lock for their own is filled."
 TOLD = """
-<p class="faint">{title}</p><h1>{line}</h1>{tables}
-<pre>capray play {name}</pre>"""
+<main><p class="faint">{title}</p><h1>{line}</h1>{tables}
+<pre>capray play {name}</pre></main>"""
 ROW = '<div class="event"><time>{at}</time>{broke}{says}</div>'
 CELL = """
 <div class="cell {kind}{same}" data-name="{name}">
@@ -82,7 +83,14 @@ def render_story_tables(told: StoryPresentation) -> str:
     return "".join(drawn)
 
 
+def shows_counts(side: VariantGroup) -> bool:
+    """Return whether the pictures show how many requests a machine answered, and not its value."""
+    return any(is_busy(film) and not film.bank for film in films_of(side.shown))
+
+
 def _key(side: VariantGroup) -> str:
+    if shows_counts(side):
+        return f'<p class="faint">{KEY.replace(", with what it holds", "")} {COUNTS}</p>'
     film = films_of(side.shown)[0]
     locks_alone = has_locks(film) and not any(fault.groups for fault in film.faults)
     return f'<p class="faint">{BANK if film.bank else LOCKS if locks_alone else KEY}</p>'
@@ -91,12 +99,11 @@ def _key(side: VariantGroup) -> str:
 def render_story_table(side: VariantGroup) -> str:
     """Steps as rows, databases as columns."""
     films, cast = films_of(side.shown), ValueColours()
-    busy = any(map(is_busy, films))
     parts = ["<div></div>", *(f'<div class="head">{escape(name)}</div>' for name in side.columns)]
     for moment in moments_of(side.shown):
         parts.append(render_event_row(moment))
         drawn = [
-            machines_svg(film, "" if busy else moment.key, cell.at, cast)
+            machines_svg(film, moment.key, cell.at, cast, cell.answered)
             for film, cell in zip(films, moment.cells)
         ]
         parts += _cells(side.columns, moment.cells, drawn)

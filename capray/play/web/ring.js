@@ -17,6 +17,7 @@ const ROLES = {
 };
 export const BOX = 132; // what a client was told stands in a box so wide
 const MOST_BOXES = 5;
+const SIDE_GAP = 14; // between the outlines of two sides of a cut
 const GAP = 0.5; // where on a link a message meets a cut
 
 /** An element of a drawing. */
@@ -245,16 +246,29 @@ export class Ring {
       link.setAttribute("class", `link ${["", "half", "cut"][ways]} ${down[a] || down[b] ? "dead" : ""} ${hidden}`);
     }
     this.layers.sides.replaceChildren();
-    const room = this.count <= 5 && !this.row ? 30 : 10;
+    // The outlines of neighbouring nodes on different sides must leave a gap between them.
+    const free = (this.spread * Math.sin((2 * Math.PI) / this.count) - SIDE_GAP) / 2 - this.radius - 4;
+    const room = this.row ? 10 : this.count <= 3 ? 30 : Math.max(0, Math.min(10, free));
     for (const wide of groups.length ? [room + 4, room] : []) {
       for (const group of groups) {
         // a lone node's hull has no length, and would not be drawn
-        const places = group.map((node) => this.at(node)), [x, y] = places[0];
+        const places = this._outline(group), [x, y] = places[0];
         const points = [...places, [x + 0.1, y]].map((place) => place.join()).join(" ");
         const shape = draw("polygon", {points, "stroke-width": 2 * (this.radius + wide), class: wide > room ? "edge" : "side"});
         this.layers.sides.append(shape);
       }
     }
+  }
+
+  /** Return the corners of one side of a cut. Where the side leaves out nodes of the ring, its
+   * outline goes through the centre, because a straight edge would cover those nodes.
+   * @param {number[]} group */
+  _outline(group) {
+    const nodes = [...group].sort((a, b) => a - b);
+    return nodes.flatMap((node, i) => {
+      const steps = (nodes[(i + 1) % nodes.length] - node + this.count) % this.count;
+      return !this.row && steps > 1 && 2 * steps < this.count ? [this.at(node), [WIDTH / 2, HEIGHT / 2]] : [this.at(node)];
+    });
   }
 
   /** The sides of a cut, where nothing passes between them.
@@ -286,7 +300,9 @@ export class Ring {
     drawn.role.textContent = this.small || leads ? "" : paused ? "paused" : called;
     drawn.star.setAttribute("visibility", leads ? "visible" : "hidden");
     const says = `${this.names[node]}: ${up ? `holds ${plain(value)}` : "down"}${called && `, ${called}`}${meaning && ` (${meaning})`}`;
-    drawn.group.setAttribute("aria-label", says);
+    // The accessible name begins with the visible text, so that voice control can find the node.
+    const visible = [this.names[node], drawn.value.textContent, drawn.role.textContent].filter(Boolean).join(" ");
+    drawn.group.setAttribute("aria-label", `${visible}. ${says}`);
     drawn.title.textContent = says;
   }
 
