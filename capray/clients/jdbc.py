@@ -1,16 +1,22 @@
-"""A Java application that uses pgjdbc 42.7 and lists all servers in its URL.
+"""A Java application that uses pgjdbc 42.7 and lists all servers in its URL. The model follows
+pgjdbc's PGProperty, ConnectionFactoryImpl, MultiHostChooser and GlobalHostStatusTracker.
 
-The application sets `targetServerType=primary` and otherwise keeps the defaults. This module holds
-only what differs from libpq.py:
+The application sets `targetServerType=primary` and otherwise keeps the defaults. Like libpq, it
+tries the hosts in order until it finds the primary. It differs from libpq in these ways:
 
 - A query waits for as long as TCP does unless `socket_timeout` is set. The client therefore stays
   with a partitioned primary even after a failover.
 - A host that was unreachable or not the primary is skipped for `host_recheck`, unless that would
   skip all hosts.
-- The timeouts of a new connection depend on `version`, as `ConnectTimeouts` describes.
+- From version 42.7.11 on, all hosts share one `connect_timeout`, so an unreachable first host
+  leaves only 1 ms for each later host. The client also waits until `socket_timeout` for a host that
+  accepts the connection but does not respond.
 
-The checks that a connection pool makes are not modelled.
-Sources: pgjdbc's PGProperty, ConnectionFactoryImpl, MultiHostChooser and GlobalHostStatusTracker.
+Simplifications:
+
+- The checks that a connection pool makes are not modelled.
+- All single reads and writes of a client share one connection.
+- The SSL negotiation and the startup packet take one round trip together.
 """
 
 from __future__ import annotations
@@ -35,19 +41,23 @@ LEAST_CONNECT_TIMEOUT_US = 1000  # ConnectionFactoryImpl.remainingConnectTimeout
 class JdbcSettings(Settings, frozen=True):
     """Settings of pgjdbc and of the application that uses it.
 
-    target_server_type: which servers the client accepts; targetServerType, pgjdbc: any; by choice
-        primary, which is usual for applications that list several hosts
-    connect_timeout: the time allowed for TCP connections, shared by all hosts (42.7.10: for each
-        host); microseconds; connectTimeout, pgjdbc: 10 s
-    socket_timeout: how long the client waits for a response before it closes the connection, even
-        if the query waits for a lock; microseconds, 0: no limit; socketTimeout, pgjdbc: 0
-    host_recheck: how long the client skips a host that was unreachable or not the primary;
-        microseconds; hostRecheckSeconds, pgjdbc: 10 s
-    locks: how the client locks a key, with pg_advisory_lock or with SELECT ... FOR UPDATE; by
-        choice: advisory
-    version: 42.7.11 and later share connect_timeout among all hosts, and keep waiting for a host
-        that accepts the connection but does not respond, which 42.7.10 and earlier skip after 5 s;
-        by choice: 42.7.11
+    target_server_type: Which servers the client accepts. pgjdbc calls it targetServerType, and its
+        default is `any`. The default here, `primary`, was chosen for capray because it is usual for
+        applications that list several hosts.
+    connect_timeout: The time allowed for the TCP handshakes of a new connection. All hosts share
+        this time, except in version 42.7.10, which gives it to each host. pgjdbc calls it
+        connectTimeout. The default is 10 s.
+    socket_timeout: How long the client waits for a response before it closes the connection, even
+        if the query waits for a lock. pgjdbc calls it socketTimeout. The default is 0, which means
+        no limit.
+    host_recheck: How long the client skips a host that was unreachable or not the primary. pgjdbc
+        calls it hostRecheckSeconds. The default is 10 s.
+    locks: Whether the client locks a key with pg_advisory_lock (`advisory`) or with SELECT ... FOR
+        UPDATE (`row`). The default, `advisory`, was chosen for capray.
+    version: The pgjdbc release. 42.7.11 also stands for later releases, and 42.7.10 for earlier
+        releases. If a host accepts the connection but does not respond, 42.7.10 skips the host
+        after 5 s, whereas 42.7.11 reconnects without TLS and keeps waiting. The default, 42.7.11,
+        was chosen for capray.
     """
 
     target_server_type: Literal["primary", "any"] = "primary"

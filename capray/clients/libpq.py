@@ -1,15 +1,18 @@
-"""libpq with all servers in its connection string: PostgreSQL manual 34.1.1.3 (several hosts),
-34.1.2 (target_session_attrs, connect_timeout); fe-connect.c of version 15.
+"""A client that uses libpq 15 and lists all servers in its connection string. The model follows the
+PostgreSQL manual, 34.1.1.3 (several hosts) and 34.1.2 (target_session_attrs, connect_timeout), and
+fe-connect.c.
 
-Decides: which server a connection goes to, and when one is given up.
-May not know: who is the primary.
-- For each new connection the hosts are tried in their order, each for connect_timeout. A host says
-  in its answer to the startup packet whether it takes writes (`in_hot_standby`, since version 14).
-  Where none does, the waiting requests fail, and the next one begins anew.
-- A connection that stands is kept. An application with time-outs of its own closes it where an
-  answer is overdue. (`patient`: it has none, and waits for as long as TCP does, which can be long
-  after another server has taken over.)
-- Simplified: requests of one client share a connection, for they rarely overlap.
+For each new connection, the client tries the hosts in order and gives each host `connect_timeout`.
+A host's response to the startup packet says whether the host accepts writes (`in_hot_standby`,
+since version 14). If no host does, the waiting requests fail and the next request starts over.
+
+An open connection is kept. An application with its own timeout closes the connection when a
+response is overdue. A `patient` application waits for as long as TCP does, so it can stay with a
+partitioned primary long after a failover.
+
+Simplifications:
+
+- All requests of a client share one connection, because they rarely overlap.
 """
 
 from __future__ import annotations
@@ -25,20 +28,22 @@ from capray.replica.messages import Request, Settings
 NOBODY = -1
 NO_HOST = "could not connect: no host takes writes"
 OVERDUE = "query timed out"
-# what a server says that did not carry out a query: it is a standby, or down
+# The errors of a server that did not execute a query because the server is a standby or is down.
 NOT_DONE = ("cannot execute in a read-only transaction", "connection refused")
 
 
 class LibpqSettings(Settings, frozen=True):
-    """Settings of libpq, and of the application above it.
+    """Settings of libpq and of the application that uses it.
 
-    target_session_attrs: which servers will do; libpq: any; by choice read-write, as applications
-        have it that name several hosts
-    connect_timeout: how long one host may take to connect; microseconds; libpq: no limit, and 2 s
-        where a lower one is asked for; by choice 2 s
-    locks: what locks a key: pg_advisory_lock, or SELECT ... FOR UPDATE
-    patient: the application has no time-out of its own, and stays on a silent connection; by
-        choice: no
+    target_session_attrs: Which servers the client accepts. libpq's default is `any`. The default
+        here, `read-write`, was chosen for capray because it is usual for applications that list
+        several hosts.
+    connect_timeout: How long the client waits for each host to connect. libpq has no limit by
+        default, and never uses less than 2 s. The default here, 2 s, was chosen for capray.
+    locks: Whether the client locks a key with pg_advisory_lock (`advisory`) or with SELECT ... FOR
+        UPDATE (`row`). The default, `advisory`, was chosen for capray.
+    patient: Whether the application has no timeout of its own, and so stays on an unresponsive
+        connection. The default, false, was chosen for capray.
     """
 
     target_session_attrs: Literal["read-write", "any"] = "read-write"
@@ -48,7 +53,7 @@ class LibpqSettings(Settings, frozen=True):
 
 
 class Libpq(Library):
-    """One application's connection."""
+    """The connection of one application."""
 
     name = "libpq"
     claims = (
@@ -61,11 +66,11 @@ class Libpq(Library):
 
     def __init__(self, *given: Any) -> None:
         super().__init__(*given)
-        self.server = NOBODY  # where the connection goes
-        self.round = self.servers  # the hosts that a new connection is tried with
-        self.turn = NOBODY  # which of them is being tried
-        self.question = 0  # the startup packet's number
-        self.due: dict[int, int] = {}  # what was sent -> when its user gives up
+        self.server = NOBODY  # the server of the open connection
+        self.round = self.servers  # the hosts to try for the new connection
+        self.turn = NOBODY  # the index in `round` of the host that is being tried
+        self.question = 0  # the request number of the startup packet
+        self.due: dict[int, int] = {}  # request number -> when the application times out
 
     @property
     def target(self) -> str:
@@ -83,7 +88,7 @@ class Libpq(Library):
             self._query(request)
 
     def patience_us(self, request: Request) -> int:
-        """After how long without its answer the connection is closed; 0: never."""
+        """Return how long `request` may wait before the connection is closed. 0 means no limit."""
         return 0 if self.settings.patient or request.f == "acquire" else request.timeout_us
 
     def _query(self, request: Request) -> None:
@@ -95,8 +100,7 @@ class Libpq(Library):
         self.call(self.server, request, "row" if locks else None)
 
     def on_answer(self, server: int, request: Request, answer: Answer) -> None:
-        """What a server did not carry out, being no primary any more, is asked again on a new
-        connection."""
+        """Report the response, or retry on a new connection if the server is no longer primary."""
         self.due.pop(request.id, None)
         moved = self.target == "read-write" and answer.error in NOT_DONE
         if answer.outcome == "fail" and moved:
@@ -107,7 +111,7 @@ class Libpq(Library):
             super().on_answer(server, request, answer)
 
     def on_lost(self, server: int, requests: list[Request]) -> None:
-        """The connection was reset, or refused."""
+        """Handle a connection that was reset or refused."""
         for request in requests:
             self.due.pop(request.id, None)
         if server == self.server:
@@ -117,7 +121,7 @@ class Libpq(Library):
         super().on_lost(server, requests)
 
     def _look_for_overdue(self) -> None:
-        """Close the connection where an answer is overdue."""
+        """Close the connection if a response is overdue, and resend the pending lock requests."""
         if not self.due:
             return
         left = min(self.due.values()) - self.elapsed
@@ -132,26 +136,26 @@ class Libpq(Library):
                 self.choose(request)
 
     def _leave(self, why: str) -> None:
-        """The connection is gone, and the locks that hung on it."""
+        """Forget the connection, and tell the application that its locks are lost."""
         self.server = NOBODY
         self.lose_locks(why)
 
     def _hang_up(self, server: int) -> None:
-        """A silent connection, or a dial, is given up."""
+        """Close an unresponsive connection, or abandon a connection attempt."""
         self.close(server)
         self.connected.discard(server)
 
     # ---- a new connection ------------------------------------------------------------------------
     def candidates(self) -> tuple[int, ...]:
-        """The hosts for a new connection, in their order."""
+        """Return the hosts to try for a new connection, in order."""
         return self.servers
 
     def pass_over(self) -> None:
-        """The host whose turn it is will not do."""
+        """Skip the current host and try the next host."""
         self._try(self.turn + 1)
 
     def _try(self, turn: int) -> None:
-        """The next host's turn; after the last one nobody waits any longer."""
+        """Try the host at index `turn`. If no host is left, fail all waiting requests."""
         if turn == len(self.round):
             self.turn = NOBODY
             for request in self.take_unplaced():
@@ -170,7 +174,7 @@ class Libpq(Library):
             self.connect(host)
 
     def _try_next(self) -> None:
-        """This host took too long."""
+        """Abandon the current host because its connect timeout has expired."""
         self._hang_up(self.round[self.turn])
         self.pass_over()
 
@@ -184,7 +188,9 @@ class Libpq(Library):
             self._ask_host(peer)
 
     def _judge(self, outcome: str, value: Any, error: str | None) -> None:
-        """Will this host do?  Then what has waited goes out."""
+        """Handle the response to the startup packet. If the host fits, send the waiting
+        requests.
+        """
         if self.turn == NOBODY or error == self.broken:
             return
         if outcome != "ok":

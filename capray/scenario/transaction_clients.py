@@ -1,7 +1,8 @@
-"""A scenario's `[transactions]`: which clients have them, and what is refused.
+"""Apply a scenario's `[transactions]` table to its clients, and validate the result.
 
-Decides: that every client without a library of its own then is an application with these settings.
-May not know: how a transaction is carried out.
+In a scenario with transactions, every client group that names no library, libpq or jdbc gets the
+variant of that library that runs transactions. The table provides the default settings of these
+groups. `Scenario` calls this module when it builds its clients and checks its input.
 """
 
 from __future__ import annotations
@@ -22,7 +23,7 @@ if TYPE_CHECKING:
     from capray.scenario.scenario import Scenario
 
 PREFIX = "transactions."
-NODES, BESIDE_EACH = 5, 2  # as a scenario has by default; two, for doctors
+NODES, BESIDE_EACH = 5, 2  # the default cluster size, and two clients because doctors work in pairs
 STORES = "a store with transactions: rdbms, postgres or patroni"
 SOMEBODY = "[[clients]] beside it, who run them: those beside a node only read and write"
 # For each library that can run transactions, the variant of the library that does.
@@ -35,9 +36,12 @@ APART = "a key that no transaction names: those have a table of their own, which
 
 
 def apply_setting_overrides(raw: Mapping[str, Any], given: Mapping[str, Any]) -> dict[str, Any]:
-    """A scenario's plain data with what `--set` says: the policy's settings, and as
-    `transactions.NAME` the application's. Where nobody would run those, there are some clients
-    beside each node. Raises InputError."""
+    """Return a scenario's plain data with the values of `--set` applied.
+
+    A name of the form `transactions.NAME` goes to `[transactions]`, and any other name goes to
+    `[settings]`. If the scenario has transactions but neither clients nor steps, two clients are
+    added beside each node. Raises InputError if the target is not a table.
+    """
     found = {"settings": {}, **raw}
     for name, value in given.items():
         table = "transactions" if name.startswith(PREFIX) else "settings"
@@ -52,7 +56,10 @@ def apply_setting_overrides(raw: Mapping[str, Any], given: Mapping[str, Any]) ->
 
 
 def resolve_client_groups(scenario: Scenario) -> tuple[ClientGroup, ...]:
-    """A scenario's clients; with transactions each has their settings below its own."""
+    """Return the client groups, switched to transaction libraries if there are transactions.
+
+    A group's own settings override those of `[transactions]`.
+    """
     asked = {one.f for one in scenario.requests}
     if not scenario.transactions and asked.isdisjoint(TRANSACTS):
         return scenario.clients
@@ -67,7 +74,7 @@ def resolve_client_groups(scenario: Scenario) -> tuple[ClientGroup, ...]:
 
 
 def application_settings_by_host(scenario: Scenario) -> dict[int, ApplicationSettings]:
-    """The machines that run transactions, and how."""
+    """Return the settings of each client that runs transactions, by host index."""
     settings = enumerate((one.settings for one in scenario.visitors), scenario.nodes)
     return {host: one for host, one in settings if isinstance(one, ApplicationSettings)}
 
@@ -106,7 +113,7 @@ def unused_transaction_settings(scenario: Scenario) -> Iterator[str]:
 
 
 def transaction_problems(scenario: Scenario) -> Iterator[str]:
-    """Complaints, each naming field, value and what it takes."""
+    """Yield an error message for each part of the scenario that cannot work with transactions."""
     running, load = application_settings_by_host(scenario), scenario.workload
     named = [one for one in scenario.requests if one.f in TRANSACTS]
     if not (running or named or scenario.transactions):

@@ -1,1 +1,5 @@
-"""An application with transactions: application.py."""
+"""Client applications that run SQL transactions.
+
+Start with application.py, which manages the session. programs.py has the statements of each
+transaction, and workload.py generates the requests.
+"""

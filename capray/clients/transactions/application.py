@@ -1,12 +1,19 @@
-"""An application that runs transactions on one connection of libpq's: PostgreSQL 15 manual 34.1.
+"""A client application that runs transactions on one libpq connection. The model follows the
+PostgreSQL 15 manual, 34.1.
 
-Decides: which server it has a session with, what becomes of each try, what is tried again.
-May not know: what a transaction's statements are (programs.py), who is the primary.
+The application opens a session, sends the statements of each transaction, records the outcome of
+each attempt, and retries according to its settings. It runs one transaction at a time. Later
+transactions wait for the connection until the workload's deadline. Hosts are tried in order, as by
+the `libpq` library.
 
-- One transaction at a time: the next waits for the connection, up to the workload's deadline.
-- A try whose connection ends is not done, unless its COMMIT was sent: then nobody knows.
-- Hosts are tried in their order, as for single reads and writes (capray/clients/libpq.py), which
-  have a connection of their own.
+If the connection ends during an attempt, the attempt has failed, unless COMMIT was already sent. In
+that case the outcome is unknown.
+
+Simplifications:
+
+- Single reads and writes use a separate connection.
+- BEGIN is sent together with a transaction's first statement.
+- A cancel request travels on the session's own connection, and not on a new connection.
 """
 
 from __future__ import annotations
@@ -29,16 +36,16 @@ from capray.replica.messages import Request
 from capray.replica.tcp import ORPHAN_US
 
 TIMEOUT = "timeout"
-MOST_CLIENTS = 1 << 20  # a transaction's number is its client's machine, and multiples of this
+MOST_CLIENTS = 1 << 20  # a transaction's number is its client's host plus a multiple of this
 
 
 class TransactionAttempt:
-    """One transaction: one try of what was ordered."""
+    """One attempt to execute a requested transaction. A retry is a new attempt."""
 
     def __init__(
         self, request: int, order: TransactionRequest, number: int, to: int, tries: int = 1
     ) -> None:
-        """`to`: the server that was named (-1: none); `tries`: so far, with this one."""
+        """`to` is the server that the request names, or -1. `tries` includes this attempt."""
         self.request, self.order, self.number, self.to, self.tries = (
             request,
             order,
@@ -48,12 +55,12 @@ class TransactionAttempt:
         )
         self.server: int | None = None
         self.steps: list[sql.Step] = []
-        self.awaits = ""  # the answer to such a statement
+        self.awaits = ""  # the kind of statement whose response is pending, if any
         self.sent_at = self.waited_us = 0
-        self.again: TransactionAttempt | None = None  # the next try
+        self.again: TransactionAttempt | None = None  # the retry of this attempt
 
     def told(self, now: int) -> dict[str, Any]:
-        """What a history has as its value, where it ends or is given up `now`."""
+        """Return the `value` of this attempt in the history, given that the attempt ends `now`."""
         waits = now - self.sent_at if self.awaits in sql.LOCKING else 0
         return {
             "do": self.order.do,
@@ -67,12 +74,12 @@ class TransactionAttempt:
 
     @property
     def may_be_done(self) -> bool:
-        """Whether its COMMIT is under way."""
+        """Whether COMMIT was sent and has no response yet, so that the outcome is unknown."""
         return self.awaits == sql.COMMIT
 
 
 class Application(Libpq):
-    """Transactions, and libpq's single reads and writes."""
+    """A client that runs transactions in addition to libpq's single reads and writes."""
 
     name = "transactions"
     claims = "runs transactions, one at a time, on a connection of libpq's"
@@ -81,19 +88,20 @@ class Application(Libpq):
 
     def __init__(self, *given: Any) -> None:
         super().__init__(*given)
-        self.deadline_us = 0  # the workload's
+        self.deadline_us = 0  # the workload's deadline
         self.kernel = Kernel(self, self.settings.patience)
-        self.tries: dict[int, TransactionAttempt] = {}  # by request, until its history has it
-        self.queue: deque[TransactionAttempt] = deque()  # the first is under way
-        self.program: Program | None = None  # its statements, once it has a session
+        # by request number, until written to the history
+        self.tries: dict[int, TransactionAttempt] = {}
+        self.queue: deque[TransactionAttempt] = deque()  # the first attempt is running
+        self.program: Program | None = None  # the running attempt's statements
         self.socket: Socket | None = None
-        self.is_open = False  # the session has been taken
-        self.named = -1  # the server that was named when it was opened
-        self.hosts: list[int] = []  # those that are still to be tried
+        self.is_open = False  # whether a suitable server has accepted the session
+        self.named = -1  # the server that the request named when the session was opened
+        self.hosts: list[int] = []  # the hosts that remain to be tried
         self.begun = self.sessions = 0
-        self.rests_until = 0  # when it may connect again
+        self.rests_until = 0  # the earliest time for the next connection attempt
 
-    # ---- tries -----------------------------------------------------------------------------------
+    # ---- attempts --------------------------------------------------------------------------------
     def on_request(self, request: Request) -> None:
         if request.f not in PROGRAMS:
             super().on_request(request)
@@ -112,7 +120,7 @@ class Application(Libpq):
         return self.begun * MOST_CLIENTS + self.node
 
     def _begin(self) -> None:
-        """The first of the queue has the connection."""
+        """Start the first attempt in the queue, after opening a session if necessary."""
         one = self.queue[0]
         if self.socket is not None and one.to != self.named:
             self._close()
@@ -125,7 +133,7 @@ class Application(Libpq):
             self._proceed(None)
 
     def _proceed(self, found: Any = None) -> None:
-        """Send the next statement, or let time pass."""
+        """Resume the program with the values `found`, and send its next statement or wait."""
         if self.program is None or self.socket is None:
             return
         try:
@@ -165,7 +173,9 @@ class Application(Libpq):
             self._proceed([step[2] for step in outcome.steps])
 
     def _overdue(self, one: TransactionAttempt) -> None:
-        """The workload's deadline has come."""
+        """Time out an attempt at its deadline, unless the attempt runs and the client is
+        patient.
+        """
         if one not in self.queue:
             return
         if one is not self.queue[0]:
@@ -180,7 +190,9 @@ class Application(Libpq):
         self._end("info" if self.queue[0].may_be_done else "fail", why)
 
     def _end(self, outcome: str, error: str | None = None) -> None:
-        """The try under way is over; the next begins."""
+        """Report the outcome of the running attempt, and start its retry or the next
+        transaction.
+        """
         one, how, self.program = self.queue.popleft(), self.settings, None
         self.never(self._proceed)
         retries = {"fail": how.retry != "never", "info": how.retry in ("blindly", "with_key")}
@@ -200,7 +212,7 @@ class Application(Libpq):
         return known or [self.servers[0]]
 
     def _try_host(self) -> None:
-        """The next host's turn."""
+        """Connect to the next host. If no host is left, fail the attempt."""
         self._close()
         if not self.hosts:
             self._broke_off(NO_HOST)
@@ -231,7 +243,7 @@ class Application(Libpq):
             self._begin()
 
     def _close(self) -> None:
-        """Close the connection. Its kernel goes on sending what it holds, for a while."""
+        """Close the session. The kernel keeps retransmitting unsent data for `ORPHAN_US`."""
         socket, self.socket = self.socket, None
         self.never(self._try_host)
         self.never(self._on_connect_timeout)
@@ -244,7 +256,7 @@ class Application(Libpq):
         self.is_open = False
 
     def _lost(self, why: str) -> None:
-        """The connection has ended, or was refused."""
+        """Handle a session's connection that ended or was refused."""
         was_open, self.is_open, self.socket = self.is_open, False, None
         if not was_open:
             self._skip_host()
@@ -252,7 +264,7 @@ class Application(Libpq):
             self._broke_off(why)
 
     def on_message(self, src: int, message: Any) -> None:
-        if isinstance(message, sql.Terminate):  # why has come before it
+        if isinstance(message, sql.Terminate):  # an earlier Outcome gave the reason
             return
         if not isinstance(message, (sql.Opened, sql.Outcome)):
             super().on_message(src, message)

@@ -1,8 +1,13 @@
-"""A Java application that runs transactions through pgjdbc.
+"""A Java application that runs transactions through pgjdbc 42.7.
 
-A scenario with transactions uses this class for clients with `library = "jdbc"`. The transactions
-are those of application.py, and the choice of hosts and the timeouts are those of
-capray/clients/jdbc.py. The kernel sends TCP keepalives, as with `tcpKeepAlive=true`.
+A scenario with transactions uses this library for clients with `library = "jdbc"`. The transactions
+and retries are those of the `transactions` library, and the choice of hosts and the timeouts are
+those of the `jdbc` library.
+
+Simplifications:
+
+- The kernel always sends TCP keepalive probes, as with `tcpKeepAlive=true`.
+- The simplifications of the `jdbc` and `transactions` libraries apply too.
 """
 
 from __future__ import annotations
@@ -20,16 +25,21 @@ from capray.replica.messages import Request
 class JdbcApplicationSettings(ApplicationSettings, frozen=True, kw_only=True):
     """Settings of pgjdbc, in addition to those of an application with transactions.
 
-    target_server_type: which servers the client accepts; targetServerType, pgjdbc: any; by choice
-        primary
-    connect_timeout: the time allowed for TCP connections, shared by all hosts (42.7.10: for each
-        host); microseconds; connectTimeout, pgjdbc: 10 s
-    socket_timeout: how long the client waits for a response before it closes the connection;
-        microseconds, 0: no limit; socketTimeout, pgjdbc: 0
-    host_recheck: how long the client skips a host that was unreachable or not the primary;
-        microseconds; hostRecheckSeconds, pgjdbc: 10 s
-    version: the release of pgjdbc, which decides the timeouts of a new connection; by choice:
-        42.7.11
+    target_server_type: Which servers the client accepts. pgjdbc calls it targetServerType, and its
+        default is `any`. The default here, `primary`, was chosen for capray because it is usual for
+        applications that list several hosts.
+    connect_timeout: The time allowed for the TCP handshakes of a new connection. All hosts share
+        this time, except in version 42.7.10, which gives it to each host. pgjdbc calls it
+        connectTimeout. The default is 10 s.
+    socket_timeout: How long the client waits for a response before it closes the connection, even
+        if the query waits for a lock. pgjdbc calls it socketTimeout. The default is 0, which means
+        no limit.
+    host_recheck: How long the client skips a host that was unreachable or not the primary. pgjdbc
+        calls it hostRecheckSeconds. The default is 10 s.
+    version: The pgjdbc release. 42.7.11 also stands for later releases, and 42.7.10 for earlier
+        releases. If a host accepts the connection but does not respond, 42.7.10 skips the host
+        after 5 s, whereas 42.7.11 reconnects without TLS and keeps waiting. The default, 42.7.11,
+        was chosen for capray.
     """
 
     target_server_type: Literal["primary", "any"] = "primary"

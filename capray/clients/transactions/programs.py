@@ -1,9 +1,8 @@
-"""The transactions that people write, each as the statements that it sends.
+"""The transactions that clients run, each written as a generator of SQL statements.
 
-Decides: what each reads, what it makes of that, what it writes.
-May not know: connections, errors: a transaction that is refused is simply not asked to go on.
-
-A program yields a statement, and is handed the values that it found; or THINK, or PAUSE.
+A program yields a statement and receives the values that the statement read or wrote. It can also
+yield THINK or PAUSE to let time pass. Programs do not handle errors, because application.py simply
+stops resuming a program whose transaction has failed.
 """
 
 from __future__ import annotations
@@ -22,12 +21,14 @@ from capray.policies.common.transactions.messages import (
 )
 
 THINK, PAUSE = "think", "pause"
-KEY = "payment"  # with its number, the row that a payment inserts
+KEY = "payment"  # followed by a transaction's number, the name of its idempotency key row
 
 
 class TransactionRequest(NamedTuple):
-    """What somebody wants done: a name of PROGRAMS, about these rows. `number`: that of its first
-    try."""
+    """A transaction that a client was asked to run.
+
+    `do` names a program in `PROGRAMS`, and `number` is the number of the first attempt.
+    """
 
     do: str
     rows: tuple[str, ...]
@@ -38,12 +39,12 @@ class TransactionRequest(NamedTuple):
 def parse_transaction_request(
     f: str, key: str, amount: int | None, number: int
 ) -> TransactionRequest:
-    """That of a request, whose key names the rows with commas between them."""
+    """Build the transaction for a request whose `key` is a comma-separated list of rows."""
     return TransactionRequest(f, tuple(key.split(",")), amount or 0, number)
 
 
 class Sql(NamedTuple):
-    """A statement, as in capray.policies.common.transactions.messages."""
+    """A statement to send. The fields are those of `Statement` in the server's messages."""
 
     does: str
     rows: tuple[str, ...] = ()
@@ -55,7 +56,7 @@ Program = Generator[Sql | str, list[int], None]
 
 
 def pay(order: TransactionRequest, how: ApplicationSettings) -> Program:
-    """Move money from the first account to the second, if the first has enough."""
+    """Transfer money from the first account to the second if the first has enough."""
     payer, payee = order.rows
     changes = {payer: -order.amount, payee: order.amount}
     rows = sorted(order.rows) if how.in_order else order.rows
@@ -101,7 +102,7 @@ def go_off_call(order: TransactionRequest, how: ApplicationSettings) -> Program:
 
 
 def increment_counter(order: TransactionRequest, how: ApplicationSettings) -> Program:
-    """Raise a counter by one."""
+    """Increment a counter with a single UPDATE."""
     yield Sql(ADD, order.rows, 1)
     yield from _insert_idempotency_key(order, how)
     yield PAUSE
@@ -109,7 +110,7 @@ def increment_counter(order: TransactionRequest, how: ApplicationSettings) -> Pr
 
 
 def read_rows(order: TransactionRequest, how: ApplicationSettings) -> Program:
-    """Read some rows in one statement."""
+    """Read several rows in one statement that is a transaction of its own."""
     yield Sql(SELECT, order.rows, alone=True)
 
 

@@ -1,5 +1,4 @@
-"""What an application with transactions does, and how it is written: a scenario's
-`[transactions]`."""
+"""The settings of a client that runs transactions, which a scenario gives in `[transactions]`."""
 
 from __future__ import annotations
 
@@ -21,39 +20,51 @@ Money = Annotated[int, Meta(ge=0, le=RICHEST)]
 
 
 class ApplicationSettings(LibpqSettings, frozen=True, kw_only=True):
-    """Settings of an application with transactions, beside those of libpq.
+    """Settings of an application with transactions, in addition to those of libpq.
 
-    work: what the load is: transfers between accounts; on_call, where two doctors each leave if the
-        other stays; counters, of which each client raises its own; by choice: transfers
-    style: how a transfer is written: it reads both balances and writes both; it reads the payer's,
-        and has the server subtract and add; it locks both rows as it reads them; by choice:
-        the first
-    in_order: whether rows are locked in the order of their names, which avoids deadlocks; else the
-        payer's first; by choice: no
-    think: the time between reading and writing; microseconds; by choice 10 ms
-    jitter: it is longer by up to so much, drawn evenly; microseconds; by choice 0
-    pause: the time between writing and COMMIT; microseconds; by choice 0
-    balance: what an account holds at first; by choice 100
-    balances: the same of single accounts, by name; by choice: none
-    most: the load's transfers are of 1 to so much; by choice 80
-    together: the time within which two doctors decide; microseconds; by choice 30 ms
-    retry: what is tried again at once: nothing; what was refused, or broke off before COMMIT; also
-        what may be done (blindly); the same with a unique key that each payment inserts; by choice:
-        never
-    tries: how often it is tried at most; a number; by choice 10
-    reconnect_after: the pause after a connection has broken, or none was to be had; microseconds;
-        0.2 s, as the clients of the measured runs
-    patient: it waits for as long as TCP does, as psycopg and pgjdbc do; else it closes its
-        connection at the workload's deadline; yes
-    cancel_after: when it cancels a statement; microseconds, 0: never; by choice: never
-    keepalives_idle: silence after which its kernel asks whether the server is there; microseconds;
-        libpq: Linux's, 2 h
-    keepalives_interval: the pause between such questions; microseconds; Linux's, 75 s
-    keepalives_count: so many without an answer end the connection; a number; Linux's, 9
-    tcp_user_timeout: how long a statement may stay unconfirmed; microseconds, 0: Linux's 15 tries;
-        libpq: 0
-    isolation: this client's isolation level; SET SESSION CHARACTERISTICS AS TRANSACTION; by
-        default the server's level
+    work: The workload. With `transfers`, clients move money between accounts. With `on_call`, each
+        of two doctors goes off call if the other is on call. With `counters`, each client
+        increments its own counter. The default, `transfers`, was chosen for capray.
+    style: How a transaction is written. With `read_then_write`, a transfer reads and then writes
+        both balances. With `in_place`, it checks the payer's balance and lets the server do the
+        arithmetic. With `for_update`, a transfer or an on-call transaction locks the rows as it
+        reads them. The default, `read_then_write`, was chosen for capray.
+    in_order: Whether rows are locked in the order of their names, which avoids deadlocks.
+        Otherwise, the payer's or the doctor's own row is locked first. The default, false, was
+        chosen for capray.
+    think: The time between a transaction's reads and its writes. The default, 10 ms, was chosen for
+        capray.
+    jitter: The largest random time that is added to `think`, sampled uniformly. The default, 0 s,
+        was chosen for capray.
+    pause: The time between the last write and COMMIT. The default, 0 s, was chosen for capray.
+    balance: The initial balance of each account. The default, 100, was chosen for capray.
+    balances: The initial values of individual rows, by name. The default is an empty table.
+    most: The largest amount of a generated transfer. The smallest amount is 1. The default, 80, was
+        chosen for capray.
+    together: The time window in which both doctors of a pair start their transactions. The default,
+        30 ms, was chosen for capray.
+    retry: Which transactions are retried. With `refused`, those that certainly failed are retried.
+        With `blindly`, those with an unknown outcome are retried too. `with_key` is like `blindly`,
+        but each transaction inserts a unique idempotency key. The default, `never`, was chosen for
+        capray.
+    tries: The largest number of attempts for one transaction. The default, 10, was chosen for
+        capray.
+    reconnect_after: The pause after a connection broke or could not be opened. The default is 0.2
+        s, as for the clients in the measurements of real servers.
+    patient: Whether the client waits for as long as TCP does. Otherwise, it closes its connection
+        at the workload's deadline. The default is true, as in psycopg and pgjdbc.
+    cancel_after: How long a statement runs before the client cancels it. The default, chosen for
+        capray, is 0, which means never.
+    keepalives_idle: How long the connection is idle before the client's kernel sends a keepalive
+        probe. The default is Linux's, 2 h, as in libpq.
+    keepalives_interval: The time between the client's keepalive probes. The default is Linux's, 75
+        s.
+    keepalives_count: The number of unanswered keepalive probes that end the connection. The default
+        is Linux's, 9.
+    tcp_user_timeout: How long data sent to the server may stay unacknowledged. The default is 0, as
+        in libpq, which means Linux's 15 retransmissions.
+    isolation: The isolation level of this client, as set by SET SESSION CHARACTERISTICS AS
+        TRANSACTION. The default is the server's level.
     """
 
     work: Literal["transfers", "on_call", "counters"] = "transfers"
@@ -78,13 +89,15 @@ class ApplicationSettings(LibpqSettings, frozen=True, kw_only=True):
     isolation: Isolation | None = None
 
     def opening(self, row: str) -> int:
-        """What a row holds at first: a doctor is on call, a counter has not counted."""
+        """Return the initial value of `row`: a balance, 1 for a doctor on call, or 0 for
+        a counter.
+        """
         usual = {"transfers": self.balance, "on_call": 1, "counters": 0}[self.work]
         return self.balances.get(row, usual)
 
     @property
     def patience(self) -> TcpTimeouts:
-        """When the application's kernel gives a server up."""
+        """The TCP timeouts after which the client's kernel drops its connection."""
         return TcpTimeouts(
             self.keepalives_idle_us,
             self.keepalives_interval_us,

@@ -1,10 +1,8 @@
-"""The transactions that a load asks for, and when.
+"""Generate the transactions of a workload: their rows, amounts and start times.
 
-Decides: which rows each is about.
-May not know: how it is carried out.
-
-The workload's keys are the accounts, or the counters, and its reads check them. Doctors are on call
-two by two, in rounds: as many a second as the workload's rate, each with rows of its own.
+For transfers and counters, the workload's keys become the accounts or counters, and its reads
+become checks of several rows. For the on-call workload, clients form pairs of doctors who act in
+rounds. The workload's rate is the number of rounds per second, and each round has new rows.
 """
 
 from __future__ import annotations
@@ -15,8 +13,8 @@ from itertools import count
 from capray.clients.transactions.settings import ApplicationSettings
 from capray.replica import Stream
 
-MOST_CHECKED = 10  # rows of one check
-Asked = tuple[str, str, int | None, int]  # f, rows, amount, microseconds to the next
+MOST_CHECKED = 10  # the largest number of rows that one check reads
+Asked = tuple[str, str, int | None, int]  # program, rows, amount, microseconds to the next request
 
 
 def generate_transactions(
@@ -26,7 +24,9 @@ def generate_transactions(
     usual: Iterator[tuple[str, str, object, int]],
     stream: Stream,
 ) -> Iterator[Asked]:
-    """In place of the `usual` reads and writes of k0, k1, ...; `client` counts from 0."""
+    """Turn the `usual` reads and writes of k0, k1, ... into transactions. `client` counts
+    from 0.
+    """
     name: Callable[[int], str] = ("account{}" if how.work == "transfers" else "counter{}").format
     for f, key, _, gap in usual:
         drawn = int(key[1:])
@@ -44,7 +44,7 @@ def generate_transactions(
 def generate_on_call_rounds(
     client: int, round_us: int, together_us: int, stream: Stream
 ) -> Iterator[Asked]:
-    """A doctor's decisions, of which the first is at the start of the first round."""
+    """Yield one doctor's request for each round, the first at the start of the first round."""
     late = 0
     for turn in count(1):
         later = stream.below(min(together_us, round_us))

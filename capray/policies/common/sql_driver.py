@@ -1,36 +1,36 @@
-"""The client's side of a database server: PostgreSQL manual 34.1 (libpq: several hosts,
-target_session_attrs), and a pool as asyncpg's.
+"""A SQL driver with a connection pool, used by the clients that run on a policy's own nodes.
 
-Decides: which connection a query goes out on, when that is given up, and what its caller is then
-told.
-May not know: what the server does.
+The driver chooses a connection for each query, enforces timeouts, and reports outcomes.
 
-- A query is never sent twice. One that was sent and not answered before its connection ended is of
-  unknown outcome (a write: `info`; a read: `fail`). One that was never sent certainly did not
-  happen (`fail`).
-- Each query has a connection for itself: an idle one, or else a new one is opened (`Startup`,
-  `Ready`) and the query follows.
-- A query that is given up, or refused, takes its connection with it, and no other's. A
-  CancelRequest for it goes out on a new one.
-- Where the owner wants it (`keep_alive`), a pool that was not used for two minutes asks for a sign
-  of life, as HikariCP's does (its README: `keepaliveTime`, `validationTimeout`).
-- A host that refuses a connection, or takes no writes, is followed by the next. Later requests begin
-  at the one that took the last, or after the one that was silent.
-- One person who asks once (a story's step) and has several hosts does as psql: she opens a
-  connection of her own, and closes it after the answer. A silent host is followed by the next, too:
-  `connect_timeout` holds for each (34.1.2), as far as her deadline leaves time to ask. Only a
-  connection within her node, which cannot fall silent, is the pool's.
+- A query is never sent twice. If its connection ends after the query was sent, a write has an
+  unknown outcome (`info`) and a read fails. A query that was never sent fails.
+- Each query has a connection to itself. If no connection is idle, the driver opens a new connection
+  (`Startup`, `Ready`) and then sends the query.
+- A query that times out or is rejected closes only its own connection. After a timeout, a
+  CancelRequest is sent on a new connection.
+- With `keep_alive`, a pool that was unused for two minutes checks its idle connections, as HikariCP
+  does (`keepaliveTime` and `validationTimeout` in its README).
+- If a host refuses the connection or is read-only, the driver tries the next host. Later requests
+  start at the host that last accepted, or after the host that last timed out.
+- A one-off request, such as a step of a story, behaves like psql if there are several hosts. It
+  opens its own connection and closes that connection after the response. It also moves on from an
+  unresponsive host, because `connect_timeout` applies to each host (manual 34.1.2), as far as its
+  deadline allows. It uses the pool only for a connection within its own node, which a partition
+  cannot affect.
 
-So a cut leaves as many queries of unknown outcome as there were connections, and after that nothing
-is sent: the clients of the measured run (docs/measured-servers.md) had 1 such write, and 288
-refused. That one landed after heal: what was sent on a connection that is given up the kernel goes
-on sending (tcp.py).
+A partition therefore leaves at most one query of unknown outcome for each open connection, and
+nothing more is sent afterwards. The clients of the measured run (docs/measured-servers.md) had 1
+such write and 288 failed writes. That write took effect after the partition healed, because the
+kernel keeps retransmitting on a closed connection (tcp.py).
 
-A pool's first connection is the one that two nodes have from the start: its clients have been at
-work for a while. The others have names.
+The pool's first connection is the unnamed connection that two nodes have from the start, because
+the clients are assumed to have been running for a while. All other connections have names.
+
+Sources: PostgreSQL manual 34.1 (libpq with several hosts, target_session_attrs), and the pool of
+asyncpg.
 """
 
-# The messages are offered here too: whoever has a pool needs them.
+# The messages are re-exported because every user of a pool needs them.
 # ruff: noqa: PLC0414
 from __future__ import annotations
 
@@ -54,11 +54,11 @@ from capray.replica.validation import takes_connection_name
 RESET = "connection reset with the request in flight"
 REFUSED = "connection refused"
 UNREACHED = "could not connect"
-EXPIRED = "timeout expired"  # libpq's words, where a host was silent
+EXPIRED = "timeout expired"  # libpq's error for an unresponsive host
 READ_ONLY = "cannot execute in a read-only transaction"
 TERMINATED = "terminating connection: the server was rewound"
 SILENT = "request timed out"
-OF_CLIENTS = "client "  # how the names of a pool's connections begin
+OF_CLIENTS = "client "  # the prefix of the names of a pool's connections
 KEEP_ALIVE_US = 120_000_000
 SIGN_OF_LIFE_US = 5_000_000
 T = TypeVar("T")
@@ -66,12 +66,15 @@ T = TypeVar("T")
 
 @mypyc_attr(allow_interpreted_subclasses=True)
 class PendingQuery:
-    """A query that waits for its answer from `server`, or for its connection to be open.
+    """A query that waits for a connection to `server`, or for the server's response.
 
-    `at`: when its client asked, by `Replica.elapsed`, as all times here; `sent`: whether it has
-    gone out; `refused`: by how many hosts; `due`: when its time is up. `until`: the deadline of one
-    person who asks once, 0 for an application; her `at` is when she turned to `server`, and
-    `silent` says that a host was."""
+    All times are on `Replica.elapsed`. `at` is when the client made the request, and `due` is when
+    the query times out. `sent` is whether the query was sent, and `refused` counts the hosts that
+    did not accept it.
+
+    For a one-off request, `until` is the deadline, `at` is when the current host was first tried,
+    and `silent` is whether any host timed out. For other requests, `until` is 0.
+    """
 
     def __init__(
         self,
@@ -93,13 +96,13 @@ class PendingQuery:
 
     @property
     def connection(self) -> str:
-        """The name of the one that it goes by."""
+        """The name of the connection that this query uses."""
         return self.query.connection
 
 
 @mypyc_attr(allow_interpreted_subclasses=True)
 class Alarm(Generic[T]):
-    """One timer of a replica for the time-outs of many queries: it rings for the earliest."""
+    """One replica timer that serves the timeouts of many queries by firing for the earliest."""
 
     def __init__(
         self,
@@ -109,22 +112,25 @@ class Alarm(Generic[T]):
         due_of: Callable[[T], int],
         soonest_of: Callable[[T], int] = lambda asked: LONG_AGO_US,
     ) -> None:
-        """`ring` is called then; `waiting`: the queries, by request; `due_of`: when one's time is
-        up, by `Replica.elapsed`; `soonest_of`: before when it is up neither for this one nor for any
-        behind it, so that those need no look."""
+        """Create a timer that calls `ring` when a query in `waiting` times out.
+
+        `due_of` returns a query's timeout on `Replica.elapsed`. `soonest_of` returns a lower bound
+        for the timeouts of a query and of all later queries in `waiting`, which lets a scan stop
+        early.
+        """
         self.owner = owner
         self.ring = ring
         self.waiting = waiting
         self.due_of = due_of
         self.soonest_of = soonest_of
-        self.due = 0  # when it rings; 0: not set
+        self.due = 0  # when the timer fires, or 0 if it is not set
 
     def watch(self, asked: T) -> None:
-        """Watch one more query."""
+        """Make the timer fire no later than the timeout of `asked`."""
         self._set(self.due_of(asked))
 
     def overdue(self) -> list[T]:
-        """The queries whose time is up, once the alarm has rung."""
+        """Return the queries that have timed out. Call this after the timer has fired."""
         self.due, now, late = 0, self.owner.elapsed, []
         for asked in self.waiting.values():
             if self.due_of(asked) <= now:
@@ -134,7 +140,7 @@ class Alarm(Generic[T]):
         return late
 
     def watch_the_rest(self) -> None:
-        """Set the alarm again for the queries that are left."""
+        """Set the timer for the earliest timeout among the remaining queries."""
         first = NEVER_US
         for asked in self.waiting.values():
             if (due := self.due_of(asked)) < first:
@@ -152,28 +158,35 @@ class Alarm(Generic[T]):
 
 @mypyc_attr(allow_interpreted_subclasses=True)
 class Pool:
-    """A node's connections to servers, and its queries under way, each on one for itself. The owner
-    passes on what it hears; answers go to the owner's clients."""
+    """A node's connections to servers, and its pending queries, each on its own connection.
+
+    The owning replica forwards messages and connection events to the pool, and the pool replies to
+    the owner's clients.
+    """
 
     def __init__(
         self, owner: Replica, server: int, query_timeout_us: int, connect_timeout_us: int
     ) -> None:
-        """A connection to `server` is open. `query_timeout_us` runs from the request to the answer;
-        `connect_timeout_us` from the request to the sending, where there is no idle connection."""
+        """Create a pool with one open connection to `server`.
+
+        Both timeouts count from the request. `query_timeout_us` lasts until the response, and
+        `connect_timeout_us` lasts until a new connection is open.
+        """
         self.owner = owner
         self.query_timeout_us = query_timeout_us
         self.connect_timeout_us = connect_timeout_us
         self.first = server
-        self.idle = [(server, "")]  # the connections without a query, by server and name
-        # by server those that are open or being opened, each a bit; and their names, and the bits
+        self.idle = [(server, "")]  # the idle connections, as (server, name)
+        # For each server, a bit mask of the connections that are open or being opened. `names` and
+        # `bits` translate between bits and connection names.
         self.open = {server: 1}
         self.names = [""]
         self.bits = {"": 1}
-        # whether the owner knows connections by their names; if not, all are one
+        # If the owner does not distinguish connections by name, all queries share one connection.
         policy: Any = type(owner)
         self.has_names = takes_connection_name(policy, "on_disconnected")
         self.pending: dict[int, PendingQuery] = {}
-        self.least_us = min(query_timeout_us, connect_timeout_us)  # that any query has
+        self.least_us = min(query_timeout_us, connect_timeout_us)  # the shortest timeout
         self.alarm = Alarm(owner, self.on_timer, self.pending, attrgetter("due"), self._soonest)
         self.heard = LONG_AGO_US
 
@@ -181,16 +194,16 @@ class Pool:
         return pending.at + self.least_us
 
     def lost_at_boot(self) -> None:
-        """The process was started again: no connection is open."""
+        """Forget all connections, because the process has restarted."""
         self.idle, self.open = [], {}
 
-    # ---- asking ----------------------------------------------------------------------------------
+    # ---- sending requests ------------------------------------------------------------------------
     def ask(self, request: Request, server: int) -> None:
-        """Send a client's request to a server, on an idle connection or a new one."""
+        """Send a client's request to `server`, on an idle connection or a new connection."""
         self._begin(request, server, 0)
 
     def _begin(self, request: Request, server: int, once_us: int) -> None:
-        """`once_us`: how long one person waits, with a connection of her own; 0: it is the pool's."""
+        """Start a query. `once_us` is the timeout of a one-off request, or 0 for a pooled query."""
         owner, number = self.owner, request.id
         now = owner.now - owner.clock_set_us  # `elapsed`, at a fraction of its cost
         found = self._take_idle(server) if self.idle and not once_us else None
@@ -203,7 +216,8 @@ class Pool:
             pending = PendingQuery(query, server, now, False, 0, now + self.connect_timeout_us)
             owner.send_named(server, name, Startup(number, name))
             if once_us:
-                pending.until, self.least_us = now + once_us, LONG_AGO_US  # hers may be any
+                # no lower bound holds now
+                pending.until, self.least_us = now + once_us, LONG_AGO_US
                 self._time_host(pending)
         else:
             pending = PendingQuery(query, server, now, True, 0, now + self.query_timeout_us)
@@ -213,12 +227,15 @@ class Pool:
             self.alarm.watch(pending)
 
     def _time_host(self, pending: PendingQuery) -> None:
-        """One person turns to a host: half of her time is left for those that follow."""
+        """Start a one-off request's timeout for a host, keeping half its time for later hosts."""
         pending.at = now = self.owner.elapsed
         pending.due = now + min(self.connect_timeout_us, (pending.until - now) // 2)
 
     def _take_idle(self, server: int) -> str | None:
-        """The name of an idle connection: "" if it can be, which costs least to simulate."""
+        """Remove an idle connection to `server` from the pool, and return its name or None.
+
+        The unnamed connection is preferred because it is the cheapest to simulate.
+        """
         idle = self.idle
         if (usual := (server, "")) in idle:
             idle.remove(usual)
@@ -230,8 +247,11 @@ class Pool:
         return None
 
     def _new_name(self, server: int) -> str:
-        """A name for one more connection to a server: the first that is free. The connection without
-        one is for the first server: by others that server's own clients may come."""
+        """Reserve and return the first free connection name for `server`.
+
+        The unnamed connection is used only for the first server, because the clients on another
+        server's node may be using the unnamed connection to this node.
+        """
         if not self.has_names:
             return ""
         opened = self.open.get(server, 0)
@@ -245,7 +265,6 @@ class Pool:
         return self.names[number]
 
     def _close(self, server: int, name: str) -> None:
-        """Close a connection."""
         self.owner.close_named(server, name)
         self._forget(server, name)
 
@@ -254,9 +273,9 @@ class Pool:
             self.idle.remove((server, name))
         self.open[server] = self.open.get(server, 0) & ~self.bits[name]
 
-    # ---- what comes ------------------------------------------------------------------------------
+    # ---- responses and connection events ---------------------------------------------------------
     def ready(self, src: int, message: Ready) -> None:
-        """A new connection is open: its query follows."""
+        """Send the query whose new connection has opened."""
         self.heard = self.owner.elapsed
         pending = self.pending.get(message.id)
         if pending is not None and not pending.sent and pending.server == src:
@@ -264,8 +283,10 @@ class Pool:
             self.owner.send_named(src, pending.query.connection, pending.query)
 
     def answered(self, src: int, result: Result) -> None:
-        """A server has answered: the connection is idle again, or closed after an error. An answer
-        to a query that was given up is ignored."""
+        """Report a response to the client, unless the query has already timed out.
+
+        The connection becomes idle again, but is closed after an error or a one-off request.
+        """
         owner, pending = self.owner, self.pending.get(result.id)
         if pending is None or not pending.sent or pending.server != src:
             return
@@ -278,10 +299,10 @@ class Pool:
         owner.reply(result.id, result.outcome, result.value, result.error)
 
     def on_connected(self, peer: int, name: str = "") -> None:
-        """Nothing to do. Policies of earlier versions pass it on."""
+        """Do nothing. This method exists because policies written for earlier releases call it."""
 
     def on_disconnected(self, peer: int, name: str = "") -> None:
-        """A connection was reset, or its dial refused: perhaps one of these."""
+        """Handle a connection that was reset or refused, if the connection belongs to this pool."""
         if name not in self.bits:
             return
         self._forget(peer, name)
@@ -293,12 +314,12 @@ class Pool:
                     self._refused(pending, REFUSED)
 
     def _refused(self, pending: PendingQuery, why: str) -> None:
-        """A server did not take a query's new connection."""
+        """Fail a query whose new connection the server did not accept."""
         self._give_up(pending, why)
 
-    # ---- giving up -------------------------------------------------------------------------------
+    # ---- timeouts --------------------------------------------------------------------------------
     def on_timer(self) -> None:
-        """Give up what is due, each with its connection."""
+        """Time out the overdue queries, and close their connections."""
         for pending in self.alarm.overdue():
             self._time_out(pending)
         self.alarm.watch_the_rest()
@@ -308,8 +329,9 @@ class Pool:
         self._give_up(pending, SILENT if pending.sent else UNREACHED)
 
     def _give_up(self, pending: PendingQuery, why: str) -> None:
-        """Tell its client that there will be no answer: a write that was sent may have happened,
-        anything else has not."""
+        """End a query without a response. A sent write is reported as `info`, all else as
+        `fail`.
+        """
         query = self.pending.pop(pending.query.id).query
         outcome = "info" if pending.sent and type(query) is Update else "fail"
         self.owner.reply(query.id, outcome, None, why)
@@ -317,7 +339,7 @@ class Pool:
 
 @mypyc_attr(allow_interpreted_subclasses=True)
 class Driver(Pool):
-    """A node's pool of connections to the first of `hosts` that takes writes."""
+    """A connection pool that finds the first of `hosts` that accepts writes."""
 
     def __init__(
         self,
@@ -328,19 +350,19 @@ class Driver(Pool):
     ) -> None:
         super().__init__(owner, hosts[0], query_timeout_us, connect_timeout_us)
         self.hosts = hosts
-        self.after = dict(zip(hosts, (*hosts[1:], hosts[0])))  # the next one of each
-        self.server = hosts[0]  # the first that a new connection is tried with
-        # idle connections that were asked for a sign of life
+        self.after = dict(zip(hosts, (*hosts[1:], hosts[0])))  # host -> the next host
+        self.server = hosts[0]  # the first host to try for a new connection
+        # the idle connections whose liveness check is pending
         self.looked_at: dict[int, tuple[int, str]] = {}
 
     def doing(self) -> Doing:
-        """The owner's state as its clients see it."""
+        """Return the status text of a node that only runs this driver."""
         if self.pending:
             return Doing(f"asks {node_placeholder(self.server)}, and waits", (self.server,))
         return Doing(f"keeps nothing: its clients are served by {node_placeholder(self.server)}")
 
     def ask(self, request: Request, server: int | None = None) -> None:
-        """Send a client's request to a server: by choice that of an idle connection."""
+        """Send a client's request to `server`, by default to the server of an idle connection."""
         once_us = 0
         if server is None:
             server = self.idle[-1][0] if self.idle else self.server
@@ -349,7 +371,7 @@ class Driver(Pool):
         self._begin(request, server, once_us)
 
     def ready(self, src: int, message: Ready) -> None:
-        """A connection is open. A standby will not do: the query goes on to the next host."""
+        """Send the query whose connection has opened, or try the next host if this is a standby."""
         pending = self.pending.get(message.id)
         if message.id < 0:
             self.heard = self.owner.elapsed
@@ -364,7 +386,7 @@ class Driver(Pool):
             super().ready(src, message)
 
     def _refused(self, pending: PendingQuery, why: str) -> None:
-        """The next host, unless all have refused it."""
+        """Try the next host, or fail the query if all hosts have been tried."""
         pending.refused += 1
         if pending.refused >= len(self.hosts):
             self._give_up(pending, EXPIRED if pending.silent else why)
@@ -391,14 +413,13 @@ class Driver(Pool):
         else:
             self.server = self.after[pending.server]
 
-    # ---- a pool that is not used -----------------------------------------------------------------
+    # ---- liveness checks of an unused pool -------------------------------------------------------
     def keep_alive(self) -> None:
-        """See to it, from now on, that an unused pool does not rest on silent connections."""
+        """Start periodic checks that remove unresponsive connections from an unused pool."""
         self.owner.later(KEEP_ALIVE_US, self._look_after)
 
     def _look_after(self) -> None:
-        """Ask for a sign of life on the idle connections, unless a server has given one since the
-        last time."""
+        """Check the idle connections, unless a server has responded since the previous check."""
         if self.owner.elapsed - self.heard >= KEEP_ALIVE_US:
             self.looked_at = {-1 - number: one for number, one in enumerate(self.idle)}
             self.idle = []
@@ -408,7 +429,7 @@ class Driver(Pool):
         self.keep_alive()
 
     def _judge(self) -> None:
-        """Close the connections that have given none."""
+        """Close the connections that did not respond to their liveness check."""
         for server, name in self.looked_at.values():
             self._close(server, name)
             if server == self.server:

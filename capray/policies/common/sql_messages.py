@@ -1,7 +1,7 @@
-"""What a driver (sql_driver.py) and a database server say to each other: PostgreSQL manual 55.2.
+"""The messages for single reads and writes between a driver (sql_driver.py) and a SQL server.
 
-Decides: the messages' fields, and their classes for the network.
-May not know: when they are sent.
+In all messages, `id` is the number of the request on the client's node. `connection` names the
+connection that carries the message and its response. Source: PostgreSQL manual, 55.2.
 """
 
 from __future__ import annotations
@@ -12,8 +12,7 @@ from capray.replica import READ, RESPONSE, WRITE, Message
 
 
 class Select(Message, frozen=True, repr_omit_defaults=True):
-    """A client's read.  `id` is the asking node's request; `connection`, here and below, the name
-    of the one that it comes by, and that its answer takes."""
+    """A read of one key."""
 
     kind = READ
     client = True
@@ -23,7 +22,7 @@ class Select(Message, frozen=True, repr_omit_defaults=True):
 
 
 class Update(Message, frozen=True, repr_omit_defaults=True):
-    """A client's write, a transaction of its own."""
+    """A write of one key, executed as its own transaction."""
 
     kind = WRITE
     client = True
@@ -34,7 +33,7 @@ class Update(Message, frozen=True, repr_omit_defaults=True):
 
 
 class Result(Message, frozen=True):
-    """The server's answer to query `id`, in a history's terms: outcome, result, error."""
+    """The response to query `id`, with the outcome, value and error that the history records."""
 
     kind = RESPONSE
     client = True
@@ -45,8 +44,10 @@ class Result(Message, frozen=True):
 
 
 class Cancel(Message, frozen=True, repr_omit_defaults=True):
-    """The driver gave query `id` up and asks the server to stop it (a CancelRequest, PostgreSQL
-    manual 55.2.8): it may be too late.  The server closes the connection that it came by."""
+    """A request to stop query `id`, which the driver has timed out (PostgreSQL manual, 55.2.8).
+
+    The request may arrive too late. The server closes the connection that carried it.
+    """
 
     client = True
     id: int
@@ -54,8 +55,10 @@ class Cancel(Message, frozen=True, repr_omit_defaults=True):
 
 
 class Startup(Message, frozen=True, repr_omit_defaults=True):
-    """A new connection's first packet (PostgreSQL manual 55.2.1), on behalf of query `id`.  Below 0
-    there is none: an idle connection is asked for a sign of life."""
+    """The first packet of a new connection for query `id` (PostgreSQL manual, 55.2.1).
+
+    A negative `id` marks a liveness check of an idle connection instead.
+    """
 
     client = True
     id: int
@@ -63,8 +66,7 @@ class Startup(Message, frozen=True, repr_omit_defaults=True):
 
 
 class Ready(Message, frozen=True):
-    """The server's process for the connection stands by (ReadyForQuery), or would serve reads only
-    (a standby)."""
+    """The response to `Startup` (ReadyForQuery). `read_only` is set if the server is no primary."""
 
     kind = RESPONSE
     client = True

@@ -1,17 +1,17 @@
-"""The agent beside a PostgreSQL: patroni/ha.py (Ha), async_executor.py, dcs/etcd3.py,
-postgresql/rewind.py; 3.0.2 and 4.1.
+"""The Patroni agent, whose HA loop promotes, demotes, rewinds and clones one PostgreSQL server.
 
-Decides: when its PostgreSQL is promoted, demoted, made to follow, rewound, copied from another.
-May not know: the log, connections, how etcd agrees.
+Most methods correspond to a method of Patroni's class `Ha`, which the docstring names. Methods that
+wait are generators, run as threads by generator_threads.py.
 
-- Each method is one of Ha's, and its docstring names it.
-- What takes long is handed to a thread beside the loop, `action`, of which there is one; the turns
-  go on meanwhile, and keep the leader key.
-- A demotion because etcd is unreachable runs in that thread. The next turn finds it busy, demotes
-  too, and so waits until the server has stopped.
-- Left out: pause, switchover, cascades, standby clusters, watchdogs, tags,
-  `create_replica_methods`, the checkpoint that a rewind waits for, and 4.1's look at the timeline
-  of a primary that finds no leader.
+Slow operations run in a single background thread named `action`, while the loop continues and
+renews the leader key. A demotion because etcd is unreachable also runs in that thread. The next
+cycle finds the thread busy and demotes too, so the loop blocks until the server has stopped.
+
+These features are not modelled: pause, switchover, cascading replication, standby clusters,
+watchdogs, tags, `create_replica_methods`, the checkpoint that a rewind waits for, and the timeline
+check that 4.1 makes on a primary that finds no leader.
+
+Sources: ha.py, async_executor.py, dcs/etcd3.py and postgresql/rewind.py of Patroni 3.0.2 and 4.1.
 """
 
 from __future__ import annotations
@@ -34,23 +34,22 @@ from capray.replica import Message
 if TYPE_CHECKING:
     from capray.policies.patroni.replica import Patroni
 
-# pg_ctl promote, until the server takes writes: the least and the most that it took on 15.18 and
-# two busy processors
+# The shortest and longest time from pg_ctl promote until the server accepted writes, measured on
+# PostgreSQL 15.18 with two busy CPUs.
 PROMOTION_US = 300_000, 600_000
-STATUS = "status"  # the key that says up to where the primary's log goes
-HEAD_START_US = 2_000_000  # demote: what a leader that gives its key up leaves to the others
+STATUS = "status"  # the etcd key that holds the primary's last LSN
+HEAD_START_US = 2_000_000  # how long a leader waits after releasing its key (demote)
 
 
 class Agent:
-    """The Patroni beside one PostgreSQL."""
+    """The Patroni process that manages one PostgreSQL server."""
 
     SYNCHRONOUS = SynchronousMode
 
     def __init__(
         self, owner: Patroni, instance: Instance, etcd: tuple[int, ...], lease: int
     ) -> None:
-        """`etcd`: the nodes with a member, the one to ask first in front; `lease`: as Client has
-        it."""
+        """`etcd` lists the etcd nodes in order of preference. `lease` is a lease ID, or 0."""
         self.owner = owner
         self.settings: PatroniSettings = owner.settings
         self.threads = owner.threads
@@ -68,24 +67,29 @@ class Agent:
             Part: self.backup.on_part,
         }
         self.woken = False
-        self.leader = -1  # as this turn knows it
-        # from its new primary: look before following it (trigger_check_diverged_lsn)
+        self.leader = -1  # the leader as of the current cycle, or -1
+        # whether to check for divergence before following a primary (trigger_check_diverged_lsn)
         self.may_differ = False
-        self.starts_since: int | None = None  # of the start or the recovery that is under way
+        self.starts_since: int | None = None  # when the running start or recovery began
 
-    # ---- turns -----------------------------------------------------------------------------------
+    # ---- the HA loop -----------------------------------------------------------------------------
     def boot(self) -> Thread[None]:
-        """Its process starts, which takes half as long as a PostgreSQL's start by Patroni: that
-        begins with the same Python anew (postmaster.py, PostmasterProcess.start). Measured: 0.4 s
-        of a processor each."""
+        """Wait for the Patroni process to start, and then run the HA loop.
+
+        Starting Patroni takes half as long as starting PostgreSQL through Patroni, because that
+        first launches another Python process (postmaster.py, PostmasterProcess.start). Each step
+        was measured at 0.4 s of CPU time.
+        """
         yield Wait("", self.instance.start_takes() // 2)
         self.client.start_watch(self.client.base)
         yield from self.run(self.owner.now)
 
     def run(self, due: int) -> Thread[None]:
-        """One turn each `loop_wait` from `due` on, and whenever something has changed.
+        """Run a cycle every `loop_wait`, counted from `due`, and whenever the agent is woken.
 
-        schedule_next_run reads time.time(), so where that is set back the next turn comes later."""
+        Patroni's schedule_next_run reads time.time(), so setting the clock back delays the next
+        cycle.
+        """
         while True:
             yield from self.turn()
             due += self.settings.loop_wait_us
@@ -99,19 +103,21 @@ class Agent:
                 due, self.woken = self.owner.now, False
 
     def wake(self) -> None:
-        """The next turn begins at once."""
+        """Start the next cycle as soon as possible."""
         self.woken = True
         self.threads.tell("wake")
 
     def key_changed(self, key: str) -> None:
-        """A key has another value: the leader's, or the primary's position in the log
-        (KVCache._process_event)."""
+        """Wake a non-leader when the leader key or the primary's LSN changes in etcd.
+
+        This follows KVCache._process_event.
+        """
         mine = self.client.value(LEADER) == self.owner.node
         if not mine and key in (LEADER, STATUS):
             self.wake()
 
     def turn(self) -> Thread[None]:
-        """_run_cycle."""
+        """Run one cycle of the HA loop (_run_cycle)."""
         try:
             yield from self.load()
             if self.owner.node not in self.members.listed:
@@ -132,24 +138,29 @@ class Agent:
             yield from self.members.touch()
 
     def load(self) -> Thread[None]:
-        """load_cluster_from_dcs."""
+        """Read the cluster state, and update `leader` (load_cluster_from_dcs)."""
         yield from self.client.load()
         self.leader = self.members.leader()
 
     @property
     def has_lock(self) -> bool:
-        """Whether the leader key says so."""
+        """Whether this member was the leader when the cluster state was last read."""
         return self.leader == self.owner.node
 
     # ---- the leader key --------------------------------------------------------------------------
     @property
     def compares(self) -> bool:
-        """Whether the key is kept only where nobody else has it by now: 3.0.2 puts it anyway
-        (_update_leader)."""
+        """Whether renewing the leader key checks that no other member has taken the key.
+
+        Version 3.0.2 overwrites the key unconditionally (_update_leader).
+        """
         return self.settings.version == "4.1.5"
 
     def hold_lock(self) -> Thread[bool]:
-        """update_lock: whether it is held still. Raises Unreachable."""
+        """Renew the leader key, and return whether this member still holds it (update_lock).
+
+        Raises Unreachable if etcd does not respond.
+        """
         if not self.has_lock:
             return False
         client = self.client
@@ -167,21 +178,23 @@ class Agent:
         return True
 
     def take_lock(self) -> Thread[bool]:
-        """acquire_lock: the key, if nobody has it."""
+        """Create the leader key if it does not exist, and return whether that worked
+        (acquire_lock).
+        """
         until = self.owner.now + self.settings.retry_timeout_us
         yield from self.client.keep_lease(until=until)
         put = Put(LEADER, self.owner.node, self.client.lease, revision=0)
         return (yield from self.client.submit(put, until))
 
     def release_lock(self) -> Thread[None]:
-        """release_leader_key_voluntarily."""
+        """Delete the leader key if this member holds it (release_leader_key_voluntarily)."""
         held = self.client.cells.get(LEADER)
         if held is not None and held.value == self.owner.node:
             yield from self.client.submit(Delete(LEADER, held.revision))
 
-    # ---- with a leader, without one --------------------------------------------------------------
+    # ---- cycles with and without a leader --------------------------------------------------------
     def go_on(self) -> Thread[None]:
-        """process_healthy_cluster."""
+        """Lead, follow or demote in a cluster that has a leader (process_healthy_cluster)."""
         if not self.has_lock:
             yield from self.follow()
         elif (yield from self.hold_lock()):
@@ -190,7 +203,7 @@ class Agent:
             yield from self.demote(fast=False)
 
     def race(self) -> Thread[None]:
-        """process_unhealthy_cluster."""
+        """Compete for the leader key in a cluster without a leader (process_unhealthy_cluster)."""
         if (yield from self.is_healthiest()) and (yield from self.take_lock()):
             yield from self.load()
             yield from self.lead()
@@ -199,8 +212,11 @@ class Agent:
             yield from self.follow()
 
     def is_healthiest(self) -> Thread[bool]:
-        """is_healthiest_node: not too far behind, and nobody who answers within 2 s is ahead. Who
-        is not on the list of failsafe_mode stays out."""
+        """Return whether this member may take the leader key (is_healthiest_node).
+
+        A standby qualifies if it does not lag too far, and no member that responds within 2 s is a
+        primary or is ahead. In failsafe mode, the standby must also be on the failsafe list.
+        """
         me, members = self.owner.node, self.members
         if self.instance.state == PRIMARY:
             return True
@@ -218,12 +234,14 @@ class Agent:
         return True
 
     def lags(self, lsn: int) -> bool:
-        """is_lagging: whether a log that ends here is too far behind the last primary's."""
+        """Return whether `lsn` is more than maximum_lag_on_failover behind the primary
+        (is_lagging).
+        """
         lag: int = (self.client.value(STATUS) or 0) - lsn
         return lag * RECORD_BYTES > self.settings.maximum_lag_on_failover
 
     def lead(self) -> Thread[None]:
-        """enforce_primary_role."""
+        """Maintain a primary's slots and synchronous standby, or promote (enforce_primary_role)."""
         if self.instance.state == PRIMARY:
             self.instance.senders.keep_slots_but(self.members.slotless())
             yield from self.synchronous.process()
@@ -231,7 +249,7 @@ class Agent:
             self.threads.start("action", self.promote())
 
     def promote(self) -> Thread[None]:
-        """promote."""
+        """Promote the server, wait until it is the primary, and start the next cycle (promote)."""
         self.may_differ = False
         least, most = PROMOTION_US
         yield Wait("", least + self.owner.stream.below(most - least + 1))
@@ -242,8 +260,11 @@ class Agent:
 
     # ---- following -------------------------------------------------------------------------------
     def follow(self) -> Thread[None]:
-        """follow: the leader, or nobody; a primary without the key is stopped first. A standby that
-        gets another leader may be ahead of it: the next turn looks."""
+        """Follow the leader, or no server if there is no leader (follow).
+
+        A primary is demoted first. A standby whose leader changes may be ahead of the new leader,
+        so the next cycle checks for divergence.
+        """
         if self.instance.leads:
             yield from self.demote(fast=False)
         elif not (yield from self.rewind()):
@@ -251,7 +272,10 @@ class Agent:
             self.instance.follow(self.leader)
 
     def rewind(self) -> Thread[bool]:
-        """_handle_rewind_or_reinitialize: whether it is under way."""
+        """Rewind a server that has diverged from the leader, and return whether it was rewound.
+
+        This follows _handle_rewind_or_reinitialize.
+        """
         if not (self.settings.use_pg_rewind and self.may_differ and self.leader >= 0):
             return False
         leader = (yield from self.members.ask([self.leader], with_log=True)).get(self.leader)
@@ -268,9 +292,12 @@ class Agent:
 
     # ---- a server that is down -------------------------------------------------------------------
     def recover(self) -> Thread[None]:
-        """recover: start a server that is down, as a standby: whoever has the key is promoted at
-        the next turn. One that has crashed may have to do its recovery first, in single-user mode
-        (_handle_crash_recovery). 4.1.5 starts a killed primary that has the key as what it was."""
+        """Start a stopped server, normally as a standby (recover).
+
+        If this member holds the leader key, the next cycle promotes the server. A crashed server
+        may first need crash recovery in single-user mode (_handle_crash_recovery). Version 4.1.5
+        restarts a killed primary that still holds the key directly as a primary.
+        """
         leads, patience = (yield from self.hold_lock()), self.settings.primary_start_timeout_us
         if leads and not patience and (yield from self.another_could_lead()):
             yield from self.give_way()
@@ -282,24 +309,28 @@ class Agent:
             self.threads.start("action", self.start(-1 if self.has_lock else self.leader))
 
     def recover_from_crash(self) -> Thread[None]:
-        """_handle_crash_recovery."""
+        """Run crash recovery in single-user mode (_handle_crash_recovery)."""
         yield Wait("", self.instance.start_takes())
         self.instance.crashed = self.instance.killed = False
 
     def start(self, upstream: int) -> Thread[None]:
-        """follow: start the server as a standby."""
+        """Start the server as a standby of `upstream` (follow)."""
         yield from self.timed(self.instance.start(upstream))
 
     def timed(self, start: Thread[None]) -> Thread[None]:
-        """A start or a recovery, whose time the turns watch; the next begins when it is over."""
+        """Run a start or recovery under primary_start_timeout, and then start the next cycle."""
         self.starts_since = self.owner.now
         yield from start
         self.starts_since = None
         self.wake()
 
     def wait_for_action(self) -> Thread[None]:
-        """handle_long_action_in_progress, handle_starting_instance: the key is kept, but no longer
-        than primary_start_timeout where another could lead. Without it no primary comes up."""
+        """Run a cycle while the background thread is busy.
+
+        The leader keeps its key, but gives the key up after primary_start_timeout if another member
+        could lead. A primary that loses the key while starting is restarted as a standby
+        (handle_long_action_in_progress, handle_starting_instance).
+        """
         if not (yield from self.hold_lock()):
             if self.instance.killed and self.instance.process == STARTING:
                 yield from self.give_way()
@@ -308,21 +339,20 @@ class Agent:
 
     @property
     def is_overdue(self) -> bool:
-        """Whether a start or a recovery has taken primary_start_timeout."""
+        """Whether the running start or recovery has exceeded primary_start_timeout."""
         since = self.starts_since
         return (
             since is not None and self.owner.now - since >= self.settings.primary_start_timeout_us
         )
 
     def another_could_lead(self) -> Thread[bool]:
-        """is_failover_possible: a member that may be promoted answers, and is not far behind."""
+        """Return whether an eligible member responds and does not lag (is_failover_possible)."""
         asked = [node for node in self.members.others if self.synchronous.may_race(node)]
         answers = yield from self.members.ask(asked)
         return any(other.serves and not self.lags(other.lsn) for other in answers.values())
 
     def give_way(self) -> Thread[None]:
-        """demote, `immediate`: what was starting is ended, the key is given up, and the server
-        starts as a standby."""
+        """Abort a start, release the leader key, and restart as a standby (demote, `immediate`)."""
         self.threads.end("action")
         self.starts_since, self.may_differ = None, True
         self.instance.process, self.instance.crashed, self.instance.killed = STOPPED, False, False
@@ -333,21 +363,25 @@ class Agent:
         self.threads.start("action", self.start(-1 if self.has_lock else self.leader))
 
     def bootstrap(self) -> Thread[None]:
-        """A turn without data: the leader's are copied; the leader key is given back first."""
+        """Run a cycle without data: release the leader key if held, or else clone the leader."""
         if self.has_lock:
             yield from self.release_lock()
         elif self.leader >= 0:
             self.threads.start("action", self.clone(self.leader))
 
     def clone(self, leader: int) -> Thread[None]:
-        """clone, by pg_basebackup (postgresql/bootstrap.py, basebackup)."""
+        """Take a base backup of the leader and start as its standby (bootstrap.py, basebackup)."""
         if (yield from self.backup.copy(leader)):
             yield from self.start(leader)
 
     # ---- demotion --------------------------------------------------------------------------------
     def demote(self, fast: bool) -> Thread[None]:
-        """demote: `offline` is a fast shutdown, that waits for standbys, then a start as a standby
-        of nobody; `immediate-nolock` waits for nobody."""
+        """Stop the primary and restart it as a standby (demote).
+
+        With `fast` (Patroni's `offline`), the shutdown waits for the standbys, and the server then
+        follows no other server. Otherwise (`immediate-nolock`), the server stops at once and
+        follows the leader.
+        """
         self.may_differ = True
         self.instance.stop(fast)
         while self.instance.process not in (STOPPED, STARTING, ""):
@@ -358,11 +392,13 @@ class Agent:
             yield from self.instance.start(-1)
         elif self.instance.process == STOPPED:
             self.threads.start("action", self.start(-1 if self.has_lock else self.leader))
-        while fast and self.instance.process == STARTING:  # the other thread's doing
+        while fast and self.instance.process == STARTING:  # the other thread is starting it
             yield Wait("server")
 
     def without_store(self) -> Thread[None]:
-        """_handle_dcs_error."""
+        """Demote a primary that cannot reach etcd, unless failsafe mode holds
+        (_handle_dcs_error).
+        """
         if not self.instance.leads:
             return
         if self.settings.failsafe_mode and (yield from self.all_agree()):
@@ -373,8 +409,10 @@ class Agent:
             self.threads.start("action", self.demote(fast=True))
 
     def all_agree(self) -> Thread[bool]:
-        """check_failsafe_topology: every member that the store knew says that it follows this
-        one."""
+        """Return whether all members on the failsafe list accept this member as their leader.
+
+        This follows check_failsafe_topology.
+        """
         known = self.client.value(FAILSAFE) or ()
         others = set(known) - {self.owner.node}
         answers = yield from self.members.ask(others, failsafe=True)
@@ -382,7 +420,9 @@ class Agent:
         return self.owner.node in known and accepted == others
 
     def shut_down(self) -> Thread[None]:
-        """shutdown: stop the server for good; the leader key is free once it is down."""
+        """Stop the server permanently, release the leader key once it is down, and exit
+        (shutdown).
+        """
         self.instance.stop(fast=True)
         while self.instance.process not in (STOPPED, ""):
             yield Wait("server")

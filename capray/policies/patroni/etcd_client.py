@@ -1,13 +1,11 @@
-"""Patroni's client of etcd: patroni/dcs/etcd.py (AbstractEtcdClientWithFailover), etcd3.py
-(KVCache, PatroniEtcd3Client), utils.py (Retry); 3.0.2, and 4.1.5 where a comment says so.
+"""Patroni's etcd client: endpoint failover, timeouts, the lease, and the cache of all keys.
 
-Decides: which member of etcd is asked, for how long, and what Patroni takes for the state of the
-cluster.
-May not know: PostgreSQL, who leads.
+Patroni reads every key from a local cache that a watch on one etcd member keeps up to date. While
+that member is partitioned from the others, the cache goes stale unnoticed, because only writes and
+lease renewals need the rest of the etcd cluster.
 
-All keys are read from a copy that one member's watch keeps up to date. While that member is cut off
-from the others the copy stands still, and nobody notices: only a command or a lease needs the
-majority.
+Sources: dcs/etcd.py (AbstractEtcdClientWithFailover), dcs/etcd3.py (KVCache, PatroniEtcd3Client)
+and utils.py (Retry) of Patroni 3.0.2, and of 4.1.5 where noted.
 """
 
 from __future__ import annotations
@@ -39,12 +37,15 @@ SECOND_US = 1_000_000
 
 
 class Unreachable(Exception):
-    """No answer within retry_timeout (DCSError)."""
+    """Raised when etcd does not respond within retry_timeout (DCSError)."""
 
 
 def calculate_timeouts(members: int, left_us: int) -> tuple[int, int, int]:
-    """How many members are asked in a round, for how long each, and how often
-    (_calculate_timeouts)."""
+    """Divide the remaining time among the etcd members (_calculate_timeouts).
+
+    Return the number of members to try, the timeout of each attempt, and the number of attempts for
+    each member. All three are 0 if less than a second remains.
+    """
     tries = 4 - min(members, 3)
     while members > 0:
         each = left_us // members
@@ -56,13 +57,16 @@ def calculate_timeouts(members: int, left_us: int) -> tuple[int, int, int]:
 
 
 class Client:
-    """The store of truth as one Patroni sees it."""
+    """One Patroni agent's connection to etcd, with its lease and its cache of the keys."""
 
     def __init__(
         self, owner: Patroni, etcd: tuple[int, ...], lease: int, wake: Callable[[str], None]
     ) -> None:
-        """`etcd`: the nodes with a member, the one to begin with first; `lease`: its own, 0: none
-        yet; `wake(key)` is called when a key has changed."""
+        """Create a client for the members on the `etcd` nodes, starting with the first node.
+
+        `lease` is the agent's lease ID, or 0 if it has none yet. `wake` is called with each key
+        whose value changes.
+        """
         self.owner = owner
         self.settings = owner.settings
         self.threads = owner.threads
@@ -70,37 +74,45 @@ class Client:
         self.base = etcd[0]
         self.wake = wake
         self.number = 0
-        self.watch = 0  # the number of the present one
+        self.watch = 0  # the ID of the current watch
         self.ready = False
-        self.refusals = 0  # of members, since the copy was last made
-        self.term = 0  # the newest that a member has told (4.1.5)
+        self.refusals = 0  # how many members have refused a watch since the last update
+        self.term = 0  # the latest Raft term that a member has reported (4.1.5)
         self.cells: dict[str, Cell] = {}
         self.lease = lease
         self.renewed_at = LONG_AGO_US
 
     def _next_number(self) -> int:
-        """By the clock: a late answer to an earlier process is not taken for this one's."""
+        """Return a new request ID, derived from the clock so that a restart does not reuse IDs."""
         self.number = max(self.number + 1, self.owner.elapsed)
         return self.number
 
-    # ---- the copy of all keys --------------------------------------------------------------------
+    # ---- the cache of all keys -------------------------------------------------------------------
     def start_watch(self, member: int) -> None:
-        """Watch this member from now on (set_base_uri, _restart_watcher)."""
+        """Move the watch to `member`, and mark the cache as not ready.
+
+        This follows set_base_uri and _restart_watcher.
+        """
         self.owner.hang_up(self.base, WATCH)
         self.base, self.ready = member, False
         self.watch = self._next_number()
         self.owner.ask(member, Watch(self.watch))
 
     def watch_ended(self, member: int) -> None:
-        """The watch's connection is reset, or refused: the copy is made anew at the next member
-        (KVCache._build_cache). Once all have refused, `load` goes on trying."""
+        """Rebuild the cache from the next member after the watch's connection was reset or refused.
+
+        Once all members have refused, only `load` keeps trying (KVCache._build_cache).
+        """
         if member == self.base and self.refusals < len(self.etcd):
             self.refusals += 1
             self.start_watch(self._after(member))
 
     def changed(self, src: int, message: Changed) -> None:
-        """A watched member tells what is new. 4.1.5 leaves one alone whose Raft term is older than
-        one that it has seen (_check_cluster_raft_term)."""
+        """Apply a watch event to the cache, and call `wake` for each changed key.
+
+        Version 4.1.5 instead moves to the next member if this member's Raft term is older than a
+        term seen before (_check_cluster_raft_term).
+        """
         if message.id != self.watch:
             return
         if self.settings.version == "4.1.5" and message.term < self.term:
@@ -124,12 +136,14 @@ class Client:
         return self.etcd[(self.etcd.index(member) + 1) % len(self.etcd)]
 
     def value(self, key: str) -> Any:
-        """A key's value in the copy; None: no such key."""
+        """Return the cached value of `key`, or None if the key does not exist."""
         cell = self.cells.get(key)
         return None if cell is None else cell.value
 
     def load(self) -> Thread[None]:
-        """The copy is there, or will be within retry_timeout (get_cluster, _wait_cache)."""
+        """Wait up to retry_timeout for the cache, or raise Unreachable (get_cluster,
+        _wait_cache).
+        """
         if not self.ready:
             yield Wait("copy", self.settings.retry_timeout_us)
         if not self.ready:
@@ -138,20 +152,22 @@ class Client:
 
     # ---- calls -----------------------------------------------------------------------------------
     def answered(self, src: int, message: Answered) -> None:
-        """A member has answered."""
+        """Wake the call that waits for this response. An error response is left to time out."""
         if message.value is not None:
             self.threads.tell(("call", message.id), message.value)
 
     def call(self, ask: Callable[[int], Call], until: int) -> Thread[Any]:
-        """Ask one member after the other until one answers (api_execute). Raises Unreachable at
-        about `until`."""
+        """Try the members in turn, and return the first response (api_execute).
+
+        `ask` builds the request from its ID. Raises Unreachable at about the time `until`.
+        """
         pause = SECOND_US // 10
         count, each, tries = calculate_timeouts(len(self.etcd), until - self.owner.now)
         while count:
             order = [self.base, *(member for member in self.etcd if member != self.base)]
             for member in order[:count]:
                 for _ in range(tries):
-                    # a silent host is given up when half of the time is over (Timeout(connect=...))
+                    # Connecting to a remote host gets half of the time (Timeout(connect=...)).
                     patience = each if member == self.owner.node else max(SECOND_US, each // 2)
                     number = self._next_number()
                     self.owner.ask(member, ask(number))
@@ -170,15 +186,18 @@ class Client:
         raise Unreachable
 
     def submit(self, command: Command, until: int = 0) -> Thread[bool]:
-        """A command for the log: whether its condition held."""
+        """Commit `command` through etcd's Raft log, and return whether its condition held."""
         until = until or self.owner.now + self.settings.retry_timeout_us
         plain = msgspec.to_builtins(command)
         left = until - self.owner.now
         return bool((yield from self.call(lambda number: Submit(number, plain, left), until)))
 
     def publish(self, key: str, value: Any, lease: int = 0) -> Thread[None]:
-        """Write a key where its value or its lease is another, in one try (catch_etcd_errors),
-        which has a second at least (_calculate_timeouts)."""
+        """Write a key if its value or lease differs from the cache, and ignore a failure.
+
+        The write gets one member's share of retry_timeout (catch_etcd_errors), but at least one
+        second (_calculate_timeouts).
+        """
         cell = self.cells.get(key)
         if cell is None or (cell.value, cell.lease) != (value, lease):
             until = self.owner.now + max(
@@ -188,8 +207,10 @@ class Client:
                 yield from self.submit(Put(key, value, lease), until)
 
     def keep_lease(self, force: bool = False, until: int = 0) -> Thread[None]:
-        """Renew the own lease, or get a new one where it is over (_do_refresh_lease); with `force`
-        also where that was done within the last loop_wait."""
+        """Renew the agent's lease, or get a new lease if it has expired (_do_refresh_lease).
+
+        Without `force`, do nothing if the lease was renewed within the last loop_wait.
+        """
         now = self.owner.now
         until = until or now + self.settings.retry_timeout_us
         if not force and self.lease and self.renewed_at + self.settings.loop_wait_us > now:

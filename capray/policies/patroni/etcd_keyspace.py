@@ -1,9 +1,7 @@
-"""A key-value store with revisions, leases and conditions: etcd's mvcc and its transactions as far
-as Patroni asks them (etcd 3.4, server/etcdserver/apply.go; patroni/dcs/etcd3.py: put, deleterange,
-txn).
+"""The part of etcd's key-value store that Patroni uses: revisions, leases and conditional writes.
 
-Decides: what a command of the log does to the keys.
-May not know: members, clients, time.
+etcd_member.py applies each committed Raft entry to `Keys`.
+Sources: etcd 3.4, server/etcdserver/apply.go; Patroni, dcs/etcd3.py (put, deleterange, txn).
 """
 
 from __future__ import annotations
@@ -19,8 +17,12 @@ Change = tuple[str, Any, int, int]  # key, value (None: deleted), revision, leas
 
 
 class Put(msgspec.Struct, frozen=True, array_like=True, tag=True):
-    """Set a key, with a lease or 0. `revision`: only if it was last changed then, 0: if it is not
-    there, -1: whatever it is. `held`: only if it is not there or has this value already."""
+    """Sets a key, and attaches the key to `lease` unless that is 0.
+
+    A positive `revision` requires that the key was last changed at that revision, 0 requires that
+    the key does not exist, and -1 requires nothing. `held` requires that the key does not exist or
+    already has this value.
+    """
 
     key: str
     value: Any
@@ -30,21 +32,21 @@ class Put(msgspec.Struct, frozen=True, array_like=True, tag=True):
 
 
 class Delete(msgspec.Struct, frozen=True, array_like=True, tag=True):
-    """Delete a key that was last changed at `revision`."""
+    """Deletes a key if the key was last changed at `revision`."""
 
     key: str
     revision: int
 
 
 class Grant(msgspec.Struct, frozen=True, array_like=True, tag=True):
-    """A new lease."""
+    """Creates a lease."""
 
     lease: int
     ttl_us: int
 
 
 class Revoke(msgspec.Struct, frozen=True, array_like=True, tag=True):
-    """A lease is over, and its keys are deleted."""
+    """Ends a lease, and deletes the keys attached to the lease."""
 
     lease: int
 
@@ -53,7 +55,7 @@ Command = Put | Delete | Grant | Revoke
 
 
 class Cell(msgspec.Struct, frozen=True, array_like=True):
-    """A key's value, when it was last changed, and its lease."""
+    """A key's value, the revision of its last change, and its lease."""
 
     value: Any
     revision: int
@@ -61,15 +63,14 @@ class Cell(msgspec.Struct, frozen=True, array_like=True):
 
 
 class Keys:
-    """The store of one member."""
+    """The keys and leases of one etcd member."""
 
     def __init__(self) -> None:
         self.cells: dict[str, Cell] = {}
         self.lessor = Lessor()
 
     def apply(self, index: int, command: Command, now: int) -> tuple[bool, list[Change]]:
-        """Carry out the log's command number `index`: whether its condition held, and what has
-        changed."""
+        """Apply the command at log index `index`. Return whether it succeeded, and the changes."""
         if isinstance(command, Put):
             return self._put(index, command)
         if isinstance(command, Grant):

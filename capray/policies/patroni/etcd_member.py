@@ -1,14 +1,14 @@
-"""The etcd member on a node that has other processes too, and what Patroni asks of it: etcd's own
-policy under etcd_keyspace.py (etcd 3.4: server/etcdserver/v3_server.go, LeaseRenew; server.go,
-revokeExpiredLeases; apply.go).
+"""The etcd member that runs on a Patroni node, and the messages that Patroni sends to it.
 
-Decides: what a member answers to Patroni, and when a lease is revoked.
-May not know: what the keys mean, PostgreSQL.
+`EtcdMember` is the `etcd` policy with the key-value store of etcd_keyspace.py. It shares the node's
+clock, connections and journal, in which its records are tagged "etcd".
 
-- It sends and dials as the node it is on. Its records have a name of their own there.
-- Commands go through Raft. A lease is renewed by the leader alone, without it
-  (policies/etcd/lease_renewals.py).
-- A watcher is told of each change as this member applies it, however far behind it is.
+Commands go through Raft. The etcd leader renews a lease by itself, without Raft
+(capray/policies/etcd/lease_renewals.py). A watcher learns of each change when its member applies
+the change, however far behind that member is.
+
+Sources: etcd 3.4, server/etcdserver/v3_server.go (LeaseRenew), server.go (revokeExpiredLeases) and
+apply.go.
 """
 
 from __future__ import annotations
@@ -29,12 +29,12 @@ if TYPE_CHECKING:
     from capray.policies.patroni.replica import Patroni
 
 
-COMMANDS, WATCH = "commands", "watch"  # an agent's connections with a member
-PIPELINE = "raft pipeline"  # members' own, beside the streams
+COMMANDS, WATCH = "commands", "watch"  # the two connections from an agent to a member
+PIPELINE = "raft pipeline"  # the connection between members, in addition to the Raft streams
 
 
 class Call(Message, frozen=True):
-    """A question or its answer, by its number, on a connection for questions of its kind."""
+    """A request or response. `id` pairs the two, and `channel` names the connection they use."""
 
     client = between_servers = True
     channel: ClassVar[str] = COMMANDS
@@ -42,7 +42,7 @@ class Call(Message, frozen=True):
 
 
 class Submit(Call, frozen=True):
-    """A client's command for the log."""
+    """A request to commit a command through Raft."""
 
     kind = WRITE
     command: Any
@@ -50,29 +50,33 @@ class Submit(Call, frozen=True):
 
 
 class Renew(Call, frozen=True):
-    """A client keeps its lease."""
+    """A request to renew a lease."""
 
     lease: int
 
 
 class Watch(Call, frozen=True):
-    """A client wants all keys as this member has them, and then each change."""
+    """A request for all keys that this member has, followed by every later change."""
 
     kind = READ
     channel = WATCH
 
 
 class Answered(Call, frozen=True):
-    """The answer to Submit (whether the condition held), or Renew (microseconds); null: none could
-    be given."""
+    """The response to `Submit` (whether the condition held) or to `Renew` (microseconds).
+
+    `value` is None if the request failed.
+    """
 
     kind = RESPONSE
     value: Any
 
 
 class Changed(Call, frozen=True):
-    """What has changed since the last message of this watch; with `all`, every key there is.
-    `term`: Raft's, as this member knows it."""
+    """A watch event with the changes since the previous event, or with every key if `all` is set.
+
+    `term` is the member's current Raft term.
+    """
 
     kind = RESPONSE
     channel = WATCH
@@ -82,29 +86,32 @@ class Changed(Call, frozen=True):
 
 
 class EtcdMember(Etcd):
-    """The member on `owner`'s node."""
+    """The etcd member that runs on the node of `owner` and stores Patroni's keys."""
 
     MESSAGES = (*Etcd.MESSAGES, *messages_in(__name__))
 
     def __init__(self, owner: Patroni, members: tuple[int, ...], keys: Keys) -> None:
-        """`members`: the nodes of all; `keys`: what they hold before the log's first entry."""
+        """`members` lists the nodes of all etcd members, and `keys` is their initial state."""
         super().__init__(owner.node, owner.nodes, EtcdSettings(), owner.stream)
         self.owner = owner
         self.first_members = members
         self.keys = keys
         self.keeper = Renewals(self, self.keys.lessor, self._propose_revoke)
-        self.calls: dict[int, tuple[int, int]] = {}  # a request here -> its client's node, its id
+        # local request number -> client node and call ID
+        self.calls: dict[int, tuple[int, int]] = {}
         self.taken = 0
-        self.watchers: dict[int, int] = {}  # client's node -> its newest watch
+        self.watchers: dict[int, int] = {}  # client node -> the ID of its latest watch
         self.asked: dict[type[Message], Callable[[int, Any], None]] = {
             Submit: self._on_submit,
             Renew: self._on_renew,
             Watch: self._on_watch,
         }
 
-    # ---- what happens to it ----------------------------------------------------------------------
+    # ---- events ----------------------------------------------------------------------------------
     def run(self, handler: Callable[..., None], *given: Any) -> None:
-        """Handle something on the node's clock; what comes of it is the node's to do."""
+        """Call one of this member's handlers with the node's clock and the node's list of
+        effects.
+        """
         owner = self.owner
         self.now, self.clock_set_us = owner.now, owner.clock_set_us
         self.kernel_phase, self.effects = owner.kernel_phase, owner.effects
@@ -117,7 +124,7 @@ class EtcdMember(Etcd):
         else:
             asked(src, message)
 
-    # ---- what it does ----------------------------------------------------------------------------
+    # ---- effects, forwarded to the node ----------------------------------------------------------
     def set_timer(self, name: Any, delay_us: int) -> None:
         self.owner.later(delay_us, self.run, self.on_timer, name)
 
@@ -140,7 +147,7 @@ class EtcdMember(Etcd):
         self.close_named(peer, PIPELINE)
 
     def role(self, name: str) -> None:
-        """Announce nothing: the record's leader is PostgreSQL's primary, not etcd's leader."""
+        """Announce nothing, because the leader in the trial's record is the PostgreSQL primary."""
 
     def reply(
         self, request_id: int, outcome: str, result: Any = None, error: str | None = None
@@ -164,7 +171,7 @@ class EtcdMember(Etcd):
         self.keeper.renew(self._take(src, message.id), message.lease)
 
     def _on_watch(self, src: int, message: Watch) -> None:
-        if self.published < 0:  # clients are let in
+        if self.published < 0:  # the member has started to serve clients
             self.watchers[src] = message.id
             self.owner.answer(src, Changed(message.id, self._all_keys(), self.raft.term, True))
 

@@ -1,12 +1,11 @@
-"""A PostgreSQL server as Patroni runs it: started, stopped, promoted, rewound (PostgreSQL 15:
-postmaster.c, walsender.c; patroni/postgresql/__init__.py: start, stop, follow, promote).
+"""A PostgreSQL server that Patroni can stop, start, promote and rewind.
 
-Decides: how long a stop takes, what a start leaves.
-May not know: why.
+A fast shutdown ends all sessions at once. It then waits until each standby has all of the WAL or
+has been silent for wal_sender_timeout (WalSndDone, WalSndCheckTimeOut). An immediate shutdown waits
+for nothing.
 
-A fast shutdown ends all sessions at once, then waits until each standby has all of the log, or has
-been silent for wal_sender_timeout (WalSndDone, WalSndCheckTimeOut). An immediate one waits for
-nobody.
+Sources: postmaster.c and walsender.c of PostgreSQL 15; Patroni, postgresql/__init__.py (start,
+stop, follow, promote).
 """
 
 from __future__ import annotations
@@ -25,32 +24,36 @@ STOPPING, STOPPED, STARTING = "stopping", "stopped", "starting"
 
 
 class Instance(Server):
-    """A server that can be down. `state` is "" unless it serves; `process` says what it does
-    then."""
+    """A server whose process can be down.
+
+    While the server is not running, `state` is empty and `process` is STOPPING, STOPPED or
+    STARTING.
+    """
 
     def __init__(self, owner: Patroni) -> None:
         super().__init__(owner, owner.settings, lambda: None)
-        self.threads = owner.threads  # hear "server" when a stop, start or promotion is complete
+        # Threads get the event "server" when a stop, start or promotion completes.
+        self.threads = owner.threads
         self.process = ""
-        self.was_primary = False  # when it was stopped
-        self.crashed = False  # as a primary
-        self.killed = False  # the same while its Patroni lived, and no start has ended since
-        self.clients: set[int] = set()  # machines with a connection to it
+        self.was_primary = False  # whether the server was the primary when it was stopped
+        self.crashed = False  # whether the server crashed as a primary
+        self.killed = False  # the primary was killed under a live Patroni, and has not restarted
+        self.clients: set[int] = set()  # the remote clients that are connected
 
     def set_names(self, names: Names | None) -> None:
-        """synchronous_standby_names, and a reload."""
+        """Set synchronous_standby_names, and reload the configuration."""
         self.names = names
         if self.state == PRIMARY:
             self.senders.require(names)
 
     @property
     def leads(self) -> bool:
-        """Whether it is a primary, also one that is being stopped (is_leader)."""
+        """Whether this server is a primary, including a primary that is stopping (is_leader)."""
         return self.state == PRIMARY or (self.process == STOPPING and self.was_primary)
 
     # ---- stopping --------------------------------------------------------------------------------
     def stop(self, fast: bool) -> None:
-        """pg_ctl stop: `fast`, or immediate."""
+        """Begin a fast or an immediate shutdown (pg_ctl stop), unless the server is not running."""
         if self.process:
             return
         self.was_primary = self.state == PRIMARY
@@ -79,8 +82,10 @@ class Instance(Server):
         self.look_whether_stopped()
 
     def look_whether_stopped(self) -> None:
-        """A server that is being stopped is down when its last checkpoint is on its own disk and on
-        every standby's. Called after whatever may have changed that."""
+        """Complete a fast shutdown once the final checkpoint is flushed here and on all standbys.
+
+        Callers invoke this after every event that could satisfy the condition.
+        """
         if self.process != STOPPING:
             return
         end = self.log.lsn
@@ -97,14 +102,16 @@ class Instance(Server):
         self.threads.tell("server")
 
     def crash(self) -> None:
-        """The postmaster is killed, and all sessions with it."""
+        """Kill the postmaster of a primary, which ends all its sessions."""
         if self.state == PRIMARY:
             self.crashed = self.killed = True
             self.stop(fast=False)
 
     # ---- starting --------------------------------------------------------------------------------
     def restart(self, journal: list[Any]) -> None:
-        """The machine, or the container, boots: there is no server before Patroni starts one."""
+        """Recover the data after the host boots. The server stays stopped until Patroni
+        starts it.
+        """
         super().restart(journal)
         self.crashed = self.state == PRIMARY
         self.process, self.state = STOPPED, ""
@@ -114,18 +121,20 @@ class Instance(Server):
         self.process = STOPPED
 
     def start_takes(self) -> int:
-        """How long the next start takes, or another of PostgreSQL's programs, microseconds."""
+        """Sample how many microseconds a start, a crash recovery or a pg_rewind takes."""
         settings = self.owner.settings
         return int(settings.start_us + self.owner.stream.below(settings.start_jitter_us + 1))
 
     def start(self, upstream: int) -> Thread[None]:
-        """pg_ctl start, as a standby of this server, or of nobody (-1)."""
+        """Start the server as a standby of `upstream`, or of no server if that is -1 (pg_ctl
+        start).
+        """
         self.process, self.upstream = STARTING, upstream
         self.killed = False
         yield from self._come_up(STANDBY)
 
     def start_as_primary(self) -> Thread[None]:
-        """pg_ctl start after a crash: it recovers, and goes on with its timeline."""
+        """Restart a crashed primary, which recovers and stays on its timeline (pg_ctl start)."""
         self.process = STARTING
         yield from self._come_up(PRIMARY)
         self.crashed = self.killed = False
@@ -139,7 +148,7 @@ class Instance(Server):
         self.threads.tell("server")
 
     def _promoted(self) -> None:
-        self.alone = False  # Patroni has said for whom commits wait
+        self.alone = False  # Patroni has already set synchronous_standby_names
         super()._promoted()
         self.threads.tell("server")
 

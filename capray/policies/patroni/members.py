@@ -1,15 +1,14 @@
-"""The members as one Patroni knows them, and what it asks them: patroni/ha.py, dcs/etcd3.py, api.py
-of 3.0.2 and 4.1.
+"""One Patroni agent's view of the cluster's members, and its REST calls to the other agents.
 
-Decides: who is a member, and how long an answer may take.
-May not know: what the answers are for.
+- Each member has a key in etcd, attached to the member's lease. The agent renews the lease at the
+  end of a cycle (touch_member), so a member that is silent for `ttl` drops out.
+- While there is no leader, the members of the last cluster with a leader still count (old_cluster).
+- The primary's agent keeps a replication slot for each member. Version 3.0.2 drops the slot when
+  the member's key expires, and 4.1 drops it 30 minutes later (member_slots_ttl). A member that
+  returns after that waits until a cycle has recreated its slot.
+- Each call is a separate request to another agent's REST API, and times out after 2 s.
 
-- Each member has a key in the store. Its agent writes it with its own lease, which it renews at the
-  end of a turn (touch_member): whoever is silent for `ttl` is no member any more.
-- While nobody leads, those still count who were members when somebody last did (old_cluster).
-- The primary's agent keeps a replication slot for each member. 3.0.2 drops it when the key is gone,
-  4.1 half an hour later (member_slots_ttl). Who returns then waits until a turn has made a new one.
-- A question is a request of its own to another's REST API; a silent host is given up after 2 s.
+Sources: ha.py, dcs/etcd3.py and api.py of Patroni 3.0.2 and 4.1.
 """
 
 from __future__ import annotations
@@ -32,13 +31,16 @@ if TYPE_CHECKING:
 
 SLOTS_TTL_US = {"3.0.2": 0, "4.1.5": 1_800_000_000}  # member_slots_ttl, by version
 PATIENCE_US = 2_000_000  # fetch_node_status, call_failsafe_member: timeout=2
-LEADER, FAILSAFE = "leader", "failsafe"  # the keys: who leads, whom it asks without etcd
-LOOKS = "looks"  # the connection for questions to other agents
+LEADER, FAILSAFE = "leader", "failsafe"  # the etcd keys of the leader and of the failsafe list
+LOOKS = "looks"  # the connection for REST calls to other agents
 
 
 class Look(Call, frozen=True):
-    """GET /patroni: what is your server? With `failsafe`, POST /failsafe: I lead, and do not reach
-    etcd. `with_log` also asks for the server's WAL, which pg_rewind reads from its source."""
+    """A request for the status of another member's server (GET /patroni).
+
+    With `failsafe`, the sender says that it is the leader and cannot reach etcd (POST /failsafe).
+    `with_log` also asks for the server's WAL, which pg_rewind reads from its source.
+    """
 
     channel = LOOKS
     failsafe: bool = False
@@ -46,7 +48,7 @@ class Look(Call, frozen=True):
 
 
 class Looked(Call, frozen=True):
-    """The answer: a primary or not, its timeline, where its log ends (0: it does not serve)."""
+    """The status of a member's server. If the server is down, `serves` is false and `lsn` is 0."""
 
     kind = RESPONSE
     channel = LOOKS
@@ -62,17 +64,17 @@ MESSAGES = messages_in(__name__)
 
 
 def member_key(node: int) -> str:
-    """A member's key."""
+    """Return the etcd key under which `node` registers as a member."""
     return f"member {node}"
 
 
 def first_lease(node: int) -> int:
-    """The lease that a member's agent has as the trial begins."""
+    """Return the ID of the lease that the agent on `node` has at the start of the trial."""
     return node + 1
 
 
 def first_keys(settings: PatroniSettings, servers: Iterable[int]) -> Keys:
-    """The store's keys as the trial begins: these servers are members, and one of them leads."""
+    """Return etcd's initial state, in which `servers` are members and `settings.server` leads."""
     keys, members = Keys(), sorted(servers)
     for node in members:
         keys.apply(1, Grant(first_lease(node), settings.ttl_us), 0)
@@ -84,31 +86,34 @@ def first_keys(settings: PatroniSettings, servers: Iterable[int]) -> Keys:
 
 
 class Members:
-    """The members as `agent` knows them."""
+    """The cluster's members as `agent` knows them."""
 
     def __init__(self, agent: Agent) -> None:
         self.agent = agent
         self.owner = agent.owner
-        self.known: set[int] = set()  # who was there when somebody last led
-        self.seen_at: dict[int, int] = {}  # when each was last listed
+        self.known: set[int] = set()  # the members when the cluster last had a leader
+        self.seen_at: dict[int, int] = {}  # when each member's key was last seen
         self.asked = 0
-        # who said last that it leads, though it does not reach etcd, and when (ha.py, Failsafe)
+        # the sender and time of the latest failsafe request (ha.py, Failsafe)
         self.failsafe_leader, self.failsafe_at = -1, LONG_AGO_US
 
     @property
     def listed(self) -> set[int]:
-        """The members whose keys are in the store."""
+        """The members whose keys are in the agent's cache of etcd."""
         client, servers = self.agent.client, self.agent.settings.servers(self.owner.nodes)
         return {node for node in servers if client.value(member_key(node))}
 
     @property
     def others(self) -> tuple[int, ...]:
-        """The same but this one."""
+        """The listed members other than this node, in order."""
         return tuple(sorted(self.listed - {self.owner.node}))
 
     def leader(self) -> int:
-        """load_cluster_from_dcs: who leads, -1: nobody. In failsafe mode also who has said so to
-        this member within `ttl`."""
+        """Update the known members, and return the leader or -1 (load_cluster_from_dcs).
+
+        In failsafe mode, a member that sent a failsafe request within the last `ttl` counts as the
+        leader if there is no leader key.
+        """
         settings, leader = self.agent.settings, self.agent.client.value(LEADER)
         self.seen_at.update(dict.fromkeys(self.listed, self.owner.now))
         if leader is not None or not self.known:
@@ -119,25 +124,29 @@ class Members:
         return -1 if leader is None else int(leader)
 
     def touch(self) -> Thread[None]:
-        """touch_member: what it says of its server is left out, but that it is there."""
+        """Renew the lease and write this member's key, without Patroni's status data
+        (touch_member).
+        """
         client = self.agent.client
         with suppress(Unreachable):
             yield from client.keep_lease()
             yield from client.publish(member_key(self.owner.node), True, client.lease)
 
     def slotless(self) -> set[int]:
-        """The members that have been off the list for too long (get_replication_slots,
-        _build_retain_slots)."""
+        """Return the servers that have been absent for long enough to lose their replication slots.
+
+        This follows get_replication_slots and _build_retain_slots.
+        """
         settings = self.agent.settings
         since = self.owner.now - SLOTS_TTL_US[settings.version]
         gone = set(settings.servers(self.owner.nodes)) - self.listed
         return {node for node in gone if self.seen_at.get(node, LONG_AGO_US) < since}
 
-    # ---- questions -------------------------------------------------------------------------------
+    # ---- REST calls ------------------------------------------------------------------------------
     def ask(
         self, nodes: Iterable[int], failsafe: bool = False, with_log: bool = False
     ) -> Thread[dict[int, Looked]]:
-        """Ask these members all at once; the answers of those who gave one."""
+        """Query `nodes` in parallel, and return the responses that arrive in time, by node."""
         answers: dict[int, Looked] = {}
         for _ in range(2 if failsafe else 1):  # retries=1, retries=0
             silent = sorted(set(nodes) - set(answers))
@@ -158,15 +167,15 @@ class Members:
         return answers
 
     def answered(self, src: int, message: Looked) -> None:
-        """A member has answered."""
+        """Pass a member's response to the thread that waits for it."""
         self.owner.threads.tell(("look", message.id), (src, message))
 
     def refused(self, node: int) -> None:
-        """Nothing runs on that host: a question to it has ended."""
+        """End the wait for `node`, because its host has refused the connection."""
         self.owner.threads.tell(("look", self.asked), (node, None))
 
     def on_look(self, src: int, message: Look) -> None:
-        """Another member asks what this server is (do_GET_patroni, do_POST_failsafe)."""
+        """Respond with the status of this member's server (do_GET_patroni, do_POST_failsafe)."""
         instance = self.agent.instance
         log, leads = instance.log, instance.state == PRIMARY
         if message.failsafe and not leads:

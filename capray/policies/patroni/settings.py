@@ -1,5 +1,4 @@
-"""Patroni's settings: the words of its documentation (dynamic configuration), each with its
-default and its source; and PostgreSQL's own."""
+"""The settings of the `patroni` policy: Patroni's dynamic configuration, and PostgreSQL's own."""
 
 from __future__ import annotations
 
@@ -18,36 +17,46 @@ LEAST_TTL_US, LEAST_LOOP_WAIT_US, LEAST_RETRY_TIMEOUT_US = 20_000_000, 1_000_000
 
 
 class PatroniSettings(ServerSettings, frozen=True):
-    """Names and defaults of Patroni 3.0 and 4.1, which are the same but for `version`.
+    """Settings with the names and defaults that Patroni 3.0 and 4.1 share.
 
-    version: 3.0.2 puts the leader key without comparing, and so can give it back to an old primary
-        at heal; 4.1.5 compares (etcd3.py, _update_leader), and starts a primary that was killed as
-        a primary again (ha.py, recover); by choice: the newer
-    promotion: Patroni promotes a standby by itself; there is nothing else to choose
-    etcd: the nodes with an etcd member (3.4), on the servers' machines or apart; by choice: all
-        nodes that are there at first
-    ttl: how long the leader key outlives its owner's last word; microseconds; Patroni: 30 s, and in
-        4.1.5 20 s at least
-    loop_wait: the time between two looks of an agent; microseconds; Patroni: 10 s
-    retry_timeout: for how long etcd may be silent before a primary is demoted; microseconds;
-        Patroni: 10 s
-    primary_start_timeout: how long a leader's PostgreSQL may take to start, or to recover, before
-        it gives way to a standby that could lead; microseconds, 0: as soon as it is down; Patroni:
-        300 s
-    maximum_lag_on_failover: a standby that lacks more of the log than this is not promoted; bytes,
-        100 for each write; Patroni: 1 MB
-    synchronous_mode: commits wait for one standby, and only that is promoted; Patroni: off
-    synchronous_mode_strict: they wait also where no standby is there; Patroni: off
-    failsafe_mode: without etcd a primary goes on while it reaches all other members; Patroni: off
-    use_pg_rewind: an old primary drops what the new one has not, and follows; Patroni: off
-    replication_slots: whether the primary keeps the log that a member lacks, for half an hour
-        longer than it is one (3.0.2: no longer); Patroni use_slots: on
-    kill_at: when the first primary's postmaster is killed, its Patroni and etcd living on;
-        microseconds, 0: never; by choice: never
-    start: how long a PostgreSQL takes to start, or a pg_rewind; microseconds; 1 s: as measured on a
-        quiet machine of two processors, 1 to 2 s
-    start_jitter: and up to so much more, by chance; microseconds; 1 s (3 to 12 s in all where the
-        machine was busy)
+    version: The Patroni release. Version 3.0.2 writes the leader key unconditionally, so an old
+        primary can take the key back after a partition heals. Version 4.1.5 checks the key first
+        (etcd3.py, _update_leader), restarts a killed primary as a primary (ha.py, recover), and
+        adjusts invalid timeouts. The default, 4.1.5, was chosen for capray.
+    promotion: How a standby is promoted. The only value is `automatic`, because Patroni promotes a
+        standby by itself.
+    etcd: The nodes that run an etcd 3.4 member, with or without a PostgreSQL server. The default,
+        chosen for capray, is all initial nodes.
+    ttl: How long the leader key lasts after its last renewal. The default is Patroni's, 30 s.
+        Version 4.1.5 raises a value below 20 s to 20 s.
+    loop_wait: The time between two cycles of Patroni's HA loop. The default is Patroni's, 10 s.
+        Version 4.1.5 uses at least 1 s, and shortens the value until loop_wait + 2 x retry_timeout
+        is at most ttl.
+    retry_timeout: How long etcd may be unreachable before the primary is demoted. The default is
+        Patroni's, 10 s. Version 4.1.5 uses at least 3 s, and shortens the value if it does not fit
+        into ttl even with a loop_wait of 1 s.
+    primary_start_timeout: How long the leader's PostgreSQL may take to start or recover before
+        Patroni fails over to an eligible standby. With 0, Patroni fails over as soon as the server
+        is down. The default is Patroni's, 300 s.
+    maximum_lag_on_failover: The largest replication lag, in bytes, with which a standby can be
+        promoted. Each write counts as 100 bytes. The default is Patroni's, 1 MB.
+    synchronous_mode: Whether commits wait for one standby, which is then the only standby that can
+        be promoted. The default is false, as in Patroni.
+    synchronous_mode_strict: Whether commits also wait when no standby is available. The default is
+        false, as in Patroni.
+    failsafe_mode: Whether a primary that cannot reach etcd stays the primary while it reaches all
+        other members. The default is false, as in Patroni.
+    use_pg_rewind: Whether a diverged server is rewound so that it can follow the primary. The
+        default is false, as in Patroni.
+    replication_slots: Whether the primary keeps the WAL that a member has not received. Version
+        4.1.5 keeps a slot for 30 minutes after its member has left, and 3.0.2 drops the slot at
+        once. Patroni calls it use_slots. The default is true.
+    kill_at: The time at which the first primary's postmaster is killed, while its Patroni and etcd
+        keep running. The default, chosen for capray, is 0, which means never.
+    start: The shortest time that a PostgreSQL start or a pg_rewind takes. The default is 1 s,
+        because 1 to 2 s were measured on an idle machine with two CPUs.
+    start_jitter: The largest random time that is added to `start`. The default is 1 s, from the
+        same measurement. On a busy machine, a start took 3 to 12 s in total.
     """
 
     usual: ClassVar = {
@@ -74,7 +83,7 @@ class PatroniSettings(ServerSettings, frozen=True):
     start_jitter_us: int = 1_000_000
 
     def servers(self, nodes: int) -> tuple[int, ...]:
-        """The nodes with a PostgreSQL: all, unless standbys are named."""
+        """Return the nodes that run PostgreSQL, the primary first. By default, all nodes do."""
         others = tuple(node for node in range(nodes) if node != self.server)
         return (self.server, *(self.all_standbys or others))
 

@@ -1,12 +1,13 @@
-"""Patroni's synchronous mode: patroni/ha.py (process_sync_replication), postgresql/sync.py.
+"""Patroni's synchronous mode, which chooses the synchronous standby and limits who is promoted.
 
-Decides: which standby commits wait for, and who may be promoted.
-May not know: who leads.
+The choice is stored both in synchronous_standby_names and in the etcd key `sync`. A standby is
+added to the setting first and removed from the setting last, so that the key never names a standby
+that may lack an acknowledged commit.
 
-- The choice stands in two places: synchronous_standby_names, and the key `sync`. The name is set
-  first and removed last, so that nobody is promoted who may lack a commit.
-- Only a member can be chosen (sync.py, current_state). So a standby that has fallen silent is
-  dropped when its key has run out, after `ttl`, though its connection lasts for wal_sender_timeout.
+Only a member can be chosen (sync.py, current_state). An unresponsive standby is therefore replaced
+when its member key expires after `ttl`, although its connection lasts for wal_sender_timeout.
+
+Sources: Patroni, ha.py (process_sync_replication) and postgresql/sync.py.
 """
 
 from __future__ import annotations
@@ -20,35 +21,40 @@ from capray.policies.postgres.standby_names import Names
 if TYPE_CHECKING:
     from capray.policies.patroni.agent import Agent
 
-SYNC = "sync"  # -> the primary, and the standby that has all it acknowledged (-1: none)
+SYNC = "sync"  # the etcd key that holds [primary, synchronous standby or -1]
 SETTLE_US = 2_000_000  # process_sync_replication: time for the new name to take effect
 ANY_STANDBY = Names(False, 1, ())
 
 
 class SynchronousMode:
-    """The choice of the synchronous standby."""
+    """One agent's part in choosing the synchronous standby."""
 
     def __init__(self, agent: Agent) -> None:
         self.on = agent.settings.synchronous_mode
-        # synchronous_standby_names where no standby is there
+        # the value of synchronous_standby_names while no standby is available
         self.nobody = ANY_STANDBY if agent.settings.synchronous_mode_strict else None
         self.instance = agent.instance
         self.client = agent.client
         self.members = agent.members
 
     def may_race(self, node: int) -> bool:
-        """Whether this member may be promoted: in synchronous mode the last primary and its
-        synchronous standby."""
+        """Return whether `node` may be promoted.
+
+        In synchronous mode, only the last primary and its synchronous standby may be promoted.
+        """
         pair = self.client.value(SYNC)
         return not self.on or pair is None or node in pair
 
     def led(self, node: int) -> bool:
-        """Whether it is the last primary, which may be ahead of its standby."""
+        """Return whether `node` is the last primary in synchronous mode, and so may be ahead."""
         pair = self.client.value(SYNC)
         return self.on and pair is not None and pair[0] == node
 
     def take_over(self, node: int) -> Thread[bool]:
-        """A new leader says so before it is promoted, and waits for no standby yet."""
+        """Record `node` as the primary without a synchronous standby, before its promotion.
+
+        Return False if another member has changed the `sync` key in the meantime.
+        """
         if not self.on:
             return True
         if not (yield from self._write(node, -1)):
@@ -57,7 +63,7 @@ class SynchronousMode:
         return True
 
     def process(self) -> Thread[None]:
-        """process_sync_replication, at each turn of the leader."""
+        """Update the synchronous standby in each cycle of the leader (process_sync_replication)."""
         if not self.on:
             return
         node, pair = self.instance.owner.node, self.client.value(SYNC)
@@ -78,7 +84,11 @@ class SynchronousMode:
             yield from self._write(node, picked)
 
     def _pick(self, current: int) -> int:
-        """Of the members that stream the present one, else whoever has most (current_state)."""
+        """Return the current standby if it still streams, or else the most advanced streaming
+        member.
+
+        Return -1 if no member streams (current_state).
+        """
         connected = self.instance.senders.connected
         standbys = self.members.listed.intersection(connected)
         if current in standbys:
@@ -90,7 +100,7 @@ class SynchronousMode:
         return standby is not None and standby.flush >= lsn
 
     def _write(self, leader: int, standby: int) -> Thread[bool]:
-        """The key, if nobody else has changed it."""
+        """Write the `sync` key unless another member has changed it. Return whether that worked."""
         held = self.client.cells.get(SYNC)
         revision = 0 if held is None else held.revision
         return (yield from self.client.submit(Put(SYNC, [leader, standby], revision=revision)))

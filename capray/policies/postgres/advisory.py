@@ -1,10 +1,9 @@
-"""Advisory locks of one server: PostgreSQL manual 13.3.5, pg_advisory_lock; 53.1 (a session ends
-with its connection).
+"""The session-level advisory locks of one PostgreSQL server (pg_advisory_lock).
 
-Decides: which session holds a lock, and who is next.
-May not know: other servers: these locks are not replicated, and end with the server's process.
-A session that is cut off keeps its locks for as long as the server takes its connection for open:
-TCP's keepalive first asks after two hours (tcp_keepalives_idle). There is no fencing token.
+These locks are not replicated, end with the server's process, and have no fencing token. A
+partitioned session keeps its locks for as long as the server considers the connection open, and the
+first TCP keepalive probe is sent only after two hours (tcp_keepalives_idle).
+Sources: PostgreSQL manual 13.3.5, and 53.1 (a session ends with its connection).
 """
 
 from __future__ import annotations
@@ -14,16 +13,16 @@ from capray.replica import Replica, Request
 
 
 class AdvisoryLocks:
-    """The locks, and who waits for them."""
+    """The advisory locks of a server, and the requests that wait for them."""
 
     def __init__(self, owner: Replica) -> None:
         self.owner = owner
         self.locks = Locks()
-        self.waiting: dict[tuple[int, str], int] = {}  # client, lock -> its request
+        self.waiting: dict[tuple[int, str], int] = {}  # (client, lock) -> the request's number
         self.asked = 0
 
     def ask(self, client: int, request: Request) -> None:
-        """A session asks for a lock, or lets it go."""
+        """Handle a client's request to acquire or release a lock."""
         if request.f == "release":
             self.owner.reply(request.id, "ok")
             self._grant(self.locks.release(request.key, client))
@@ -33,7 +32,9 @@ class AdvisoryLocks:
         self._grant(self.locks.acquire(request.key, client, self.asked))
 
     def left(self, client: int) -> None:
-        """A session's connection is closed."""
+        """Release the locks and drop the waiting requests of a client whose connection
+        has closed.
+        """
         self.waiting = {at: one for at, one in self.waiting.items() if at[0] != client}
         self._grant(self.locks.leave(client))
 

@@ -1,14 +1,12 @@
-"""pg_basebackup: how a server without data becomes a standby (PostgreSQL 15, pg_basebackup.c,
-basebackup.c; manual 55.4, BASE_BACKUP).
+"""Base backups, with which a server without data becomes a standby (pg_basebackup).
 
-Decides: when the copy is complete.
-May not know: who asked for it, what its server does next.
+- The primary first performs a checkpoint, which takes `backup_checkpoint`.
+- The copy takes `database_size / backup_rate`. It is fetched in parts, so it stalls while the two
+  servers cannot reach each other.
+- The WAL written in the meantime is included (-X stream, with its own replication slot).
+- The backup fails if the connection ends or the source is no longer the primary.
 
-- The primary first does a checkpoint: `backup_checkpoint`.
-- The copy takes the data's size by the rate, and stands still while the two do not reach each
-  other.
-- The log that is written meanwhile comes along (-X stream), on a slot of its own.
-- Where the connection ends, or the other server is no primary any more, all was in vain.
+Sources: pg_basebackup.c and basebackup.c of PostgreSQL 15, and manual 55.4 (BASE_BACKUP).
 """
 
 from __future__ import annotations
@@ -20,13 +18,13 @@ from capray.replica import READ, WRITE, Message, messages_in
 
 SECOND_US = 1_000_000
 MOST_PARTS = 100
-CONNECT_US = 2_000_000  # for so long whoever makes the copy waits for a server that is silent
-RECORD_BYTES = 100  # of the log, for each write
+CONNECT_US = 2_000_000  # how long a backup waits for the source's first response
+RECORD_BYTES = 100  # the size of the WAL record of one write
 STOPPED_FOR_GOOD = "stopped: taken away"
 
 
 class Fetch(Message, frozen=True):
-    """The next part of the data directory, please."""
+    """A request for the next part of the data directory."""
 
     kind = READ
     client = between_servers = True
@@ -34,7 +32,7 @@ class Fetch(Message, frozen=True):
 
 
 class Part(Message, frozen=True):
-    """A part; the last one has the log with it. Not `primary`: there is none to be had here."""
+    """One part of a backup. The last part carries the WAL. Only a `primary` serves backups."""
 
     kind = WRITE
     client = between_servers = True
@@ -45,7 +43,7 @@ class Part(Message, frozen=True):
 
 
 class Stop(Message, frozen=True):
-    """An operator stops this server for good, and all that runs beside it."""
+    """An operator's command to stop this server and the other processes on its node permanently."""
 
     client = between_servers = True
 
@@ -54,23 +52,25 @@ MESSAGES = messages_in(__name__)
 
 
 def backup_connection_name(node: int) -> str:
-    """The name of the connection by which a server on this node copies another."""
+    """Return the name of the connection on which `node` fetches a base backup."""
     return f"copy for {node}"
 
 
 class Backup:
-    """Copies another server's data to this one."""
+    """Both sides of a base backup: fetching a backup, and serving one to another server."""
 
     def __init__(self, server: Server, threads: Threads) -> None:
         self.server = server
         self.owner = server.owner
         self.threads = threads
         self.name = backup_connection_name(server.owner.node)
-        self.source = -1  # whom it copies now
-        self.answered = False  # by that server
+        self.source = -1  # the node that is being copied
+        self.answered = False  # whether the source has responded
 
     def copy(self, source: int) -> Thread[bool]:
-        """Copy the data of the primary on this node: whether it worked out."""
+        """Copy the data of the primary on node `source`, and return whether the backup
+        succeeded.
+        """
         settings, server = self.server.settings, self.server
         whole = settings.database_size * SECOND_US // settings.backup_rate
         parts = min(MOST_PARTS, whole // SECOND_US + 1)
@@ -96,18 +96,18 @@ class Backup:
         return answer if answer and answer.primary else None
 
     def lost(self, node: int) -> None:
-        """The connection has ended."""
+        """Fail the running backup if its connection to `node` has ended."""
         if node == self.source and self.answered:
             self.threads.tell("backup", False)
 
     def on_part(self, src: int, message: Part) -> None:
-        """The next part of the copy has come."""
+        """Pass a received part to the running backup."""
         if src == self.source:
             self.answered = True
             self.threads.tell("backup", message)
 
     def on_fetch(self, src: int, message: Fetch) -> None:
-        """Another server copies this one."""
+        """Serve one part of a backup to another server."""
         log, part = self.server.log, Part(self.server.state == PRIMARY)
         if part.primary and message.last:
             part = Part(True, log.timeline, log.forks, tuple(log.entries[: self.server.flushed]))

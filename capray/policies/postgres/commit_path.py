@@ -1,16 +1,16 @@
-"""A primary's sessions: xact.c (CommitTransaction, RecordTransactionCommit), syncrep.c
-(SyncRepWaitForLSN), walwriter.c of PostgreSQL 15.
+"""The path of a write on a primary, from its row lock to its acknowledgement.
 
-Decides: when a write has its row, is in the log, is visible and is answered.
-May not know: standbys, but for how far they have confirmed the log.
+- A commit is flushed locally, waits for the synchronous standbys, becomes visible, and only then is
+  acknowledged. The row lock is released at that point.
+- With `synchronous_commit = off`, a commit is visible and acknowledged at once, and the WAL writer
+  flushes it in its next cycle.
+- A transaction with several statements (capray/policies/common/transactions) commits with one WAL
+  record. It becomes visible when its backend process wakes up, so two transactions can become
+  visible in the opposite order to the WAL, whose order standbys follow. This is the long fork
+  anomaly (observed on 15.18, and by Jepsen on Amazon RDS for PostgreSQL 17.4).
 
-- A commit is flushed here, then waits for its synchronous standbys, then becomes visible, and only
-  then is answered; the row's lock passes on with it.
-- `synchronous_commit = off` waits for nothing: visible and answered at once, flushed by the log
-  writer's next turn.
-- A transaction of several statements (capray/policies/transactions) commits by one record. It is
-  visible when its own process has woken, so two may become visible against the order of the log,
-  which standbys keep: the long fork (seen on 15.18; Jepsen, Amazon RDS for PostgreSQL 17.4).
+Sources: xact.c (CommitTransaction, RecordTransactionCommit), syncrep.c (SyncRepWaitForLSN) and
+walwriter.c of PostgreSQL 15.
 """
 
 from __future__ import annotations
@@ -29,11 +29,11 @@ if TYPE_CHECKING:
 
 WAL_WRITER_DELAY_US = 200_000  # wal_writer_delay, manual 20.5.1
 NO_NUMBER = "invalid input syntax for type integer"
-CALLER = -1  # where a query came from that this server's replica was handed itself
+CALLER = -1  # the `src` of a query that is answered with `reply` and not with a message
 
 
 class Sessions:
-    """The requests of this server's clients that are not answered yet."""
+    """The client writes and commits that are in progress on one server."""
 
     def __init__(self, server: Server) -> None:
         self.server = server
@@ -43,24 +43,24 @@ class Sessions:
         self.standbys = server.senders
         self.lazy = server.settings.synchronous_commit == "off"
         self.locks: dict[str, Row] = {}
-        self.commits: dict[int, Write] = {}  # by LSN: logged, not visible yet
+        self.commits: dict[int, Write] = {}  # by LSN, the writes that are logged but not visible
         self.queries: dict[tuple[int, int], Write] = {}  # by client node and query
-        self.unwritten = 0  # how many of the log's last records no disk has been given yet
+        self.unwritten = 0  # how many of the last WAL records are not yet written to disk
         self.waking: list[Write] = []
         self.database = Database(self.owner, server.settings, self)
         self.log.on_cut = self.show_transactions
 
     # ---- transactions ----------------------------------------------------------------------------
     def takes_writes(self) -> bool | None:
-        """False at a standby; None where no server runs."""
+        """Return True on a primary, False on a standby, and None if no server is running."""
         return self.server.is_primary if self.server.state else None
 
     def log_commit(self, commit: Commit) -> None:
-        """COMMIT of a transaction that has written."""
+        """Append the commit record of a transaction that has written rows."""
         self._write_ahead(Write(CALLER, 0, NO_ROW, commit))
 
     def stop_waiting(self, commit: Commit) -> bool:
-        """Its client cancels it; whether it would have waited for a standby."""
+        """Stop waiting for standbys to acknowledge `commit`. Return whether a wait was skipped."""
         write = next(write for write in self.commits.values() if write.value is commit)
         write.cancelled = not self.standbys.reached(write.lsn)
         if write.flushed:
@@ -68,7 +68,7 @@ class Sessions:
         return write.cancelled
 
     def _wake(self, write: Write) -> None:
-        """A commit's process waits for a processor, as the one does that replays the log."""
+        """Queue a commit until its backend gets a CPU, with the same delay as WAL replay has."""
         if not write.wakes:
             write.wakes = True
             self.waking.append(write)
@@ -79,7 +79,7 @@ class Sessions:
                 )
 
     def _go_on(self) -> None:
-        """Those that wait run one after another, in no order."""
+        """Make one randomly chosen queued commit visible, and schedule the next."""
         write = self.waking.pop(self.owner.stream.below(len(self.waking)))
         if self.waking:
             self.owner.later(REPLAY_US[0], self._go_on)
@@ -88,7 +88,7 @@ class Sessions:
             self.show(write.lsn)
 
     def show_transactions(self, lsn: int) -> None:
-        """Those of the log up to here are visible, and no others."""
+        """Make exactly the transactions up to `lsn` visible."""
         self.database.table.become(
             ((timeline, at), value)
             for at, (timeline, key, value) in enumerate(self.log.entries[:lsn], 1)
@@ -97,20 +97,19 @@ class Sessions:
 
     # ---- a write ---------------------------------------------------------------------------------
     def ask_for_row(self, write: Write) -> None:
-        """A client writes, increments, or locks a row (SELECT ... FOR UPDATE): it gets the row's
-        lock, or waits for it."""
+        """Start a write, an increment or a SELECT ... FOR UPDATE, or queue it for its row lock."""
         self.queries[(write.src, write.id)] = write
         row = self.locks.get(write.key)
         if row is None:
             self.locks[write.key] = Row(write)
             self._begin(write)
         elif row.holder.keeps and row.holder.client == write.client:
-            self._begin(write)  # its own transaction has the row
+            self._begin(write)  # the client's own transaction holds the lock
         else:
             row.queue.append(write)
 
     def _begin(self, write: Write) -> None:
-        """Carry out a statement that has its row's lock."""
+        """Execute a statement that holds its row lock."""
         if write.keeps:
             del self.queries[(write.src, write.id)]
             self._answer(write, "ok")
@@ -122,8 +121,10 @@ class Sessions:
             self._write_ahead(write)
 
     def end_transaction(self, client: int, key: str = "") -> None:
-        """COMMIT lets go the row that a client has locked; so does the end of its connection,
-        all."""
+        """Release the client's FOR UPDATE lock on `key`, or on all rows if `key` is empty.
+
+        The client's waiting requests for those locks are dropped too.
+        """
         for locked, row in list(self.locks.items()):
             if key in ("", locked):
                 for waits in [one for one in row.queue if one.keeps and one.client == client]:
@@ -146,7 +147,7 @@ class Sessions:
         self.commit(write)
 
     def _flush(self, records: int) -> None:
-        """Write the log's last `records` and sync them."""
+        """Write the last `records` WAL records to disk and sync them."""
         log, owner = self.log, self.owner
         for entry in log.entries[-records:-1]:
             owner.persist(("wal", log.timeline, entry), sync=False)
@@ -154,26 +155,27 @@ class Sessions:
         owner.when_synced(self.on_disk, log.timeline, log.lsn)
 
     def write_log(self) -> None:
-        """The log writer's turn."""
+        """Run one cycle of the WAL writer, which flushes the asynchronous commits."""
         if self.unwritten:
             self._flush(self.unwritten)
             self.unwritten = 0
 
     def lose_unwritten(self) -> None:
-        """The server ends before the log writer's turn: the records that it has not written are
-        gone, and with them what their clients were told."""
+        """Discard the acknowledged records that the WAL writer had not written before a stop."""
         written, self.unwritten = self.log.lsn - self.unwritten, 0
         for key, value, order in self.log.cut(written, written):
             self.owner.discarded(key, value, order)
 
     def note(self, what: str) -> None:
-        """Log something that changes no row: VACUUM, or a checkpoint."""
+        """Log a record that changes no row, which is a VACUUM or a checkpoint."""
         self.write_log()
         self.log.append(NO_ROW, what)
         self._flush(1)
 
     def flushed(self, first: int, last: int) -> None:
-        """These records are on this server's disk."""
+        """Mark the records `first` to `last` as flushed, and commit those that need no more
+        waiting.
+        """
         for lsn in range(first, last + 1):
             write = self.commits.get(lsn)
             if write is not None:
@@ -182,7 +184,7 @@ class Sessions:
                     self.commit(write)
 
     def commit(self, write: Write) -> None:
-        """Visible from now on; then the answer; then the row's next writer."""
+        """Make a write visible, acknowledge it, and pass its row lock on, in that order."""
         if write.key == NO_ROW:
             self._wake(write)
             return
@@ -194,13 +196,15 @@ class Sessions:
         self._leave_row(write)
 
     def _leave_row(self, write: Write) -> None:
-        """A statement has ended, and with it its transaction, unless that has the row locked."""
+        """Release the row lock of a finished statement, unless a FOR UPDATE holds the lock."""
         row = self.locks[write.key]
         if row.holder is write:
             self._pass_on(row)
 
     def _pass_on(self, row: Row) -> None:
-        """The row's holder is done: one of those who wait is next."""
+        """Give a row's lock to one of the waiters that wake up, or remove the lock if
+        none waits.
+        """
         woken = row.woken()
         if woken:
             row.passes_to(woken[self.owner.stream.below(len(woken)) if len(woken) > 1 else 0])
@@ -209,16 +213,19 @@ class Sessions:
             del self.locks[row.holder.key]
 
     def release(self) -> None:
-        """The standbys have confirmed more, or nobody waits for them any more."""
+        """Commit the flushed writes that no longer need to wait for standbys."""
         for lsn in sorted(self.commits):
             write = self.commits.get(lsn)
             if write is not None and write.flushed and self.standbys.reached(lsn):
                 self.commit(write)
 
     def cancel(self, src: int, message: Cancel) -> None:
-        """A write that waits for a lock is dropped; one that waits for a standby is committed here
-        and now: "The transaction has already committed locally, but might not have been replicated
-        to the standby"."""
+        """Cancel a query. A write that waits for a lock is dropped.
+
+        A write that waits for a standby commits locally instead, for which PostgreSQL warns: "The
+        transaction has already committed locally, but might not have been replicated to the
+        standby".
+        """
         self.owner.close_named(src, message.connection)
         write = self.queries.get((src, message.id))
         if write is None:
@@ -239,9 +246,11 @@ class Sessions:
             result = Result(write.id, outcome, None, error)
             self.owner.send_named(write.src, write.connection, result)
 
-    # ---- the end ---------------------------------------------------------------------------------
+    # ---- stopping --------------------------------------------------------------------------------
     def terminate(self) -> None:
-        """Every session ends, and its client is told no more than that."""
+        """End all sessions. Writes already in the WAL have an unknown outcome, and the
+        others fail.
+        """
         for write in list(self.queries.values()):
             self._answer(write, "info" if write.lsn else "fail", TERMINATED)
         self.queries.clear()
@@ -249,8 +258,11 @@ class Sessions:
         self.database.terminate()
 
     def show_up_to(self, lsn: int) -> None:
-        """Make commits visible that waited for a standby. While the disk writes, the record is told
-        once that is done: news of earlier commits may wait for it."""
+        """Make the pending commits up to `lsn` visible, and forget all other pending commits.
+
+        While a flush is in progress, the trial's record is updated only after the flush, so that
+        these updates do not overtake those of earlier commits that wait for the disk.
+        """
         for each in sorted(waiting for waiting in self.commits if waiting <= lsn):
             _, key, value = self.log.entries[each - 1]
             if key != NO_ROW and self.server.flushed < self.log.lsn:
@@ -260,7 +272,7 @@ class Sessions:
         self.commits.clear()
 
     def show(self, lsn: int) -> None:
-        """A record of the log becomes visible, whoever wrote it."""
+        """Make the WAL record at `lsn` visible, whichever server wrote it."""
         timeline, key, value = self.log.entries[lsn - 1]
         if key != NO_ROW:
             order, superseded = self.log.show(lsn)
@@ -269,5 +281,5 @@ class Sessions:
             self.database.show((timeline, lsn), value)
 
     def waits(self) -> bool:
-        """Whether a commit waits for standbys."""
+        """Return whether any commit is waiting for standbys."""
         return any(write.flushed and not write.wakes for write in self.commits.values())

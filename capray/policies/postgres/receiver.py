@@ -1,15 +1,14 @@
-"""A standby's connection to the server that it follows: walreceiver.c, xlogrecovery.c
-(WaitForWALToBecomeAvailable) of PostgreSQL 15; manual 20.6.3.
+"""The WAL receiver: a standby's connection to the server that the standby follows.
 
-Decides: when a standby dials, asks for the log, reports, gives a silent server up.
-May not know: what becomes of the log.
+- A connection that is silent for wal_receiver_timeout is closed.
+- A connection attempt has no timeout of its own, because libpqrcv_connect waits for as long as the
+  kernel tries. During a partition, the SYN is resent after 1 s and then at growing intervals
+  (tcp.py), and the standby reconnects when a SYN gets through.
+- wal_retrieve_retry_interval is the minimum time between attempts, so the next attempt starts at
+  once after a connection that lasted longer.
 
-- wal_receiver_timeout ends a connection that is silent.
-- A dial has no time-out of its own (libpqrcv_connect waits for as long as the kernel tries). Into a
-  cut its SYN is repeated after 1 s, then ever later (tcp.py): the standby is back when one gets
-  through.
-- wal_retrieve_retry_interval is a least distance between attempts: after a long connection the next
-  begins at once.
+Sources: walreceiver.c and xlogrecovery.c (WaitForWALToBecomeAvailable) of PostgreSQL 15, and manual
+20.6.3.
 """
 
 from __future__ import annotations
@@ -24,11 +23,11 @@ if TYPE_CHECKING:
     from capray.policies.postgres.server import Server
 
 IDLE, DIALS, STREAMS = range(3)
-NAP_US = 100_000  # NAPTIME_PER_CYCLE: how often it looks at the clock
+NAP_US = 100_000  # NAPTIME_PER_CYCLE: how often the receiver checks its timeouts
 
 
 class Receiver:
-    """The walreceiver of a standby."""
+    """The walreceiver process of a standby."""
 
     def __init__(self, server: Server) -> None:
         self.server = server
@@ -37,14 +36,14 @@ class Receiver:
         self.log = server.log
         self.name = wal_connection_name(server.owner.node)
         self.state = IDLE
-        self.primary = -1  # whom it dials, or streams from
+        self.primary = -1  # the server that this standby connects to or streams from
         self.heard = 0
-        self.failed_at = LONG_AGO_US  # the last time that it had no log to read
-        self.dialled = 0  # when this dial began
+        self.failed_at = LONG_AGO_US  # when the standby last had no WAL source and began to connect
+        self.dialled = 0  # when the current connection attempt began
 
-    # ---- dialling --------------------------------------------------------------------------------
+    # ---- connecting ------------------------------------------------------------------------------
     def follow(self) -> None:
-        """Stream from the server's upstream from now on, if it has one."""
+        """Restart streaming from the server's upstream, or just stop if there is no upstream."""
         self.stop()
         if self.server.upstream >= 0:
             self.heard = self.owner.now
@@ -52,13 +51,13 @@ class Receiver:
             self.dial()
 
     def stop(self) -> None:
-        """Stream from nobody."""
+        """Close the connection and cancel all timers."""
         self._hang_up()
         for due in (self.check_silence, self.dial):
             self.owner.never(due)
 
     def dial(self) -> None:
-        """An attempt begins."""
+        """Start a new connection attempt to the upstream server."""
         self._hang_up()
         self.failed_at, self.dialled = self.owner.now, self.owner.elapsed
         self.state, self.primary = DIALS, self.server.upstream
@@ -70,21 +69,21 @@ class Receiver:
             self.owner.close_named(self.primary, self.name)
 
     def connected(self) -> None:
-        """The server has answered."""
+        """Request the WAL from this standby's position, now that the connection is open."""
         if self.state == DIALS:
             self.state = STREAMS
             self.heard = self.owner.now
             self._tell(StartReplication(self.log.timeline, self.log.lsn))
 
     def lost(self) -> None:
-        """The connection has ended, or was refused: the next attempt, as soon as may be."""
+        """Schedule the next attempt after the connection has ended or was refused."""
         self._hang_up()
         due = self.failed_at + self.settings.wal_retrieve_retry_interval_us
         self.owner.later(max(0, due - self.owner.now), self.dial)
 
     # ---- streaming -------------------------------------------------------------------------------
     def report(self, reply: bool = False) -> None:
-        """Standby status update; with `reply` the primary is to answer."""
+        """Send a standby status update. With `reply`, ask the primary to respond."""
         if self.state == STREAMS:
             server, log = self.server, self.log
             have = log.lsn, server.flushed, server.replay.applied
@@ -94,12 +93,15 @@ class Receiver:
         self.owner.send_named(self.primary, self.name, message)
 
     def keepalive(self, message: Keepalive) -> None:
-        """The primary is there."""
+        """Respond to the primary's keepalive message if it asks for a response."""
         if message.reply and self.state == STREAMS:
             self.report()
 
     def check_silence(self) -> None:
-        """Report, ask a silent primary for a word, hang up on one that was silent for too long."""
+        """Send the periodic status update, or disconnect if the primary was silent for too long.
+
+        After half of wal_receiver_timeout, the update asks the primary for a response.
+        """
         owner, settings = self.owner, self.settings
         silence, limit = owner.now - self.heard, settings.wal_receiver_timeout_us
         if self.state == STREAMS:

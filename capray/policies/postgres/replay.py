@@ -1,13 +1,12 @@
-"""A standby's startup process, which replays the log: xlogrecovery.c, standby.c of PostgreSQL 15.
+"""WAL replay on a standby, which decides when a flushed record becomes visible there.
 
-Decides: when a record that is on the standby's disk becomes visible there, and what holds it up.
-May not know: where the log comes from.
-
-- The walreceiver wakes this process once it has flushed (XLogWalRcvFlush, WakeupRecovery).
-  REPLAY_US later the record is visible, with whatever was flushed meanwhile.
-- A record of VACUUM waits for the queries that need what it removes, until
-  max_standby_streaming_delay after its receipt. Then they are cancelled
+- The WAL receiver wakes the startup process after each flush (XLogWalRcvFlush, WakeupRecovery).
+  After a delay sampled from `REPLAY_US`, all records flushed by then become visible.
+- A VACUUM record waits for the queries that need the removed rows, until
+  max_standby_streaming_delay after the record arrived. Those queries are then cancelled
   (ResolveRecoveryConflictWithSnapshot, GetStandbyLimitTime).
+
+Sources: xlogrecovery.c and standby.c of PostgreSQL 15.
 """
 
 from __future__ import annotations
@@ -20,9 +19,10 @@ from capray.replica import Stream
 if TYPE_CHECKING:
     from capray.policies.postgres.server import Server
 
-# From flushed to visible, microseconds, each as likely: quantiles of 830 commits at a standby of
-# 15.18 on two processors, half of them idle, half shared with others' work (a query at the standby
-# that looked at pg_last_wal_receive_lsn and pg_last_wal_replay_lsn all the time).
+# Equally likely delays from flush to visibility, in microseconds. They are quantiles of 830 commits
+# on a PostgreSQL 15.18 standby with two CPUs, which were idle for half of the commits and shared
+# with other work for the rest. A query on the standby polled pg_last_wal_receive_lsn and
+# pg_last_wal_replay_lsn to measure them.
 MEASURED = """
     81 85 89 91 93 95 97 99 101 102 103 105 106 107 108 110 110 111 112 113 114 115 116 117 118
     119 120 121 122 124 126 128 128 129 130 132 133 134 136 136 138 139 141 141 143 144 145 147 150
@@ -31,29 +31,29 @@ MEASURED = """
     4058 4350 9383
 """
 REPLAY_US = tuple(map(int, MEASURED.split()))
-AT_ONCE_US = REPLAY_US[:-5]  # without those that waited for a processor
+AT_ONCE_US = REPLAY_US[:-5]  # without the samples that waited for a CPU
 
 
 def sample_wakeup_delay_us(stream: Stream, busy: bool) -> int:
-    """How long it takes until a process that is woken has done its part."""
+    """Sample the time from waking a process until the process has done its work."""
     times = REPLAY_US if busy else AT_ONCE_US
     return times[stream.below(len(times))]
 
 
 class Replay:
-    """How far a standby has applied its log."""
+    """The startup process of a standby. `applied` is the last LSN that it has replayed."""
 
     def __init__(self, server: Server) -> None:
         self.server = server
         self.owner = server.owner
         self.settings = server.settings
         self.applied = 0
-        self.received_at = 0  # when what is being applied had come
+        self.received_at = 0  # when the records that are being replayed arrived
         self.busy = False
-        self.cancelled = False  # the long query has been
+        self.cancelled = False  # whether the long query has been cancelled
 
     def wake(self) -> None:
-        """More of the log is on disk."""
+        """Schedule the replay of newly flushed records, unless a replay is already pending."""
         if not self.busy and self.applied < self.server.flushed:
             self.busy, self.received_at = True, self.owner.now
             self.owner.later(
@@ -61,7 +61,7 @@ class Replay:
             )
 
     def advance(self) -> None:
-        """Apply what is there, up to a record that has to wait."""
+        """Replay the flushed records, stopping at a VACUUM record that conflicts with a query."""
         while self.applied < self.server.flushed:
             _, key, value = self.server.log.entries[self.applied]
             if key == NO_ROW and value == VACUUM and (wait := self._conflict()):
@@ -73,7 +73,10 @@ class Replay:
         self.server.replayed()
 
     def _conflict(self) -> int:
-        """For how long a query here still needs what VACUUM removes, microseconds."""
+        """Return how many microseconds a VACUUM record must still wait for the long query.
+
+        If the allowed delay is used up, mark the query as cancelled and return 0.
+        """
         settings, owner = self.settings, self.owner
         runs_for = owner.elapsed - settings.query_at_us
         if self.cancelled or not 0 <= runs_for < settings.query_for_us:
@@ -88,7 +91,7 @@ class Replay:
         return max(0, left)
 
     def finish(self) -> None:
-        """Apply all that is there at once: before a promotion, and when a server starts."""
+        """Replay all flushed records at once, as a promotion requires."""
         self.busy = False
         self.owner.never(self.advance)
         while self.applied < self.server.flushed:

@@ -1,24 +1,36 @@
-"""PostgreSQL 15: one server, or a primary and its standbys, with repmgr or an operator: manual
-chapter 27 (27.2 log shipping, 27.2.5 streaming, 27.2.8 synchronous, 27.3 failover).
+"""PostgreSQL 15 as a single server, or as a primary with standbys and failover by repmgr 5 or an
+operator. The model follows chapter 27 of the manual (27.2 log shipping, 27.2.5 streaming, 27.2.8
+synchronous replication, 27.3 failover).
 
-Decides: who serves which client, who is told of a promotion, what an operator may ask.
-May not know: who is reachable.
+The primary flushes each commit to its write-ahead log (WAL) and streams the WAL to the standbys. A
+commit is acknowledged after the local flush, or after the synchronous standbys have acknowledged it
+if there are any. The clients on every node list all hosts and look for a host that accepts writes.
 
-- The server is server.py: its commits (commit_path.py, row_locks.py), its standbys (senders.py,
-  standby_names.py), a standby's part (receiver.py, replay.py).
-- An operator promotes `standby` at `promote_at` (0: never), or repmgr does (repmgr.py).
-- Nobody fences the old primary, so two may take writes (27.3: "you must have a mechanism for
-  informing the old primary that it is no longer the primary. This is sometimes known as STONITH").
-- With `rejoin = "rewind"` an operator runs pg_rewind wherever a server meets the newer timeline.
-- A promoted server goes on waiting for synchronous_standby_names (syncrep.c, SyncRepWaitForLSN;
-  seen on 15.18), unless `after_promotion` is "alone".
-- A new standby, or one whose disk was lost, copies the primary (backup.py) and streams from there
-  on (27.2.5; repmgr standby clone, register). A primary whose disk was lost waits until another
-  leads.
-- Clients on all nodes name all hosts and want one that takes writes
-  (capray/policies/common/sql_driver.py).
+- An operator promotes the first standby at `promote_at`, or repmgr elects a standby if `promotion`
+  is `automatic`.
+- A promoted server keeps waiting for synchronous_standby_names (syncrep.c, SyncRepWaitForLSN;
+  observed on 15.18), unless `after_promotion` is `alone`.
+- With `rejoin = "rewind"`, an operator runs pg_rewind on any server that meets a newer timeline.
+- A new standby, or a standby that lost its disk, takes a base backup and then streams (27.2.5;
+  repmgr standby clone, register). A primary that lost its disk waits until another server is the
+  primary.
 
-Simplified: no cascading replication.
+Nothing fences the old primary after a failover (27.3: "you must have a mechanism for informing the
+old primary that it is no longer the primary. This is sometimes known as STONITH"). During a network
+partition, two servers can therefore accept writes. With asynchronous replication, the old primary
+acknowledges writes that its rewind later discards. With synchronous replication, its commits wait,
+but it still serves stale reads.
+
+Simplifications:
+
+- Cascading replication is not modelled.
+- Log sequence numbers count records, and not bytes.
+- A rewind takes no time and leaves idle connections open.
+- A time limit, `wal_kept`, stands in for wal_keep_size and checkpoints.
+- Statements take no time.
+- Transactions access rows by name, so there are no phantoms.
+- Transactions use a separate table that single reads and writes never touch.
+- A row stays on its heap page, and many predicate locks are never promoted to a table lock.
 """
 
 from __future__ import annotations
@@ -44,11 +56,11 @@ from capray.replica import Change, Doing, Message, Replica, Request, Stream
 from capray.replica.status_text import node_placeholder
 
 CLIENT = "client"
-COPY_AGAIN_US = 1_000_000  # until an operator whose copy has failed tries again
+COPY_AGAIN_US = 1_000_000  # the pause before a failed base backup is retried
 
 
 class Postgres(Replica):
-    """The servers on their nodes, a driver on every node."""
+    """A node that runs a client driver, and also a server if the settings place one on the node."""
 
     name = "postgres"
     claims = (
@@ -67,7 +79,7 @@ class Postgres(Replica):
     def __init__(self, node: int, nodes: int, settings: PostgresSettings, stream: Stream) -> None:
         super().__init__(node, nodes, settings, stream)
         hosts = self.placement("", nodes, settings)
-        # the other servers' nodes, as a server knows them
+        # the nodes of the other servers, or empty if this node runs no server
         self.others = tuple(host for host in hosts if host != node) if node in hosts else ()
         self.server = self.SERVER(self, settings, lambda: self.manager.begin())
         if node in hosts:
@@ -121,7 +133,7 @@ class Postgres(Replica):
             return Doing(f"is the primary: waits for {waits} to have it too", self.others)
         return Doing("is the primary: answers writes and reads")
 
-    # ---- a process's life ------------------------------------------------------------------------
+    # ---- start and restart -----------------------------------------------------------------------
     def on_start(self) -> None:
         settings = self.settings
         self.driver.keep_alive()
@@ -152,7 +164,9 @@ class Postgres(Replica):
         self.on_start()
 
     def _copy_primary(self) -> Thread[None]:
-        """An operator makes a standby of a server without data."""
+        """Try base backups from the other servers until one succeeds, and then start as a
+        standby.
+        """
         while True:
             for host in self.others:
                 if (yield from self.backup.copy(host)):
@@ -161,7 +175,7 @@ class Postgres(Replica):
                     return
             yield from sleep(COPY_AGAIN_US)
 
-    # ---- members that come and go ----------------------------------------------------------------
+    # ---- membership changes ----------------------------------------------------------------------
     def on_change(self, change: Change) -> None:
         why, manager = self._refusal(change), self.manager
         if not why and change.what != "add":
@@ -176,7 +190,10 @@ class Postgres(Replica):
             self.counts(tuple(sorted(manager.registered | newcomer | {self.node})))
 
     def _refusal(self, change: Change) -> str:
-        """Why this server's operator cannot do so: it is no server, or the primary."""
+        """Return why a membership change is rejected, or an empty string if the change is allowed.
+
+        A change must name only server nodes, and cannot remove a reachable primary.
+        """
         server = self.server
         for node in {change.node, change.newcomer} - {-1}:
             if node not in (self.node, *self.others) or not server.state:
@@ -219,8 +236,9 @@ class Postgres(Replica):
             self.server.lost(peer, name)
 
     def _on_ping(self, src: int, message: Ping) -> None:
-        """Another server's manager: where that is a primary on a newer timeline, this server is
-        to follow it."""
+        """Respond to another server's check, and rewind if that is a primary on a newer
+        timeline.
+        """
         server = self.server
         pong = Pong(message.id, server.state == PRIMARY, server.log.lsn)
         self.send_named(src, probe_connection_name(src), pong)

@@ -1,28 +1,28 @@
-"""repmgrd beside a standby: repmgr 5, repmgrd-physical.c (monitor_streaming_standby,
-try_primary_reconnect, do_election, promote_self), repmgr-action-standby.c; manual 27.3.
+"""Automatic failover by repmgrd, which monitors the primary and elects a standby to promote.
 
-Decides: which standby is promoted, and when; whom the others follow then.
-May not know: the log, clients.
+- Each check of another server is a PQping on a new connection. It is answered, is refused at once,
+  or times out after connect_timeout (2 s).
+- After a failed check, repmgrd makes `reconnect_attempts` more checks with pauses between them, and
+  then holds an election.
+- Each standby determines the winner by itself: the standby with the most WAL, then the highest
+  priority, then the lowest node index.
+- A standby elects nobody unless it reaches more than half of the standbys, counting itself, and at
+  least one standby in the primary's location.
+- Before it is promoted, the winner checks the primary once more ("this replication cluster already
+  has an active primary server"). It then tells the other standbys to follow it.
+- A standby that has no majority, or is not notified within a minute, keeps looking for the old
+  primary or a new primary.
 
-- A look at another server is a PQping of its own: answered, refused at once, or given up after
-  connect_timeout, 2 s.
-- After one that failed come `reconnect_attempts` more, with a pause between them, then the
-  election.
-- Each standby judges for itself whom it would promote: whoever has most of the log, then the
-  highest priority, then the lowest number.
-- Nobody is promoted by a standby that reaches no more than half of the primary's standbys, itself
-  among them, or none in the primary's location.
-- The promotion looks for a primary itself first ("this replication cluster already has an active
-  primary server"). Then the new one tells the others to follow it.
-- Who is not told within a minute, or has no majority, goes on looking for the old primary, or a
-  new.
+With one standby and six attempts, failover therefore comes 50 s after the first refused connection.
+If packets are dropped, it comes after 66 to 68 s: eight checks of 2 s, five pauses of 10 s, and up
+to monitor_interval_secs before the first check.
 
-So with one standby six attempts end 50 s after a first refusal, and 66 to 68 s after packets began
-to
-vanish: eight looks of 2 s, five pauses of 10 s, and up to monitor_interval_secs before the first.
+repmgr neither fences the old primary nor brings it back, because "repmgr node rejoin" is an
+operator's command. With `rejoin = "rewind"`, the operator runs it as soon as the two servers can
+reach each other.
 
-Nobody fences the old primary, and nobody brings it back ("repmgr node rejoin" is a command for its
-operator): `rejoin = "rewind"` has him do so as soon as the two meet.
+Sources: repmgr 5, repmgrd-physical.c (monitor_streaming_standby, try_primary_reconnect,
+do_election, promote_self) and repmgr-action-standby.c; PostgreSQL manual 27.3.
 """
 
 from __future__ import annotations
@@ -38,14 +38,13 @@ from capray.replica import RESPONSE, Message, messages_in
 if TYPE_CHECKING:
     from capray.policies.postgres.replica import Postgres
 
-PING_US = 2_000_000  # connect_timeout, which try_primary_reconnect sets where conninfo has none
+PING_US = 2_000_000  # the connect_timeout that try_primary_reconnect uses if conninfo has none
 NOTIFICATION_US = 60_000_000  # primary_notification_timeout
-REGISTERED = "registered"  # the journal's record of them
+REGISTERED = "registered"  # the tag of the journal record that lists the registered nodes
 
 
 class Ping(Message, frozen=True):
-    """A manager looks at another server, and says what its own is: a primary, on this timeline,
-    which left the older ones at these forks."""
+    """A check of another server, with the role, timeline and history of the sender's server."""
 
     client = between_servers = True
     id: int
@@ -55,8 +54,7 @@ class Ping(Message, frozen=True):
 
 
 class Pong(Message, frozen=True):
-    """The server accepts connections (PQPING_OK), is a primary or not, and has the log up to
-    `lsn`."""
+    """The response to a `Ping` (PQPING_OK), with the server's role and its last LSN."""
 
     kind = RESPONSE
     client = between_servers = True
@@ -66,13 +64,13 @@ class Pong(Message, frozen=True):
 
 
 class Follow(Message, frozen=True):
-    """A new primary tells a standby to follow it (notify_follow_primary)."""
+    """A new primary's request that a standby follow it (notify_follow_primary)."""
 
     client = between_servers = True
 
 
 class Register(Message, frozen=True):
-    """A standby is there, or there again, or for good not (repmgr standby register, unregister)."""
+    """Registers a standby, or unregisters it if `there` is false (repmgr standby register)."""
 
     client = between_servers = True
     node: int
@@ -83,12 +81,12 @@ MESSAGES = messages_in(__name__)
 
 
 def probe_connection_name(node: int) -> str:
-    """The name of the connection by which a node's manager looks at another server."""
+    """Return the name of the connection on which `node` checks other servers."""
     return f"look of {node}"
 
 
 class Manager:
-    """Looks after the server on its node."""
+    """The repmgrd process beside one server, together with the operator's rejoin checks."""
 
     def __init__(self, owner: Postgres) -> None:
         self.owner = owner
@@ -96,18 +94,18 @@ class Manager:
         self.server = owner.server
         self.others = owner.others
         self.threads = owner.threads
-        self.registered: set[int] = set()  # those that an election counts
-        self.promotes = False  # the own server, by an election
-        self.asked = 0  # the newest look's number
-        self.asks = -1  # whom it is about
-        self.heard = dict.fromkeys(self.others, 0)  # when something last came from each
+        self.registered: set[int] = set()  # the other servers that count in an election
+        self.promotes = False  # whether this server is being promoted after an election
+        self.asked = 0  # the number of the latest check
+        self.asks = -1  # the node of the latest check
+        self.heard = dict.fromkeys(self.others, 0)  # when each server last sent a message
 
     def count(self, members: tuple[int, ...]) -> None:
-        """The nodes that are there as the trial begins."""
+        """Register the other servers that are members at the start of the trial."""
         self.registered = {node for node in self.others if node in members}
 
     def begin(self) -> None:
-        """The server has taken up a role."""
+        """Restart the monitoring threads to suit the role that the server has just taken."""
         state, settings = self.server.state, self.settings
         self.heard = dict.fromkeys(self.others, self.owner.elapsed)
         for name in ("standby", "primary", "notify"):
@@ -121,9 +119,9 @@ class Manager:
             self.promotes = False
             self.threads.start("notify", self.notify_followers())
 
-    # ---- a look at another server ----------------------------------------------------------------
+    # ---- checking another server -----------------------------------------------------------------
     def ask(self, peer: int) -> None:
-        """Look at another server, on a new connection."""
+        """Send a `Ping` to `peer` on a new connection, without waiting for the response."""
         self.asked += 1
         self.asks = peer
         self.owner.close_named(peer, probe_connection_name(self.owner.node))
@@ -134,22 +132,22 @@ class Manager:
         self.owner.send_named(peer, probe_connection_name(self.owner.node), message)
 
     def ping(self, peer: int) -> Thread[Pong | None]:
-        """Ask, and wait for the answer; null: there is none."""
+        """Check `peer` and return its response, or None after a refusal or a timeout."""
         self.ask(peer)
         return (yield Wait(("pong", self.asked), PING_US)) or None
 
     def answered(self, message: Pong) -> None:
-        """Another server is there."""
+        """Wake the thread that waits for this response."""
         self.threads.tell(("pong", message.id), message)
 
     def refused(self, peer: int) -> None:
-        """Nobody listens there."""
+        """Fail the current check if `peer` has refused its connection."""
         if peer == self.asks:
             self.threads.tell(("pong", self.asked), False)
 
-    # ---- a standby's manager ---------------------------------------------------------------------
+    # ---- on a standby ----------------------------------------------------------------------------
     def watch_primary(self) -> Thread[None]:
-        """monitor_streaming_standby."""
+        """Monitor the primary, and hold an election if it is lost (monitor_streaming_standby)."""
         while True:
             yield from sleep(self.settings.monitor_interval_us)
             primary = self.server.upstream
@@ -163,7 +161,10 @@ class Manager:
                 yield from self.find_primary()
 
     def reconnects(self) -> Thread[bool]:
-        """try_primary_reconnect: whether the primary is back, or has a successor already."""
+        """Retry the primary, and return whether it is back or has already been replaced.
+
+        This follows try_primary_reconnect.
+        """
         primary = self.server.upstream
         for attempt in range(self.settings.reconnect_attempts):
             if attempt:
@@ -173,7 +174,7 @@ class Manager:
         return False
 
     def watch_silence(self) -> Thread[None]:
-        """Another manager's rule: `failover_timeout`."""
+        """Monitor the primary, and hold an election once it was silent for `failover_timeout`."""
         while True:
             yield from sleep(self.settings.monitor_interval_us)
             primary = self.server.upstream
@@ -184,7 +185,11 @@ class Manager:
             self.ask(primary)
 
     def wins(self) -> Thread[bool | None]:
-        """do_election: whether this standby is to be promoted; null: nobody is."""
+        """Hold an election, and return whether this standby wins it (do_election).
+
+        Return None if the election has no result, because the standby lacks a quorum or has found a
+        new primary to follow.
+        """
         settings, me, primary = self.settings, self.owner.node, self.server.upstream
         siblings = sorted(self.registered - {primary})
         location = settings.location(primary)
@@ -206,14 +211,13 @@ class Manager:
         return best == mine and settings.priority(me) > 0
 
     def promote(self) -> None:
-        """promote_self."""
+        """Promote this standby, and stop counting the old primary in elections (promote_self)."""
         self.registered.discard(self.server.upstream)
         self.promotes = True
         self.server.promote()
 
     def find_primary(self) -> Thread[None]:
-        """Degraded monitoring, without another election: until the primary is back, or another
-        server is one."""
+        """Wait until the primary is back or another server is the primary (degraded monitoring)."""
         while not (yield from self.ping(self.server.upstream)):
             for node in sorted(self.registered - {self.server.upstream}):
                 answer = yield from self.ping(node)
@@ -223,7 +227,7 @@ class Manager:
             yield from sleep(self.settings.monitor_interval_us)
 
     def follow(self, primary: int) -> None:
-        """repmgr standby follow."""
+        """Make this standby follow `primary` (repmgr standby follow)."""
         if self.server.state == STANDBY and primary != self.server.upstream:
             self.registered.discard(self.server.upstream)
             self.heard[primary] = self.owner.elapsed
@@ -231,26 +235,26 @@ class Manager:
             self.threads.tell("follow")
 
     def register(self) -> None:
-        """This standby is new, or was a primary: the others are to count it."""
+        """Ask the other standbys to count this new or rewound standby in elections."""
         if self.settings.promotion == "automatic":
             siblings = tuple(sorted(self.registered - {self.server.upstream}))
             for node in siblings:
                 self._tell(node, Register(self.owner.node))
 
     def on_register(self, src: int, message: Register) -> None:
-        """An election counts this server from now on, or does no more."""
+        """Add a server to the registered servers or remove it, and persist the list."""
         (self.registered.add if message.there else self.registered.discard)(message.node)
         self.owner.persist((REGISTERED, 0, sorted(self.registered)), sync=False)
 
-    # ---- a primary's -----------------------------------------------------------------------------
+    # ---- on a primary ----------------------------------------------------------------------------
     def notify_followers(self) -> Thread[None]:
-        """The other standbys are told to follow the new primary; who is not reached is not told."""
+        """Tell each reachable standby to follow this new primary. There are no retries."""
         for node in sorted(self.registered):
             if (yield from self.ping(node)):
                 self._tell(node, Follow())
 
     def meet_others(self) -> Thread[None]:
-        """An operator looks whether an old primary is back, and has it follow."""
+        """Ping the other servers periodically, so that an old primary that returns is rewound."""
         while True:
             yield from sleep(self.settings.monitor_interval_us)
             for node in self.others:

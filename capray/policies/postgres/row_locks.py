@@ -1,21 +1,20 @@
-"""PostgreSQL's row locks: heapam.c and README.tuplock of version 15.
+"""Row locks for single writes, which PostgreSQL does not grant in arrival order.
 
-Decides: who writes a row next.
-May not know: when a writer ends, the log, standbys.
-
-A row's writers are no queue:
-- Whoever finds the row being written takes the heavyweight lock of that version of the tuple, one
-  after another, and its first waits for the writer's transaction (heap_update).
-- When that ends there is a new version, and all who waited for the old one go on to the new. Where
-  it is being written again they wait for that transaction alone, with no lock between them
+- A writer that finds the row locked queues for the heavyweight lock on that tuple version. The
+  first in the queue waits for the holder's transaction (heap_update).
+- When that transaction commits, the row has a new version and all waiters move on to it. If the new
+  version is locked again, they wait directly for that transaction, with no queue among them
   (heapam_tuple_lock, XLTW_FetchUpdated: "while rechecking updated tuple").
-- So at its end those wake all at once, with the first of the new version's queue. Which of them is
-  there first is drawn uniformly, as measured on 15.18 (two processors; where 2 to 19 waited, each
-  rank won about alike).
+- When that transaction ends, these waiters all wake up, together with the first in the new
+  version's queue. The winner is sampled uniformly. On PostgreSQL 15.18 with two CPUs and 2 to 19
+  waiters, each position won about equally often.
 
-Where each writer holds the row until its own client cancels it (a synchronous standby is away),
-most of those behind are cancelled before their turn: at 1, 3 and 10 writes a second and key, each
-cancelled after a second, .92, .64 and .25 of them were committed. A queue would commit nearly all.
+The order matters when a synchronous standby is unreachable, because each writer then holds the row
+until its client cancels the write, and many waiters are cancelled before they get the lock. With 1,
+3 and 10 writes per second on a key, each cancelled after one second, 92%, 64% and 25% of the writes
+were committed. A queue would commit nearly all of them.
+
+Sources: heapam.c and README.tuplock of PostgreSQL 15.
 """
 
 from __future__ import annotations
@@ -26,12 +25,11 @@ import msgspec
 
 
 class Write(msgspec.Struct):
-    """A write on the primary: it waits for its row's lock (`lsn` 0), for the disk, for the standby.
+    """A write on the primary that waits for its row lock (`lsn` is 0), the disk or a standby.
 
-    `connection`: what a node's query came by, and its answer takes. `client`: the machine that asked
-    itself (-1: none did). `adds`: SET x = x + value RETURNING x.
-    `keeps`: SELECT ... FOR UPDATE, which writes nothing, and has the row until its transaction
-    ends.
+    `connection` is the connection of a query from a node's driver. `client` is the host of a remote
+    client, or -1. `adds` marks SET x = x + value RETURNING x. `keeps` marks SELECT ... FOR UPDATE,
+    which writes nothing and holds the lock until its transaction ends.
     """
 
     src: int
@@ -45,27 +43,31 @@ class Write(msgspec.Struct):
     adds: bool = False
     keeps: bool = False
     connection: str = ""
-    wakes: bool = False  # a transaction's commit that waits for nothing but a processor
+    wakes: bool = False  # marks a transaction's commit that waits only for a CPU
 
 
 class Row(msgspec.Struct):
-    """A row that is being written: by `holder`; `queue` waits for the version's tuple lock, its
-    first for the holder's end; `racers` for that alone."""
+    """A row that `holder` has locked.
+
+    `queue` waits for the tuple lock, and its first write waits for the holder. `racers` wait
+    directly for the holder.
+    """
 
     holder: Write
     queue: list[Write] = []
     racers: list[Write] = []
 
     def woken(self) -> list[Write]:
-        """The writes that compete for the row when its holder ends."""
+        """Return the writes that compete for the row when its holder ends."""
         return [*self.racers, *self.queue[:1]]
 
     def passes_to(self, winner: Write) -> None:
-        """There is a new version: all others have come too late for the old one, and wait for the
-        winner's end."""
+        """Give the lock to `winner`. The row has a new version, so all other waiters
+        become racers.
+        """
         self.racers = [write for write in (*self.racers, *self.queue) if write is not winner]
         self.holder, self.queue = winner, []
 
     def forget(self, write: Write) -> None:
-        """Take a write out of the queue."""
+        """Remove a write from the waiters."""
         (self.queue if write in self.queue else self.racers).remove(write)

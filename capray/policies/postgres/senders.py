@@ -1,13 +1,11 @@
-"""A primary's side of streaming replication: walsender.c and syncrep.c of PostgreSQL 15; manual
-27.2.5, 27.2.8, 55.4.
+"""The WAL senders: the primary's side of streaming replication.
 
-Decides: which standbys are sent the log, up to where they have confirmed it, when a silent one is
-given up.
-May not know: sessions, what the log says.
+The primary sends flushed WAL to each connected standby, tracks what the standbys have acknowledged,
+and disconnects unresponsive standbys. Waiting commits are released when a synchronous standby
+reports its position, because that standby's walsender wakes the waiting backends. If another
+standby becomes synchronous, its next report releases them.
 
-Commits are released when a synchronous standby reports ("the walsender of a synchronous standby
-wakes the waiting backends", syncrep.c). If another standby becomes the synchronous one, waiting
-commits are released by its next report.
+Sources: walsender.c and syncrep.c of PostgreSQL 15, and manual 27.2.5, 27.2.8 and 55.4.
 """
 
 from __future__ import annotations
@@ -32,15 +30,20 @@ if TYPE_CHECKING:
 
 
 def next_silence_check_us(silence: int, limit: int) -> int:
-    """How long until a peer that has been silent for so long is to be asked for an answer (half of
-    the time-out), or to be hung up on (all of it)."""
+    """Return the time until the next check of a peer that has been silent for `silence`.
+
+    The peer is asked for a response after half of `limit`, and is disconnected at `limit`.
+    """
     half = (limit + 1) // 2
     return half - silence if silence < half else limit - silence if silence < limit else half
 
 
 class Sender(msgspec.Struct):
-    """One standby's connection: when it was last heard, and up to where it has written, flushed and
-    applied the log (0: it has not said so yet)."""
+    """The state of one standby's connection.
+
+    `heard` is the time of the standby's last message. `write`, `flush` and `apply` are the LSNs
+    that the standby has reported, or 0 before its first report.
+    """
 
     heard: int
     write: int = 0
@@ -49,30 +52,33 @@ class Sender(msgspec.Struct):
 
 
 class Senders:
-    """The standbys that are connected to this server."""
+    """The WAL senders for all standbys that are connected to this server."""
 
     def __init__(self, server: Server) -> None:
         self.server = server
         self.owner = server.owner
         self.settings = server.settings
         self.log = server.log
-        self.names: Names | None = None  # synchronous_standby_names now
+        self.names: Names | None = None  # the current synchronous_standby_names
         self.connected: dict[int, Sender] = {}
-        self.slotless: set[int] = set()  # standbys without the replication slot that they name
-        self.kept_after: dict[int, int] = {}  # up to where the log was gone when one was made anew
-        self.written: list[tuple[int, int]] = []  # when the log was up to where
-        # up to where the synchronous standbys have written, flushed, applied it
+        self.slotless: set[int] = set()  # standbys whose replication slot was dropped
+        # standby -> the last LSN that was already removed when its slot was recreated
+        self.kept_after: dict[int, int] = {}
+        self.written: list[tuple[int, int]] = []  # the time and LSN of each flush
+        # the LSNs that the synchronous standbys have written, flushed and applied
         self.confirmed = [0, 0, 0]
 
     def require(self, names: Names | None) -> None:
-        """synchronous_standby_names is another; where it is empty, whoever waits is released
-        (SyncRepUpdateSyncStandbysDefined)."""
+        """Set synchronous_standby_names, and release the waiting commits if the value is empty.
+
+        This follows SyncRepUpdateSyncStandbysDefined.
+        """
         self.names = names
         if names is None:
             self.server.sessions.release()
 
     def reached(self, lsn: int) -> bool:
-        """Whether a commit need not wait (any more)."""
+        """Return whether the commit at `lsn` does not need to wait for standbys any longer."""
         mode = self.settings.synchronous_commit
         if self.names is None or mode in ("local", "off"):
             return True
@@ -80,7 +86,10 @@ class Senders:
 
     # ---- events ----------------------------------------------------------------------------------
     def start_replication(self, src: int, message: StartReplication) -> bool:
-        """A standby asks for the log; False where its own is not a part of this one."""
+        """Start streaming to a standby, and return whether its request was accepted.
+
+        The request is rejected if the standby has diverged, has no slot, or needs removed WAL.
+        """
         log = self.log
         if message.timeline > log.timeline or message.lsn > log.kept(message.timeline):
             return False
@@ -93,16 +102,20 @@ class Senders:
         return True
 
     def keep_slots_but(self, slotless: set[int]) -> None:
-        """All standbys but these have a replication slot, from now on or still; one that is in use
-        cannot be dropped."""
+        """Drop the replication slots of `slotless`, and make sure that all other standbys have one.
+
+        The slot of a connected standby is in use and cannot be dropped.
+        """
         slotless = slotless.difference(self.connected)
         for node in self.slotless - slotless:
             self.kept_after[node] = self._removed()
         self.slotless = slotless
 
     def _removed(self) -> int:
-        """Up to where the log is gone where no slot keeps it ("requested WAL segment has already
-        been removed")."""
+        """Return the last LSN that has been removed if no slot retains the WAL.
+
+        A standby that needs such WAL gets "requested WAL segment has already been removed".
+        """
         if not self.settings.wal_kept_us:
             return 0
         older = bisect_left(self.written, (self.owner.elapsed - self.settings.wal_kept_us,))
@@ -118,14 +131,14 @@ class Senders:
         self.owner.send_named(node, wal_connection_name(node), message)
 
     def send_on(self, after: int) -> None:
-        """More of the log is on disk: what comes after this record goes out to all."""
+        """Send the newly flushed records after LSN `after` to all connected standbys."""
         if self.settings.wal_kept_us:
             self.written.append((self.owner.elapsed, self.server.flushed))
         for node in self.connected:
             self._send(node, after)
 
     def status(self, src: int, message: Status) -> None:
-        """A standby reports."""
+        """Record a standby's status update, and release the commits that it acknowledges."""
         sender = self.connected.get(src)
         if sender is None or message.timeline != self.log.timeline:
             return
@@ -136,7 +149,9 @@ class Senders:
             self._confirm(src, self.names)
 
     def _confirm(self, src: int, names: Names) -> None:
-        """Reckon anew what the synchronous standbys have, where this is one of them."""
+        """Recompute the acknowledged LSNs if `src` is a synchronous standby, and release
+        commits.
+        """
         counted = {node: each for node, each in self.connected.items() if each.flush or each.write}
         if src not in names.synchronous(counted):
             return
@@ -146,22 +161,21 @@ class Senders:
         self.server.sessions.release()
 
     def heard(self, src: int) -> None:
-        """Anything has come from this node."""
+        """Reset the timeout of the standby on `src`."""
         if src in self.connected:
             self.connected[src].heard = self.owner.now
 
     def lost(self, node: int) -> None:
-        """A standby's connection is gone."""
+        """Forget a standby whose connection has ended."""
         self.connected.pop(node, None)
 
     def hang_up(self, node: int) -> None:
-        """End a standby's connection."""
+        """Close a standby's connection."""
         self.lost(node)
         self.owner.close_named(node, wal_connection_name(node))
 
     def check_silence(self) -> int:
-        """Ask the silent for a word, hang up on those that were silent for too long; when to look
-        again, microseconds."""
+        """Ping or disconnect silent standbys, and return the microseconds until the next check."""
         limit = self.settings.wal_sender_timeout_us
         again = limit // 2
         for node, sender in list(self.connected.items()):

@@ -1,15 +1,12 @@
-"""A PostgreSQL 15 server on a node: manual ch. 27 (27.2 log shipping, 27.3 failover), 26.3.5
-(timelines), pg_rewind.
+"""A PostgreSQL 15 server: its role, its WAL, and what promotion, rewind and recovery do to both.
 
-Decides: what the server is (primary, standby), what its log holds after a promotion, a rewind, a
-crash.
-May not know: who watches over it (repmgr.py; capray/policies/patroni), which connections stand.
+The `postgres` and `patroni` policies forward messages to a `Server` and decide when to promote it.
+The server has four parts: `sessions` executes queries and commits, `senders` streams WAL to
+standbys, `receiver` streams WAL from the upstream server, and `replay` applies that WAL.
 
-- A replica passes its messages on.
-- Its parts are sessions (queries and commits), senders (its standbys), receiver (the server that it
-  follows) and replay.
-
-Simplified: LSNs count records; a rewind takes no time, and idle connections outlive it.
+As simplifications, LSNs count records, and `Server.rewind` takes no time and leaves idle
+connections open.
+Sources: PostgreSQL manual 27.2 (log shipping), 27.3 (failover), 26.3.5 (timelines), and pg_rewind.
 """
 
 from __future__ import annotations
@@ -52,29 +49,29 @@ from capray.replica import Message, Replica, Request, messages_in
 from capray.replica.validation import call_connection_handler
 
 PRIMARY, STANDBY, PROMOTING = "leader", "follower", "promoting"
-READ_WRITE = "read-write"  # a request's level: its client wants a primary (target_session_attrs)
-ROW = "row"  # the value of an `acquire` that is SELECT ... FOR UPDATE, no advisory lock
+READ_WRITE = "read-write"  # the `level` of a request whose client needs a primary
+ROW = "row"  # the value of an `acquire` that uses SELECT ... FOR UPDATE and no advisory lock
 MESSAGES = (*messages_in("capray.policies.common.sql_messages"), *wal.MESSAGES)
 
 
 class Server:
-    """The server's state, and what it does with each message."""
+    """The state and message handlers of one PostgreSQL server."""
 
     def __init__(self, owner: Replica, settings: ServerSettings, began: Callable[[], None]) -> None:
-        """`began()` is called when this server has taken up a role."""
+        """`began` is called each time that the server starts to act in a role."""
         self.owner = owner
         self.began = began
         self.settings = settings
         self.state = ""
-        self.upstream = -1  # whom it follows, as a standby
-        # promoted, and no standby has joined since
+        self.upstream = -1  # the server that this standby follows
+        # whether this server was promoted and no standby has connected since
         self.alone = False
-        self.names: Names | None = settings.names  # synchronous_standby_names as it is configured
+        self.names: Names | None = settings.names  # the configured synchronous_standby_names
         self.log = Log()
-        self.flushed = 0  # up to where that is on disk
-        self.is_empty = False  # it has no data, and does not run
-        self.is_new = False  # its data are a copy, and nothing has come since
-        # the connections that pools may keep with it, by node and name; some are closed since
+        self.flushed = 0  # the last LSN that is on disk
+        self.is_empty = False  # the server has no data and is not running
+        self.is_new = False  # no WAL has arrived since the base backup
+        # the connections of client pools, as (node, name), some of which may be closed by now
         self.pooled: dict[tuple[int, str], None] = {}
         self.senders = Senders(self)
         self.sessions = Sessions(self)
@@ -93,19 +90,19 @@ class Server:
             **self.sessions.database.handlers,
         }
 
-    # ---- what it is ------------------------------------------------------------------------------
+    # ---- roles and recovery ----------------------------------------------------------------------
     @property
     def is_primary(self) -> bool:
-        """Whether it takes writes."""
+        """Whether this server accepts writes."""
         return self.state == PRIMARY
 
     def peek(self, key: str) -> Any:
-        """What a key holds here, or a row of transactions."""
+        """Return the visible value of a single key or of a row in the transactions' table."""
         value = self.log.value(key)
         return self.sessions.database.peek(key) if value is None else value
 
     def take_first_role(self) -> None:
-        """Take the role that the settings give this server as the trial begins."""
+        """Set the role that the settings give this server at the start of the trial."""
         first = self.settings.server
         leads = self.owner.node == first
         self.state, self.upstream = (PRIMARY, -1) if leads else (STANDBY, first)
@@ -113,7 +110,7 @@ class Server:
             self.pooled = {(node, ""): None for node in range(self.owner.nodes)}
 
     def begin(self) -> None:
-        """Take up the role."""
+        """Announce the current role, and start to act as a primary or as a standby."""
         self.owner.role(self.state)
         if self.state == PRIMARY:
             self._serve()
@@ -122,7 +119,7 @@ class Server:
         self.began()
 
     def _serve(self) -> None:
-        """Take writes, and send the log to whoever asks for it."""
+        """Apply synchronous_standby_names on a new primary, and schedule its VACUUM."""
         excused = self.alone and not self.settings.keeps_names
         self.senders.require(None if excused else self.names)
         until_vacuum = self.settings.vacuum_at_us - self.owner.elapsed
@@ -130,8 +127,11 @@ class Server:
             self.owner.later(until_vacuum, self._vacuum)
 
     def promote(self) -> None:
-        """pg_promote(): what was received is replayed, and a new timeline begins once that is on
-        disk."""
+        """Promote a standby (pg_promote).
+
+        A new timeline begins. Once that is on disk, the received WAL is replayed and the server
+        becomes the primary.
+        """
         if self.state == STANDBY:
             self.receiver.stop()
             self.state, self.alone = PROMOTING, True
@@ -145,12 +145,14 @@ class Server:
         self.begin()
 
     def rewind(self, timeline: int, forks: tuple[Fork, ...], upstream: int) -> None:
-        """pg_rewind, and follow the new primary: the branch that it does not share is dropped, and
-        every session ends."""
+        """Run pg_rewind and follow `upstream`. All sessions end, and diverged records are
+        dropped.
+        """
         self.sessions.terminate()
-        self.sessions.unwritten = 0  # standbys get what is on disk, so none of those is shared
+        # unwritten records were never sent, so the new primary has none of them
+        self.sessions.unwritten = 0
         shared = min(fork for later, fork in forks if later > self.log.timeline)
-        # the standby had it, and its answer did not come
+        # Show the commits that reached the standby although its acknowledgement never arrived.
         self.sessions.show_up_to(shared)
         for key, value, order in self.log.rewind(timeline, forks, self.log.lsn):
             self.owner.discarded(key, value, order)
@@ -160,23 +162,23 @@ class Server:
         self.begin()
 
     def follow(self, upstream: int) -> None:
-        """primary_conninfo is another (-1: none), and a reload."""
+        """Point a standby's primary_conninfo at `upstream` (-1: no server), and reload."""
         if self.state == STANDBY and upstream != self.upstream:
             self._change("role", 0, (STANDBY, upstream), sync=False)
             self.receiver.follow()
 
     def lose_data(self) -> None:
-        """The machine boots with an empty disk."""
+        """Mark the server as empty, because its host has booted with an empty disk."""
         self._change("empty", 0, None)
 
     def take_copy(self, timeline: int, forks: tuple[Fork, ...], records: tuple[Entry, ...]) -> None:
-        """This server's data are a copy of another's now."""
+        """Replace this server's data with a base backup."""
         self._change("copy", timeline, (forks, records))
         self._show_all()
         self.is_new = True
 
     def stand_by(self, upstream: int) -> None:
-        """Start as a standby of this server."""
+        """Start as a standby of `upstream`."""
         self._change("role", 0, (STANDBY, upstream))
         self.begin()
 
@@ -185,13 +187,13 @@ class Server:
         self.replay.busy = False
 
     def restart(self, journal: list[Any]) -> None:
-        """Recovery replays the log; a commit that waited for a standby is visible afterwards."""
+        """Recover from the journal. Commits that were waiting for a standby become visible."""
         for record in journal:
             self.recover(*record)
         self._show_all()
 
     def _show_all(self) -> None:
-        """The log is replayed to its end."""
+        """Make the whole WAL visible, and report the resulting values to the trial's record."""
         last: dict[str, tuple[Any, ...]] = {}
         for lsn in range(1, self.log.lsn + 1):
             if self.log.entries[lsn - 1][1] != NO_ROW:
@@ -202,12 +204,12 @@ class Server:
         self._all_is_applied()
 
     def _change(self, what: str, timeline: int, body: Any, sync: bool = True) -> None:
-        """Change the role or the data, and write that into the journal."""
+        """Apply a change of the role or the data, and write the change to the journal."""
         self.recover(what, timeline, body)
         self.owner.persist((what, timeline, body), sync)
 
     def recover(self, what: str, timeline: int, body: Any) -> None:
-        """Take up one record of the journal."""
+        """Apply one journal record to the server's state."""
         if what == "wal":
             self.log.entries.append(body)
         elif what == "promoted":
@@ -233,7 +235,7 @@ class Server:
 
     # ---- queries ---------------------------------------------------------------------------------
     def call(self, request: Request, client: int = -1) -> None:
-        """A client on another machine asks this server itself."""
+        """Handle a request that a remote client sends directly to this server."""
         owner = self.owner
         if not self.state:
             owner.reply(request.id, "fail", None, REFUSED)
@@ -252,12 +254,12 @@ class Server:
             owner.reply(request.id, "fail", None, READ_ONLY)
 
     def end_sessions(self) -> None:
-        """The server stops: every session ends, idle ones too, and its connection is closed."""
+        """End all sessions, including idle sessions, and close their connections."""
         self.sessions.terminate()
         owner, pooled, self.pooled = self.owner, self.pooled, {}
         for node, name in pooled:
             if node == owner.node:
-                owner.later(0, self._tell_own_pool, name)  # after the last answers
+                owner.later(0, self._tell_own_pool, name)  # after the final responses
             else:
                 owner.close_named(node, name)
 
@@ -265,7 +267,7 @@ class Server:
         call_connection_handler(self.owner.on_disconnected, self.owner.node, name)
 
     def hung_up(self, client: int) -> None:
-        """The connection with a client on another machine is closed: its session ends."""
+        """End the session of a remote client whose connection has closed, releasing its locks."""
         self.advisory.left(client)
         self.sessions.end_transaction(client)
 
@@ -275,7 +277,7 @@ class Server:
         self.owner.send_named(src, message.connection, Ready(message.id, not serves))
 
     def _on_query(self, src: int, message: Select | Update) -> None:
-        """A client of a node reads or writes: both want the primary."""
+        """Execute a query from a node's driver. A standby rejects reads as well as writes."""
         if isinstance(message, Update) and self.state == PRIMARY:
             about = message.id, message.key, message.value
             self.sessions.ask_for_row(Write(src, *about, connection=message.connection))
@@ -292,9 +294,9 @@ class Server:
 
     # ---- the log ---------------------------------------------------------------------------------
     def on_disk(self, timeline: int, lsn: int) -> None:
-        """The log is on this server's disk up to `lsn`."""
+        """Continue the work that was waiting for the WAL up to `lsn` to be flushed."""
         if timeline != self.log.timeline:
-            return  # rewound since
+            return  # the server has changed its timeline since the flush began
         before, self.flushed = self.flushed, max(self.flushed, lsn)
         if self.sends_log:
             self.senders.send_on(before)
@@ -306,15 +308,17 @@ class Server:
             self.receiver.report()
 
     def replayed(self) -> None:
-        """A commit that waits for `remote_apply` asks the standby for a word (xact_redo_commit,
-        XLogRequestWalReceiverReply)."""
+        """Report the replay position at once if commits wait for `remote_apply`.
+
+        This follows xact_redo_commit and XLogRequestWalReceiverReply.
+        """
         if self.state == STANDBY and self.settings.synchronous_commit == "remote_apply":
             self.receiver.report()
 
     def _on_wal(self, src: int, message: Wal) -> None:
         log, had = self.log, len(self.log.entries)
         self.receiver.heard = self.owner.now
-        if self.receiver.state == IDLE:  # a late answer has opened anew what the standby had closed
+        if self.receiver.state == IDLE:  # a late message reopened a connection that was closed
             self.owner.close_named(src, self.receiver.name)
         if message.timeline < log.timeline or self.receiver.state != STREAMS:
             return
@@ -332,8 +336,8 @@ class Server:
         fresh = message.records[had + 1 - message.first :]
         log.entries.extend(fresh)
         if fresh:
-            # written, not flushed yet: walreceiver.c, "Let the primary know that we received some
-            # data"
+            # Report the records as written before they are flushed (walreceiver.c: "Let the primary
+            # know that we received some data").
             self.receiver.report()
         for entry in fresh:
             self.owner.persist(("wal", log.timeline, entry), sync=entry is fresh[-1])
@@ -355,7 +359,7 @@ class Server:
 
     @property
     def sends_log(self) -> bool:
-        """Whether standbys get its log."""
+        """Whether this server streams WAL to its standbys."""
         return self.state == PRIMARY
 
     def _on_status(self, src: int, message: Status) -> None:
@@ -373,14 +377,16 @@ class Server:
 
     # ---- connections -----------------------------------------------------------------------------
     def connected(self, name: str) -> None:
-        """The connection with this name stands."""
+        """Route the event that connection `name` has opened to the part that owns the
+        connection.
+        """
         if name == self.receiver.name:
             self.receiver.connected()
         else:
             self.sessions.database.kernel.connected(name)
 
     def lost(self, peer: int, name: str) -> None:
-        """It has ended, or was refused."""
+        """Route the event that connection `name` ended or was refused to the part that owns it."""
         if name == self.receiver.name:
             self.receiver.lost()
         elif name == wal_connection_name(peer):
@@ -390,7 +396,7 @@ class Server:
 
     @property
     def streams(self) -> bool:
-        """Whether the log goes from here to a standby, or comes from a primary."""
+        """Whether this primary has a connected standby, or this standby is streaming."""
         if self.state == PRIMARY:
             return bool(self.senders.connected)
         return self.receiver.state == STREAMS

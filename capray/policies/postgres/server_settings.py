@@ -1,5 +1,4 @@
-"""A PostgreSQL server's own settings: postgresql.conf's words, each
-with its default and its source."""
+"""The settings of a PostgreSQL server, shared by the `postgres` and `patroni` policies."""
 
 from __future__ import annotations
 
@@ -13,51 +12,60 @@ from capray.policies.common.transactions.settings import TransactionSettings
 from capray.policies.postgres.standby_names import Names
 
 Time = Annotated[int, Meta(ge=1)]  # microseconds
-Check = tuple[str, bool, str]  # a setting, whether its value is accepted, what is
+Check = tuple[str, bool, str]  # a setting's name, whether its value is valid, and what is accepted
 
 
 class ServerSettings(TransactionSettings, frozen=True):
-    """Names and defaults of postgresql.conf in version 15.
+    """Server settings, with the names and defaults of postgresql.conf in PostgreSQL 15.
 
-    server: the node that is primary at first; an index from 0; by choice: node 0
-    standby: the standby's node; an index from 0, -1: none; by choice: none
-    standbys: the nodes of several standbys, in place of `standby`; by choice: none
-    synchronous_commit: what a commit waits for: the standbys' disks, their replay, their memory
-        (where there is a synchronous one), this server's disk, nothing; manual 20.5.1: on
-    standby_reads: whether the standby's own clients read there (hot_standby, manual 20.6.3: on,
-        allows it); by choice: no
-    busy: whether a process that wakes now and then waits milliseconds for a processor, to replay
-        the log or to end a COMMIT; as on the measured machine: yes
-    query_at: when a long query begins at each standby; microseconds; by choice: 0
-    query_for: how long it runs; microseconds, 0: there is none; by choice: none
-    vacuum_at: when the primary's VACUUM removes rows that it needs; microseconds, 0: never; by
-        choice: never
-    max_standby_streaming_delay: how long replay waits for such a query before it is cancelled;
-        microseconds, -1: for ever; manual 20.6.3: 30 s
-    hot_standby_feedback: whether standbys tell the primary what they still need, so that VACUUM
-        leaves it; manual 20.6.3: off
-    wal_receiver_timeout: silence after which a standby drops its connection; microseconds; manual
-        20.6.3: 60 s
-    wal_sender_timeout: silence after which a primary drops its standby; microseconds; manual
-        20.6.1: 60 s
-    wal_receiver_status_interval: a standby reports at least this often; microseconds; manual
-        20.6.3: 10 s
-    wal_retrieve_retry_interval: the least time between a standby's attempts to connect;
-        microseconds; manual 20.6.3: 5 s
-    database_size: what a new standby copies first, beside the clients' rows; bytes; 39 MB: an empty
-        one, as measured
-    backup_rate: how fast; bytes a second; pg_basebackup --max-rate: no limit; by choice 100 MB, a
-        gigabit link's
-    backup_checkpoint: how long the checkpoint before it takes; microseconds; by choice 0, as with
-        --checkpoint=fast; the default, spread, takes up to 270 s
-    replication_slots: whether the primary keeps the log for as long as a standby lacks it
-        (primary_slot_name, manual 20.6.3: none)
-    wal_kept: else for how long: a standby that lacks older records is never sent any; microseconds,
-        0: for ever; really wal_keep_size and the checkpoints decide it; by choice: for ever
-    query_timeout: a driver gives up a query that was sent; microseconds; 1 s as the clients of the
-        measured run (docs/measured-servers.md)
-    connect_timeout: a driver gives up a request that it could not send; microseconds; 0.9 s: within
-        the clients' 1 s deadline
+    server: The index of the node that starts as the primary. The default, 0, was chosen for capray.
+    standby: The index of the node that runs a single standby. The default, chosen for capray, is
+        -1, which names no node.
+    standbys: The nodes of several standbys, as an alternative to `standby`. The default, chosen for
+        capray, names no node.
+    synchronous_commit: What a commit waits for. With `on`, `remote_apply` and `remote_write`, it
+        waits until the synchronous standbys have flushed, replayed or written the commit. With
+        `local`, it waits only for the primary's disk, and with `off` for nothing. The default is
+        `on` (manual 20.5.1).
+    standby_reads: Whether clients on a standby's node read from that standby, which hot_standby
+        allows by default (manual 20.6.3). The default, false, was chosen for capray.
+    busy: Whether WAL replay and the end of a COMMIT occasionally wait milliseconds for a CPU. The
+        default is true, as on the machine where the delays were measured.
+    query_at: The time at which a long query starts on each standby. The default, 0 s, was chosen
+        for capray.
+    query_for: How long the long query on each standby runs. The default, chosen for capray, is 0,
+        which means that there is no such query.
+    vacuum_at: The time at which VACUUM on the primary removes rows that the long query needs. The
+        default, chosen for capray, is 0, which means never.
+    max_standby_streaming_delay: How long WAL replay waits for a conflicting query before it cancels
+        the query. A value of -1 means no limit. The default is 30 s (manual 20.6.3).
+    hot_standby_feedback: Whether standbys report the rows that their queries need, so that VACUUM
+        keeps those rows. The default is false (manual 20.6.3).
+    wal_receiver_timeout: How long a standby waits for an unresponsive primary before it
+        disconnects. The default is 60 s (manual 20.6.3).
+    wal_sender_timeout: How long a primary waits for an unresponsive standby before it disconnects.
+        The default is 60 s (manual 20.6.1).
+    wal_receiver_status_interval: The longest time between a standby's status updates. The default
+        is 10 s (manual 20.6.3).
+    wal_retrieve_retry_interval: The shortest time between a standby's connection attempts. The
+        default is 5 s (manual 20.6.3).
+    database_size: The size of a base backup in bytes, without the clients' rows. The default is 39
+        MB, as measured for an empty database.
+    backup_rate: The transfer rate of a base backup in bytes per second. pg_basebackup calls it
+        --max-rate and has no limit by default. The default, chosen for capray, is 100 MB per
+        second, as on a gigabit link.
+    backup_checkpoint: How long the checkpoint before a base backup takes. The default, chosen for
+        capray, is 0 s, as with --checkpoint=fast. PostgreSQL's default spread checkpoint takes up
+        to 270 s.
+    replication_slots: Whether the primary keeps WAL until every standby has received it. The
+        default is false, because primary_slot_name is empty by default (manual 20.6.3).
+    wal_kept: How long the primary keeps WAL without a replication slot. A standby that needs older
+        WAL cannot catch up. In PostgreSQL, wal_keep_size and checkpoints decide this. The default,
+        chosen for capray, is 0, which means no limit.
+    query_timeout: How long the driver waits for the response to a query. The default is 1 s, as for
+        the clients in the measurements of real servers.
+    connect_timeout: How long the driver waits for a new connection. The default is 0.9 s, which is
+        within the clients' deadline of 1 s.
     """
 
     server: int = 0
@@ -85,17 +93,19 @@ class ServerSettings(TransactionSettings, frozen=True):
 
     @property
     def all_standbys(self) -> tuple[int, ...]:
-        """Their nodes."""
+        """The nodes of all standbys, whether `standby` or `standbys` names them."""
         return self.standbys or ((self.standby,) if self.standby >= 0 else ())
 
     @property
     def names(self) -> Names | None:
-        """synchronous_standby_names at first."""
+        """The initial value of synchronous_standby_names, or None if the value is empty."""
         return None
 
     @property
     def keeps_names(self) -> bool:
-        """Whether a server that was promoted waits for them before any standby has joined it."""
+        """Whether a promoted server waits for synchronous standbys even before any has
+        connected.
+        """
         return True
 
     def problems(self, nodes: int) -> list[str]:
@@ -105,7 +115,7 @@ class ServerSettings(TransactionSettings, frozen=True):
         )
 
     def checks(self, nodes: int) -> Iterator[Check]:
-        """The checks before a trial."""
+        """Yield the validity checks of these settings for a cluster of `nodes` nodes."""
         one, several = self.standby, self.standbys
         place = f"a node from 0 to {nodes - 1}"
         yield "server", 0 <= self.server < nodes, place
@@ -118,5 +128,5 @@ class ServerSettings(TransactionSettings, frozen=True):
 
 
 def are_distinct_nodes(named: tuple[int, ...], nodes: int) -> bool:
-    """Whether these are nodes, none of them twice."""
+    """Return whether `named` holds only valid node indexes and has no duplicates."""
     return all(0 <= node < nodes for node in named) and len({*named}) == len(named)

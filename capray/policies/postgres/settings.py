@@ -1,5 +1,4 @@
-"""Settings of the `postgres` policy, with an operator or repmgr: each with its default and its
-source."""
+"""The settings of the `postgres` policy, in which an operator or repmgr performs the failover."""
 
 from __future__ import annotations
 
@@ -13,30 +12,37 @@ from capray.policies.postgres.standby_names import ACCEPTED, Names, parse
 
 
 class PostgresSettings(ServerSettings, frozen=True):
-    """Names and defaults of postgresql.conf in version 15; failover's are repmgr 5's.
+    """Replication settings from PostgreSQL 15, and failover settings from repmgr 5.
 
-    synchronous: whether commits wait for the standby: synchronous_standby_names = *; manual 20.6.2:
-        empty, so no
-    synchronous_standby_names: which standbys they wait for: FIRST 1 (1, 2), ANY 1 (1, 2), 1, 2 or
-        *, with nodes' numbers for names; manual 20.6.2: empty, none
-    promotion: who promotes the standby; manual 27.3: nobody by itself
-    after_promotion: whether the new primary's commits go on waiting for the synchronous standbys
-        (wait: a standby has its primary's synchronous_standby_names, and no promotion resets
-        them), or for none until one has joined (alone: pg_auto_failover's wait_primary); wait
-    promote_at: when an operator promotes it; microseconds on its clock, 0: never; by choice: never
-    rejoin: what becomes of an old primary that meets a newer timeline: an operator has it follow
-        (pg_rewind), or nobody does, as with repmgr alone; by choice: rewind
-    monitor_interval: managers look at the other server this often; microseconds; repmgr 5
-        monitor_interval_secs: 2 s
-    reconnect_attempts: looks at a primary that did not answer, before its standby is promoted; a
-        number; repmgr 5: 6
-    reconnect_interval: the pause between two of them; microseconds; repmgr 5: 10 s
-    priorities: each node's priority where several standbys have as much of the log, 0: never
-        promoted; repmgr 5 priority: 100 each
-    locations: each node's location: no standby is promoted that sees no server where the primary
-        was; repmgr 5 location: all the same
-    failover_timeout: another manager's rule: promote after so long a silence of the primary;
-        microseconds, 0: as repmgr does; by choice: 0
+    synchronous: Whether commits wait for one standby, as with synchronous_standby_names = '*'. The
+        default is false (manual 20.6.2).
+    synchronous_standby_names: The standbys that commits wait for, named by node index. Examples are
+        `FIRST 1 (1, 2)`, `ANY 1 (1, 2)`, `1, 2` and `*`. The default is empty (manual 20.6.2).
+    promotion: Whether an operator (`manual`) or repmgr (`automatic`) promotes a standby. The
+        default is `manual`, because PostgreSQL has no automatic failover (manual 27.3).
+    after_promotion: Whether a new primary keeps waiting for synchronous standbys (`wait`), or
+        commits without them until a standby connects (`alone`, as in pg_auto_failover's
+        wait_primary state). The default is `wait`, because a promotion does not reset
+        synchronous_standby_names.
+    promote_at: The time on the first standby's clock at which the operator promotes that standby.
+        The default, chosen for capray, is 0, which means never.
+    rejoin: Whether an operator runs pg_rewind on a server that meets a newer timeline (`rewind`),
+        or nobody does, as with repmgr alone (`never`). The default, `rewind`, was chosen for
+        capray.
+    monitor_interval: The time between repmgrd's checks of the primary. repmgr 5 calls it
+        monitor_interval_secs. The default is 2 s.
+    reconnect_attempts: The number of times that repmgrd tries to reach an unresponsive primary
+        before an election. The default is 6, as in repmgr 5.
+    reconnect_interval: The pause between repmgrd's attempts to reach the primary. The default is 10
+        s, as in repmgr 5.
+    priorities: The election priority of each node, which decides among standbys with the same
+        amount of WAL. A node with priority 0 is never promoted. repmgr 5 calls it priority. The
+        default is 100 for every node.
+    locations: The location of each node. A standby is promoted only if it reaches a server in the
+        primary's location. repmgr 5 calls it location. By default, all nodes share one location.
+    failover_timeout: How long the primary may be unresponsive before an election. This replaces the
+        counting of reconnect attempts, to model other failover managers. The default, chosen for
+        capray, is 0, which keeps repmgr's rules.
     """
 
     usual: ClassVar = {
@@ -60,21 +66,21 @@ class PostgresSettings(ServerSettings, frozen=True):
     after_promotion: Literal["wait", "alone"] = "wait"
 
     def priority(self, node: int) -> int:
-        """The node's own, where they are set."""
+        """Return the repmgr priority of `node`, which is 100 unless `priorities` is set."""
         return self.priorities[node] if self.priorities else 100
 
     def location(self, node: int) -> str:
-        """The same."""
+        """Return the repmgr location of `node`, which is empty unless `locations` is set."""
         return self.locations[node] if self.locations else ""
 
     @property
     def first_standby(self) -> int:
-        """The one that an operator promotes; -1: there is none."""
+        """The standby that the operator promotes, or -1 if there is no standby."""
         return next(iter(self.all_standbys), -1)
 
     @property
     def names(self) -> Names | None:
-        """synchronous_standby_names, parsed."""
+        """The parsed value of synchronous_standby_names, or None if the value is empty."""
         return parse(self.synchronous_standby_names or ("*" if self.synchronous else ""))
 
     @property

@@ -1,8 +1,6 @@
-"""synchronous_standby_names: which standbys a commit waits for (PostgreSQL 15, syncrep.c and
-syncrep_gram.y).
+"""Parse synchronous_standby_names, and work out which standbys a commit waits for.
 
-Decides: who counts as synchronous, and up to where they have confirmed the log.
-May not know: connections, time, commits. A standby's name is its node's number here.
+A standby's name is its node index. Sources: syncrep.c and syncrep_gram.y of PostgreSQL 15.
 """
 
 from __future__ import annotations
@@ -16,37 +14,51 @@ _WHOLE = re.compile(r"\s*(?:(?:(FIRST|ANY)\s+)?(\d+)\s*\(([^()]*)\)|([^()]*))\s*
 
 
 class Names(NamedTuple):
-    """`number` of the standbys in `nodes` (none: of all) must confirm: `quorum`: any of them;
-    else the first that are connected."""
+    """A parsed value of synchronous_standby_names.
+
+    `number` of the standbys in `nodes` must acknowledge a commit, and empty `nodes` means all
+    standbys (`*`). With `quorum` (ANY), any of them count. Otherwise (FIRST), only the first
+    connected standbys in the list count.
+    """
 
     quorum: bool
     number: int
     nodes: tuple[int, ...]
 
     def priority(self, node: int) -> int:
-        """A standby's place in the list, from 1; 0: it is not in it (SyncRepGetStandbyPriority)."""
+        """Return a standby's position in the list, from 1, or 0 if the standby is not listed.
+
+        This follows SyncRepGetStandbyPriority.
+        """
         if not self.nodes:
             return 1
         return self.nodes.index(node) + 1 if node in self.nodes else 0
 
     def synchronous(self, connected: Iterable[int]) -> list[int]:
-        """The standbys that count now, of those that have reported a position since they connected
-        (SyncRepGetCandidateStandbys)."""
+        """Return the standbys among `connected` that count now (SyncRepGetCandidateStandbys).
+
+        `connected` holds the standbys that have reported a position since they connected.
+        """
         listed = [node for node in connected if self.priority(node)]
         if self.quorum:
             return listed
         return sorted(listed, key=self.priority)[: self.number]
 
     def confirmed(self, connected: Mapping[int, int]) -> int:
-        """Up to where enough of them have the log; 0 where too few are connected
-        (SyncRepGetSyncRecPtr: the oldest position of the first ones, the `number`th latest of
-        any)."""
+        """Return the last LSN that enough standbys have, or 0 if too few are connected.
+
+        That is the lowest position for FIRST, and the `number`th highest for ANY
+        (SyncRepGetSyncRecPtr).
+        """
         positions = sorted((connected[node] for node in self.synchronous(connected)), reverse=True)
         return positions[self.number - 1] if len(positions) >= self.number else 0
 
 
 def parse(text: str) -> Names | None:
-    """The setting as postgresql.conf has it; None where it is empty. Raises ValueError."""
+    """Parse a value in the syntax of postgresql.conf. Return None if the value is empty.
+
+    Raises ValueError if the syntax is invalid.
+    """
     if not text.strip():
         return None
     match = _WHOLE.fullmatch(text)

@@ -1,10 +1,8 @@
-"""PostgreSQL's write-ahead log as replication sees it: records, timelines, the messages between
-primary and standby.
+"""PostgreSQL's write-ahead log (WAL) with its timelines, and the messages that replicate it.
 
-Decides: what a log holds, which part of it a change of timeline keeps, what is visible.
-May not know: who is primary, time-outs.
-Sources: PostgreSQL 15 manual 30 (WAL), 26.3.5 (timelines), 55.4 (streaming replication protocol).
-A log sequence number (LSN) counts records here, not bytes.
+A log sequence number (LSN) counts records here, and not bytes.
+Sources: PostgreSQL 15 manual 30 (WAL), 26.3.5 (timelines) and 55.4 (streaming replication
+protocol).
 """
 
 from __future__ import annotations
@@ -15,24 +13,26 @@ from typing import Any
 
 from capray.replica import ACK, WRITE, Message, messages_in
 
-Entry = tuple[int, str, Any]  # the timeline it was written on, key, value
-# The key of a record that is no single write. Its value says what it is; a dict is a transaction's
-# commit (capray/policies/common/transactions/rows.py).
+Entry = tuple[int, str, Any]  # a WAL record: the timeline it was written on, key and value
+# The key of a record that is not a single write. Its value is VACUUM, CHECKPOINT, or a dict for a
+# transaction's commit (capray/policies/common/transactions/rows.py).
 NO_ROW = ""
 VACUUM, CHECKPOINT = "vacuum", "checkpoint"
-Fork = tuple[int, int]  # a timeline, and the last LSN that it shares with the one before
+Fork = tuple[int, int]  # a timeline, and the last LSN that it shares with its parent
 
 
 class StartReplication(Message, frozen=True):
-    """The standby asks for the log from `lsn` on, which it has on timeline `timeline`."""
+    """A standby's request for the records after `lsn`, its last LSN on `timeline`."""
 
     timeline: int
     lsn: int
 
 
 class Wal(Message, frozen=True):
-    """Log records, the first being `first`; none at all where the standby is up to date. `before`:
-    the record before them, which the first one names (xl_prev)."""
+    """WAL records from LSN `first` on. `records` is empty if the standby is up to date.
+
+    `before` is the preceding record, which stands for the first record's back pointer (xl_prev).
+    """
 
     kind = WRITE
     timeline: int
@@ -43,7 +43,7 @@ class Wal(Message, frozen=True):
 
 
 class Status(Message, frozen=True):
-    """How far the standby has written, flushed and applied the log (Standby status update)."""
+    """A standby status update, with the LSNs that the standby has written, flushed and applied."""
 
     kind = ACK
     timeline: int
@@ -54,7 +54,7 @@ class Status(Message, frozen=True):
 
 
 class Keepalive(Message, frozen=True):
-    """The primary is there; with `reply` it wants to hear the standby."""
+    """A primary's keepalive message. With `reply`, the standby must respond."""
 
     reply: bool
 
@@ -63,58 +63,61 @@ MESSAGES = messages_in(__name__)
 
 
 def wal_connection_name(standby: int) -> str:
-    """The name of the connection that a standby has dialled for the log."""
+    """Return the name of the replication connection of the standby on node `standby`."""
     return f"log for {standby}"
 
 
 class Log:
-    """A server's log, its timeline, and the rows that are visible.  `entries[i]` is LSN i + 1."""
+    """A server's WAL, timeline history and visible rows. `entries[i]` has LSN i + 1."""
 
     def __init__(self) -> None:
         self.entries: list[Entry] = []
         self.timeline = 1
         self.forks: tuple[Fork, ...] = ()
         self.rows: dict[str, tuple[int, int, Any]] = {}  # key -> timeline, LSN, value
-        self.on_cut: Callable[[int], None] = lambda shown: None  # up to where it is visible then
+        # called after `cut` with the last visible LSN
+        self.on_cut: Callable[[int], None] = lambda shown: None
 
     @property
     def lsn(self) -> int:
-        """The last record's."""
+        """The LSN of the last record."""
         return len(self.entries)
 
     def value(self, key: str) -> Any:
-        """A row's visible value; None: no such row."""
+        """Return the visible value of a row, or None if the row does not exist."""
         row = self.rows.get(key)
         return None if row is None else row[2]
 
     def append(self, key: str, value: Any) -> int:
-        """A new record on this timeline; its LSN."""
+        """Append a record on the current timeline, and return its LSN."""
         self.entries.append((self.timeline, key, value))
         return len(self.entries)
 
     def show(self, lsn: int) -> tuple[tuple[int, int], tuple[Any, ...]]:
-        """Make a row's record visible; what orders it, and the value it replaced."""
+        """Make the write at `lsn` visible. Return its (timeline, LSN) and the value it replaced."""
         timeline, key, value = self.entries[lsn - 1]
         before = self.rows.get(key)
         self.rows[key] = (timeline, lsn, value)
         return (timeline, lsn), () if before is None else (before[2],)
 
     def copy(self, timeline: int, forks: tuple[Fork, ...], records: Iterable[Entry]) -> None:
-        """Take another server's log in place of this one; nothing of it is visible yet."""
+        """Replace this WAL with `records` and their history. No row is visible afterwards."""
         self.timeline, self.forks, self.rows = timeline, forks, {}
         self.entries[:] = records
 
     def kept(self, timeline: int) -> int:
-        """The last LSN that a log on an older `timeline` shares with this one."""
+        """Return the last LSN that a WAL on the older `timeline` can share with this WAL."""
         return min([fork for later, fork in self.forks if later > timeline], default=self.lsn)
 
     def agrees(self, message: Wal) -> bool:
-        """Whether the records that both have are the same. They are not where two servers have begun
-        a timeline of the same number."""
+        """Return whether the records of `message` match this WAL wherever the two overlap.
+
+        They can differ if two servers have each started a timeline with the same number.
+        """
         first, records = message.first, message.records
         if message.before is not None and message.before != self.entries[first - 2]:
             return False
-        if first > len(self.entries):  # all are new
+        if first > len(self.entries):  # there is no overlap
             return True
         shared = min(self.lsn + 1 - first, len(records))
         return self.entries[first - 1 : first - 1 + shared] == records[:shared]
@@ -134,7 +137,9 @@ class Log:
         return next((lsn for lsn in range(shared) if self.entries[lsn] != records[lsn]), shared)
 
     def fork(self) -> int:
-        """Promotion: a new timeline begins after the last record."""
+        """Start a new timeline after the last record, as a promotion does, and return its
+        number.
+        """
         self.timeline += 1
         self.forks = (*self.forks, (self.timeline, self.lsn))
         return self.timeline
@@ -142,18 +147,20 @@ class Log:
     def rewind(
         self, timeline: int, forks: tuple[Fork, ...], shown: int
     ) -> list[tuple[str, Any, tuple[int, int]]]:
-        """Go over to a newer timeline, as pg_rewind does: drop the records that it does not share.
+        """Switch to a newer timeline and drop the records after its fork point, as pg_rewind does.
 
-        Up to LSN `shown` records stay visible. Returns as `cut` does."""
+        Records up to LSN `shown` stay visible. The result is that of `cut`.
+        """
         keep = min(self.lsn, min(fork for later, fork in forks if later > self.timeline))
         dropped = self.cut(keep, shown)
         self.timeline, self.forks = timeline, forks
         return dropped
 
     def cut(self, keep: int, shown: int) -> list[tuple[str, Any, tuple[int, int]]]:
-        """Drop the records after LSN `keep`; of the others those up to `shown` stay visible.
+        """Drop the records after LSN `keep`. Of the rest, those up to LSN `shown` stay visible.
 
-        Returns the dropped records that were visible: key, value, order."""
+        Return the key, value and (timeline, LSN) of each dropped record that had been visible.
+        """
         dropped = [
             (key, value, (timeline, i + 1))
             for i, (timeline, key, value) in enumerate(self.entries)

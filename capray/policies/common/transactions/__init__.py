@@ -1,1 +1,4 @@
-"""Transactions as PostgreSQL 15 has them, for every store with one log: database.py."""
+"""PostgreSQL 15's transaction engine, for any policy with a single log.
+
+Start with database.py, which executes the statements of each session.
+"""

@@ -1,18 +1,22 @@
-"""A server's sessions with transactions: PostgreSQL 15 manual 13.2 (isolation), 13.3 (locks), 20.11
-and 20.12 (time-outs), 27.4 (hot standby).
+"""The server side of SQL transactions: sessions, isolation levels, row locks and timeouts.
 
-Decides: what a statement sees, when it waits, when it is refused; when a session ends.
-May not know: how a commit is made durable, or copied: that is its store's `TransactionLog`.
+The `rdbms`, `postgres` and `patroni` policies pass session messages to a `Database`. The database
+executes the statements, and hands each commit to the policy's `TransactionLog`, which makes the
+commit durable and replicates it. Each session has its own isolation level:
 
-- Read committed: each statement sees what is committed when it begins. An UPDATE that has waited
-  goes on with the row's new version.
-- Repeatable read: all see what the first saw. Who would change a row that has changed since is
-  refused. Serializable refuses some more (serializable.py).
-- A row's lock lasts as long as its transaction, and that as long as its session. A session that
-  waits for a row or a standby does not notice that its client is gone (tcp_timeouts.py).
+- At read committed, each statement sees what was committed when the statement began. An UPDATE that
+  waited for a lock continues with the row's new version.
+- At repeatable read, all statements see the snapshot of the first statement. Changing a row that
+  has changed since that snapshot fails.
+- Serializable also aborts transactions with dangerous dependencies (serializable.py).
 
-These rows are a table of their own: single reads and writes do not meet them.
-Simplified: statements take no time; rows are named, so there are no phantoms.
+A row lock lasts until its transaction ends, which can be as late as the end of the session. A
+session that waits for a lock or a standby does not notice that its client is gone.
+
+The rows form a separate table that single reads and writes never touch. As simplifications,
+statements take no time, and rows are accessed by name, so there are no phantoms.
+Sources: PostgreSQL 15 manual 13.2 (isolation), 13.3 (locks), 20.11 and 20.12 (timeouts), and 27.4
+(hot standby).
 """
 
 from __future__ import annotations
@@ -30,38 +34,38 @@ from capray.policies.common.transactions.settings import TransactionSettings
 from capray.policies.common.transactions.tcp_timeouts import Kernel, Socket
 from capray.replica import Message, Replica
 
-HOLDER = "who holds "  # before a row's name: `peek` answers with that client's machine
+HOLDER = "who holds "  # `peek(HOLDER + row)` returns the host of the client that locks the row
 
 
 class TransactionLog(Protocol):
-    """What a store does for its database."""
+    """The durability and replication that a policy provides to its `Database`."""
 
     def takes_writes(self) -> bool | None:
-        """False at a standby; None where no server runs."""
+        """Return True on a primary, False on a standby, and None if no server is running."""
 
     def log_commit(self, commit: Commit) -> None:
-        """Make a transaction durable, then have the database `show` it."""
+        """Make `commit` durable, and then call `Database.show` with it."""
 
     def stop_waiting(self, commit: Commit) -> bool:
-        """Do not wait for standbys to have it; whether it had to."""
+        """Stop waiting for standbys to acknowledge `commit`. Return whether a wait was skipped."""
 
 
 class Session:
-    """One client's process at the server."""
+    """The backend process that serves one client connection."""
 
     def __init__(self, open_socket: Callable[[Session], Socket], isolation: str) -> None:
         self.socket = open_socket(self)
         self.keeps_snapshot = isolation != "read-committed"
         self.is_serializable = isolation == "serializable"
         self.transaction: Transaction | None = None
-        self.statement: Statement | None = None  # the one under way
-        self.since = 0  # when that came
+        self.statement: Statement | None = None  # the running statement
+        self.since = 0  # when the running statement arrived
         self.warning = ""
-        self.orphaned = False  # its client is gone, which it notices when the statement is done
+        self.orphaned = False  # the client is gone, so the session ends after the running statement
 
 
 class Database:
-    """The table, its locks, and the sessions."""
+    """The table, row locks and sessions of one server."""
 
     def __init__(self, owner: Replica, settings: TransactionSettings, log: TransactionLog) -> None:
         self.owner, self.settings, self.log = owner, settings, log
@@ -80,7 +84,10 @@ class Database:
         }
 
     def peek(self, key: str) -> int | None:
-        """What a row holds that was written; or for HOLDER and a row, who has it locked."""
+        """Return the newest committed value of a row, or None if the row was never written.
+
+        For a key of the form `HOLDER + row`, return the host of the client that locks the row.
+        """
         if key.startswith(HOLDER):
             session = self.locks.holders.get(key.removeprefix(HOLDER))
             return None if session is None else session.socket.peer
@@ -101,7 +108,10 @@ class Database:
         session.socket.send(Opened(name, not takes_writes))
 
     def disconnected(self, name: str) -> None:
-        """A connection's other end is gone. Had its client closed it, Terminate would have come."""
+        """Record that the peer has dropped a connection without sending Terminate.
+
+        A session with an open transaction lives on until its kernel finds out.
+        """
         session = self.sessions.get(name)
         if session is not None:
             session.socket.forgotten = True
@@ -109,7 +119,9 @@ class Database:
                 self._lost(session)
 
     def _lost(self, session: Session | None) -> None:
-        """A session's client is gone, as its kernel knows."""
+        """End the session of a client that is gone, or mark the session if a statement is
+        running.
+        """
         if session is None:
             return
         session.orphaned = True
@@ -122,12 +134,15 @@ class Database:
     def _idle_too_long(self, session: Session) -> None:
         if session.transaction is not None and session.statement is None:
             session.socket.send(Outcome(session.socket.name, [], error=sql.IDLE))
-            session.socket.send(sql.Terminate(session.socket.name))  # its FIN: a second segment
-            session.socket.forget()  # and its kernel goes on sending both
+            # the FIN, a separate TCP segment
+            session.socket.send(sql.Terminate(session.socket.name))
+            session.socket.forget()  # the kernel keeps retransmitting both messages
             self._lost(session)
 
     def terminate(self) -> None:
-        """The server stops: every session ends, and all that is not in the log is rolled back."""
+        """End all sessions because the server stops. Transactions not in the log are
+        rolled back.
+        """
         for session in self.sessions.values():
             session.socket.close()
             session.transaction = session.statement = None
@@ -203,7 +218,7 @@ class Database:
         return sql.CONCURRENT_UPDATE if session.keeps_snapshot and has_changed else ""
 
     def _change(self, session: Session, own: Transaction, statement: Statement) -> None:
-        """Carry out a statement that has its row."""
+        """Execute a locking statement that has acquired its row lock."""
         [(row, first)] = statement.rows.items()
         inserts = statement.does == sql.INSERT
         if statement.does == sql.FOR_UPDATE:
@@ -235,7 +250,7 @@ class Database:
 
     # ---- waiting for a row -----------------------------------------------------------------------
     def _wait(self, session: Session) -> None:
-        """Each lock that is waited for has time-outs of its own."""
+        """Start the deadlock and lock timeouts, which apply separately to each wait for a lock."""
         self.owner.later(self.settings.deadlock_timeout_us, self._look_for_deadlock, session)
         if self.settings.lock_timeout_us:
             self.owner.later(self.settings.lock_timeout_us, self._stop, session, sql.LOCK_TIMEOUT)
@@ -249,7 +264,9 @@ class Database:
             self._refuse(session, error)
 
     def _on_interrupt(self, src: int, message: Interrupt) -> None:
-        """What waits for a row is refused; a COMMIT that waits for a standby is done."""
+        """Cancel a statement. A wait for a lock fails, but a COMMIT waiting for a standby
+        succeeds.
+        """
         session = self.sessions.get(message.session)
         if session is None or session.transaction is None:
             return
@@ -259,7 +276,7 @@ class Database:
             session.warning = sql.NOT_REPLICATED
 
     def _go_on(self, session: Session) -> None:
-        """Whom a session waited for has ended."""
+        """Resume a session after the transaction that it waited for has ended."""
         own, statement = session.transaction, session.statement
         if own is None or statement is None:
             return
@@ -284,7 +301,9 @@ class Database:
             self._committed(session, own)
 
     def show(self, place: Place, commit: Commit) -> None:
-        """A transaction of the log becomes visible, whoever wrote it; then its client is told."""
+        """Make a logged transaction visible, and acknowledge it if its session is on this
+        server.
+        """
         self.table.show(place, commit)
         session, _ = self.committing.pop(commit["id"], (None, None))
         if session is not None and session.transaction is not None:
@@ -296,13 +315,15 @@ class Database:
         self._answer(session, [])
 
     def _end_transaction(self, session: Session) -> None:
-        """It has committed, or is rolled back now. Its rows pass on."""
+        """Release the locks of a committed or aborted transaction, and resume the waiting
+        sessions.
+        """
         own, session.transaction = session.transaction, None
         if own is None:
             return
         if session.is_serializable:
             self.conflicts.end(own)
-        is_first = not self.woken  # else one that was woken ends, and the loop below is running
+        is_first = not self.woken  # otherwise an outer call is already running the loop below
         self.woken += self.locks.release(session, set(own.writes if own.committed else ()))
         while is_first and self.woken:
             self._go_on(self.woken[0])

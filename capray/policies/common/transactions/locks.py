@@ -1,12 +1,10 @@
-"""Row locks that last as long as a transaction: heapam.c, README.tuplock and deadlock.c of
-PostgreSQL 15.
+"""Row locks that are held until a transaction ends, and deadlock detection among them.
 
-Decides: who has a row next, who waits for whom, and whether that is a circle.
-May not know: time, what a row holds.
+The first waiter takes the tuple lock and waits for the holder. Later waiters queue behind the first
+waiter. Once the row has a new version, all waiters wait directly for the new holder and race for
+the row when that holder ends. capray/policies/postgres/row_locks.py has the measurement.
 
-The first to wait takes the tuple's lock and waits for the holder; later ones wait for that first.
-Once the row has a new version they all wait for its holder alone, and race when that ends
-(capray/policies/postgres/row_locks.py has the measurement).
+Sources: heapam.c, README.tuplock and deadlock.c of PostgreSQL 15.
 """
 
 from __future__ import annotations
@@ -20,18 +18,19 @@ Who = TypeVar("Who", bound=Hashable)
 
 
 class Locks(Generic[Who]):
-    """Who holds which row, and who waits."""
+    """The holder of each row lock, and the sessions that wait for it."""
 
     def __init__(self, stream: Stream) -> None:
         self.stream = stream
         self.holders: dict[str, Who] = {}
         self.held: dict[Who, list[str]] = {}
         self.wants: dict[Who, str] = {}
-        self.queues: dict[str, list[Who]] = {}  # for the tuple's lock, which the first has
+        # the waiters for each tuple lock, which the first holds
+        self.queues: dict[str, list[Who]] = {}
         self.racers: dict[str, list[Who]] = {}
 
     def take(self, who: Who, row: str) -> bool:
-        """Whether it has the row now; else it waits."""
+        """Lock `row` for `who` and return True, or queue `who` for the row and return False."""
         if row not in self.holders:
             self._give(who, row)
         elif self.holders[row] is not who:
@@ -40,8 +39,10 @@ class Locks(Generic[Who]):
         return who not in self.wants
 
     def release(self, who: Who, changed: set[str]) -> list[Who]:
-        """A transaction ends, which leaves new versions of `changed`. Returns those who wake: each
-        has its row now, or waits anew for somebody else."""
+        """Release all locks of `who`, whose transaction committed new versions of `changed`.
+
+        Return the waiters that wake up. Each either holds its row now or starts a new wait.
+        """
         woken = self._stop_waiting(who)
         for row in self.held.pop(who, ()):
             del self.holders[row]
@@ -60,7 +61,7 @@ class Locks(Generic[Who]):
         return woken
 
     def is_deadlocked(self, who: Who) -> bool:
-        """Whether it waits for itself, by way of others."""
+        """Return whether `who` is part of a cycle in the wait-for graph."""
         other = who
         for _ in self.wants:
             if other not in self.wants:
@@ -80,7 +81,9 @@ class Locks(Generic[Who]):
         self.held.setdefault(who, []).append(row)
 
     def _stop_waiting(self, who: Who) -> list[Who]:
-        """Returns who has the tuple's lock in its place."""
+        """Remove `who` from the waiters, and return the waiter that inherits its tuple lock, if
+        any.
+        """
         row = self.wants.pop(who, None)
         if row is None:
             return []

@@ -1,7 +1,7 @@
-"""What an application and its session at a server say: PostgreSQL 15 manual 55.2, appendix A.
+"""The messages, statement kinds and errors of a session between a client and a server.
 
-Decides: the statements that there are, and the errors.
-May not know: what either side does. Every message has the name of its connection.
+Every message carries the name of its connection in `session`.
+Source: PostgreSQL 15 manual 55.2 (protocol) and appendix A (error codes).
 """
 
 from __future__ import annotations
@@ -10,7 +10,7 @@ from typing import Any
 
 from capray.replica import RESPONSE, WRITE, Message, messages_in
 
-# What a statement does. BEGIN travels with a transaction's first.
+# The kinds of statement. BEGIN is implied by the first statement of a transaction.
 SELECT, FOR_UPDATE, SET, ADD, INSERT, COMMIT = "select", "lock", "set", "add", "insert", "commit"
 LOCKING = (FOR_UPDATE, SET, ADD, INSERT)
 
@@ -25,8 +25,9 @@ IDLE = "25P03 terminating connection due to idle-in-transaction timeout"
 NOT_AT_A_STANDBY = "0A000 cannot use serializable mode in a hot standby"
 NOT_REPLICATED = "committed locally, but might not have been replicated"  # a warning
 
-# As histories have it: ["r", row, value, version] or ["w", row, value, version, replaced]. A
-# version is the number of the transaction that wrote it; null: the row as it was at first.
+# A read or write as it appears in a history: ["r", row, value, version] or ["w", row, value,
+# version, replaced version]. A version is the number of the transaction that wrote it, or None for
+# the row's initial value.
 Step = list[Any]
 
 
@@ -38,7 +39,7 @@ class Open(Message, frozen=True, tag="session:open"):
 
 
 class Opened(Message, frozen=True, tag="session:opened"):
-    """Its answer, with `in_hot_standby`."""
+    """The response to the startup packet. `standby` is PostgreSQL's `in_hot_standby`."""
 
     kind = RESPONSE
     session: str
@@ -46,10 +47,11 @@ class Opened(Message, frozen=True, tag="session:opened"):
 
 
 class Statement(Message, frozen=True, tag="session:statement"):
-    """A statement of the transaction with this number, which no other in the trial has.
+    """One statement of a transaction, whose number is unique within the trial.
 
-    `rows`: those that it is about, each with what it held before anybody wrote it. `value`: what is
-    set or added. `alone`: a SELECT that is a whole transaction."""
+    `rows` maps each row that the statement accesses to the row's initial value. `value` is the
+    value to set, add or insert. `alone` marks a SELECT that is a whole transaction.
+    """
 
     kind = WRITE
     session: str
@@ -61,7 +63,7 @@ class Statement(Message, frozen=True, tag="session:statement"):
 
 
 class Outcome(Message, frozen=True, tag="session:outcome"):
-    """What a statement did, and how long it waited for its row. An `error` ends its transaction."""
+    """A statement's reads and writes, and its lock wait time. An `error` aborts the transaction."""
 
     kind = RESPONSE
     session: str
@@ -72,13 +74,13 @@ class Outcome(Message, frozen=True, tag="session:outcome"):
 
 
 class Interrupt(Message, frozen=True, tag="session:cancel"):
-    """The application cancels the statement under way (PQcancel; really on another connection)."""
+    """A request to cancel the running statement. The real PQcancel uses a separate connection."""
 
     session: str
 
 
 class Terminate(Message, frozen=True, tag="session:terminate"):
-    """One end has closed its connection, or its kernel has for it."""
+    """A notice that the sender's process or kernel has closed the connection."""
 
     session: str
 

@@ -1,10 +1,13 @@
-"""Serializable snapshot isolation: predicate.c of PostgreSQL 15; Ports and Grittner, VLDB 2012.
+"""Serializable snapshot isolation (SSI), which aborts transactions that could form a cycle.
 
-Decides: who is refused where one transaction has not seen a second's write, and that not a third's.
-May not know: rows' values, locks, sessions.
+A read-write conflict exists when a reader does not see the write of a concurrent writer. Two such
+conflicts in a row, from `first` to `middle` to `last`, are dangerous if `last` commits before the
+other two. The middle transaction (the pivot) is then aborted if it still can be, because its retry
+will succeed. Only serializable transactions take part.
 
-Such a chain is harmless unless its last commits first. Of the others the one in the middle is
-refused if it still can be, so that it succeeds when it is tried again.
+Reads take predicate locks on rows, on heap pages or, with a sequential scan, on the whole table.
+The promotion of many locks to a table lock (max_pred_locks_per_relation) is not modelled.
+Sources: predicate.c of PostgreSQL 15, and Ports and Grittner, VLDB 2012.
 """
 
 from __future__ import annotations
@@ -36,19 +39,22 @@ def heap_page(row: str) -> int:
 
 
 class Conflicts:
-    """Who has not seen whose write. `scans`: every read is one of the whole table."""
+    """The read-write conflicts on one server. With `scans`, every read locks the whole table."""
 
     def __init__(self, scans: bool, max_locks_per_page: int = 2) -> None:
         self.scans, self.max_locks_per_page = scans, max_locks_per_page
         self.running: dict[Transaction, None] = {}
-        self.committed: deque[Transaction] = deque()  # that one of those may not have seen
+        self.committed: deque[Transaction] = deque()  # commits that a running snapshot may not see
 
     def begin(self, own: Transaction) -> None:
-        """It has its snapshot."""
+        """Start tracking a transaction that has taken its snapshot."""
         self.running[own] = None
 
     def may_read(self, own: Transaction, row: str) -> bool:
-        """CheckForSerializableConflictOut."""
+        """Record the conflicts with writers of `row`, and return whether `own` may read the row.
+
+        This follows CheckForSerializableConflictOut.
+        """
         self._take_predicate_lock(own, row)
         writers = [one for one in self._beside(own) if self._covers(one.writes, row)]
         return all(self._conflict(own, writer, own) for writer in writers) and not own.doomed
@@ -79,8 +85,10 @@ class Conflicts:
         return all(self._conflict(reader, own, own) for reader in readers) and not own.doomed
 
     def may_commit(self, own: Transaction) -> bool:
-        """PreCommit_CheckForSerializationFailure: it would be the last of a chain, and first to
-        commit."""
+        """Return whether `own` may commit, and doom the pivots that its commit makes dangerous.
+
+        This follows PreCommit_CheckForSerializationFailure.
+        """
         if own.doomed:
             return False
         for middle in filter(_is_open, own.unseen_by):
@@ -91,7 +99,7 @@ class Conflicts:
         return True
 
     def end(self, own: Transaction) -> None:
-        """It has committed, or else it counts no more."""
+        """Record that `own` has committed or aborted, and forget commits that all snapshots see."""
         del self.running[own]
         own.doomed = not own.committed
         if own.committed:
@@ -104,12 +112,15 @@ class Conflicts:
         return bool(rows) if self.scans else row in rows
 
     def _beside(self, own: Transaction) -> Iterator[Transaction]:
-        """Those that its snapshot does not see."""
+        """Yield the concurrent transactions, whose writes the snapshot of `own` does not see."""
         yield from (one for one in self.running if one is not own and not one.doomed)
         yield from takewhile(lambda one: one.committed > own.snapshot, reversed(self.committed))
 
     def _conflict(self, reader: Transaction, writer: Transaction, own: Transaction) -> bool:
-        """FlagRWConflict; False where `own`, which is one of the two, is refused now."""
+        """Record a conflict from `reader` to `writer`, one of which is `own` (FlagRWConflict).
+
+        Return False if `own` must abort now.
+        """
         if writer in reader.has_not_seen:
             return True
         chains = [(reader, writer, last) for last in writer.has_not_seen]
@@ -128,8 +139,12 @@ def _is_open(one: Transaction) -> bool:
 
 
 def _is_dangerous(first: Transaction, middle: Transaction, last: Transaction) -> bool:
-    """OnConflict_CheckForSerializationFailure: the last has committed before the two others; and
-    before the snapshot of a first that has only read."""
+    """Return whether two consecutive conflicts could be part of a cycle.
+
+    That requires `last` to commit before the other two. If `first` committed without writing,
+    `last` must also have committed before the snapshot of `first`
+    (OnConflict_CheckForSerializationFailure).
+    """
     if not last.prepared or first.doomed or last.doomed:
         return False
     if any(0 < one.committed < last.prepared for one in (first, middle)):

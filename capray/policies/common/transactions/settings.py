@@ -1,4 +1,4 @@
-"""A database server's settings of transactions, each with its default and its source."""
+"""The server settings that affect transactions, shared by `rdbms`, `postgres` and `patroni`."""
 
 from __future__ import annotations
 
@@ -15,31 +15,37 @@ from capray.policies.common.transactions.tcp_timeouts import (
 from capray.replica import Settings
 
 Time = Annotated[int, Meta(ge=1000)]  # microseconds
-Seconds = Annotated[int, Meta(ge=1_000_000)]  # the same, where the kernel counts in seconds
+# microseconds, for values that the kernel counts in whole seconds
+Seconds = Annotated[int, Meta(ge=1_000_000)]
 Isolation = Literal["read-committed", "repeatable-read", "serializable"]
 
 
 class TransactionSettings(Settings, frozen=True, kw_only=True):
-    """Names and defaults of postgresql.conf in version 15. Single reads and writes meet none.
+    """Transaction settings, with the names and defaults of postgresql.conf in PostgreSQL 15.
 
-    isolation: the isolation level of clients that set none of their own;
-        default_transaction_isolation, manual 20.11.1: read-committed
-    plan: how a row is found, and so what serializable takes for read: the row alone (index), or
-        the whole table (scan), as the planner reads a small one after ANALYZE; by choice: index
-    deadlock_timeout: how long a transaction waits for a row before it looks for a deadlock;
-        microseconds; manual 20.12: 1 s
-    lock_timeout: how long it waits for one lock before it is refused; microseconds, 0: for ever;
-        manual 20.11.1: 0
-    idle_in_transaction_session_timeout: how long a transaction may say nothing before its session
-        is ended; microseconds, 0: for ever; manual 20.11.1: 0
-    tcp_keepalives_idle: silence after which the kernel asks whether a client is there;
-        microseconds; manual 20.3.1: Linux's, 2 h
-    tcp_keepalives_interval: the pause between such questions; microseconds; Linux's, 75 s
-    tcp_keepalives_count: so many without an answer end the session; a number; Linux's, 9
-    tcp_user_timeout: how long an answer may stay unconfirmed; microseconds, 0: Linux's 15 tries,
-        a quarter of an hour; manual 20.3.1: 0
-    max_pred_locks_per_page: how many rows of one page a serializable transaction can read before
-        its predicate lock covers the whole page; a number; manual 20.12: 2
+    These settings do not affect single reads and writes outside of transactions.
+
+    isolation: The isolation level of clients that set no level of their own. PostgreSQL calls it
+        default_transaction_isolation. The default is read-committed (manual 20.11.1).
+    plan: What a serializable read locks. With `index`, it locks the rows that it finds. With
+        `scan`, it locks the whole table, as happens for a small table after ANALYZE. The default,
+        `index`, was chosen for capray.
+    deadlock_timeout: How long a transaction waits for a row lock before it checks for a deadlock.
+        The default is 1 s (manual 20.12).
+    lock_timeout: How long a statement waits for one lock before it fails. The default is 0, which
+        means no limit (manual 20.11.1).
+    idle_in_transaction_session_timeout: How long an open transaction may be idle before the server
+        terminates its session. The default is 0, which means no limit (manual 20.11.1).
+    tcp_keepalives_idle: How long a client connection is idle before the server's kernel sends a
+        keepalive probe. The default is Linux's, 2 h (manual 20.3.1).
+    tcp_keepalives_interval: The time between the server's keepalive probes. The default is Linux's,
+        75 s.
+    tcp_keepalives_count: The number of unanswered keepalive probes that end the session. The
+        default is Linux's, 9.
+    tcp_user_timeout: How long data sent to a client may stay unacknowledged. The default is 0,
+        which means Linux's 15 retransmissions, or about 15 minutes (manual 20.3.1).
+    max_pred_locks_per_page: The number of rows on one page that a serializable transaction can read
+        before its predicate lock covers the whole page. The default is 2 (manual 20.12).
     """
 
     isolation: Isolation = "read-committed"
@@ -55,7 +61,7 @@ class TransactionSettings(Settings, frozen=True, kw_only=True):
 
     @property
     def patience(self) -> TcpTimeouts:
-        """When the server's kernel gives a client up."""
+        """The TCP timeouts after which the server's kernel drops a client connection."""
         return TcpTimeouts(
             self.tcp_keepalives_idle_us,
             self.tcp_keepalives_interval_us,
