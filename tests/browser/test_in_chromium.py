@@ -19,12 +19,13 @@ from support import chromium
 from support.browser_samples import ASKED, MENDED, SAMPLE, line_of
 from support.chromium import CHROMIUM, driven
 
-from capray.browser.course.exercise import OURS, fill_in_answer
-from capray.browser.course.submissions import read_submission
+from capray.browser.course.exercise import OURS, fill_in_answer, read_exercise
+from capray.browser.course.submissions import collect_answers, read_submission
 from capray.browser.runtime.user_policy import LOOPS
 from capray.browser.runtime.worker import Worker
 from capray.commands.course import write_interactive_pages
 from capray.engines import watchdog
+from capray.play.site.gallery import sample_policy_code
 from capray.play.site.incidents import file_of, incidents
 from capray.policies import POLICIES
 from capray.scenario.stories.story import read_story
@@ -155,7 +156,7 @@ def test_the_sample_is_broken_and_its_link_runs_by_a_click_alone(visitor, place)
     visitor.wait(f"{PLAYER}.page.step === {len(steps) - 1}")  # it plays by itself
     visitor.open(visitor.link("told"))
     assert visitor.browser.js("return globalThis.own.carrier.start()") == ""
-    assert "press Run" in visitor.text("stage") and visitor.text("printed") == ""
+    assert "Run the code" in visitor.text("stage") and visitor.text("printed") == ""
     visitor.press("run")
     assert visitor.steps() == steps and "it runs" in visitor.text("printed")
     visitor.press("run", MENDED)
@@ -203,7 +204,7 @@ def test_mistakes_stand_at_their_lines_and_the_page_goes_on(visitor, site):
     for code, said in (
         ("self.wating", "AttributeError"),
         ("while True: pass", "This never ends: in "),
-        ("sum(iter(int, 1))", "This never ends: it was stopped"),  # within C: the worker is ended
+        ("sum(iter(int, 1))", "The code was stopped after"),  # a loop in C: the worker is ended
     ):
         visitor.press("run", SAMPLE.replace(ASKED, code))
         line, says = visitor.slip()
@@ -221,6 +222,51 @@ def test_an_exercise_is_checked_and_handed_in(visitor, site):
     visitor.press("check", right)
     assert visitor.text("news").startswith("It survives all")
     assert read_submission(visitor.link("code")) == (right, "majority")
+
+
+def test_drafts_survive_other_exercises_and_other_peoples_links(visitor, place):
+    def code():
+        return visitor.wait("document.getElementById('text').value")
+
+    original = (OURS / "1-majority" / "policy.py").read_text(encoding="utf-8")
+    halves, right = (
+        fill_in_answer(original, f"return (self.nodes + {more}) // 2") for more in (1, 2)
+    )
+    visitor.open(f"{place}/own.html#do=majority")
+    visitor.press("check", halves)
+    assert visitor.browser.js("return document.getElementById('nodes').value") == "4"
+    other_link = visitor.link("told")
+    visitor.press("check", right)
+    assert visitor.wait(f"{PLAYER}.page.shown.title") == "It survives these steps now"
+    visitor.click("student")
+    visitor.browser.cdp("Input.insertText", text="Zoë Li")
+    exercise = read_exercise(OURS / "1-majority")
+    [answer] = collect_answers([exercise], [visitor.link("name")])
+    assert (answer.student, answer.code) == ("Zoë Li", right)
+
+    visitor.open(f"{place}/own.html#do=lease")
+    assert "lease_ends" in code()
+    solved = "[...document.querySelectorAll('.solved')].map((mark) => mark.parentNode.dataset.task)"
+    assert visitor.browser.js(f"return {solved}") == ["majority"]
+    visitor.open(other_link)
+    assert code() == halves
+    visitor.open(f"{place}/own.html#do=majority")
+    assert code() == right
+    visitor.click("reset")
+    assert code() == original
+    visitor.click("earlier")
+    assert code() == right and visitor.browser.errors() == []
+
+
+def test_the_first_pages_store_is_broken_and_shares_no_global_variable(visitor, site):
+    visitor.open(f"{site.as_uri()}/own.html#do=notes")
+    assert visitor.wait("document.getElementById('text').value").strip() == sample_policy_code()
+    shared = sample_policy_code().replace("dict[str, int] = {}", "dict[str, int] = ALL")
+    visitor.press("break", f"ALL = {{}}\n{shared}")
+    assert visitor.text("news").startswith("Broken.")
+    buttons = f"[document, {PLAYER}.document].flatMap((d) => [...d.querySelectorAll('button')])"
+    names = visitor.browser.js(f"return {buttons}.map((button) => button.textContent)")
+    assert names.count("Run") + names.count("Stop") == 1
 
 
 def test_a_worker_of_the_page_reaches_not_even_its_own_host(visitor, host):

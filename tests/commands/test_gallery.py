@@ -14,6 +14,7 @@ from capray.commands.support.narrate_story import narrate_story
 from capray.measures.measure import measure
 from capray.play.site import front_demo
 from capray.play.site import incidents as table
+from capray.play.site.gallery import HeadlineFigure, index_page
 from capray.play.site.incident_page import incident_page
 from capray.play.site.story_presentation import load_presentation
 from capray.scenario.stories.story import read_story
@@ -55,6 +56,24 @@ def test_every_page_is_there_and_asks_nobody(site: Path) -> None:
 def test_where_the_site_can_be_touched_links_lead_there() -> None:
     told = load_presentation(table.file_of(FEW[0]))
     assert f'href="play.html#story={FEW[0]}"' in incident_page(told, touch=True)
+    demo = front_demo.render_front_demo(front_demo.load_demo_story(), touch=True)
+    page = index_page({}, demo, HeadlineFigure("", "", ""), touch=True)
+    header, _, rest = page.partition("</header>")
+    same_cluster = 'href="play.html#policy=redis&amp;policy=etcd&amp;nodes=5"'
+    assert same_cluster in header and "own.html#do=majority" in header
+    assert same_cluster in rest and "own.html#do=notes" in rest
+
+
+def test_the_first_page_says_what_capray_is_and_how_to_install_it(site: Path) -> None:
+    head, _, body = (site / "index.html").read_text(encoding="utf-8").partition("<body>")
+    assert 'name="description" content="capray is a simulator' in head
+    assert body.index("capray is a simulator") < body.index("<h1>")
+    assert "pip install -c constraints.txt -e ." in body
+
+
+@pytest.mark.parametrize("name", ["index", "lesson", FEW[0]])
+def test_a_page_has_one_main_landmark(site: Path, name: str) -> None:
+    assert (site / f"{name}.html").read_text(encoding="utf-8").count("<main") == 1
 
 
 @pytest.mark.parametrize("variant", ["", "etcd"])
@@ -87,6 +106,10 @@ def test_a_visitor_clicks_through_from_a_file(site: Path) -> None:
         browser.until(f"{at} === '{FEW[0]}.html' && document.readyState === 'complete'")
         seen = browser.js("return document.body.innerText")
         assert seen.index("2 is gone") < seen.index("Watch it happen") < seen.index("What helps")
+        browser.size(300, 700)
+        clipped = "[...document.querySelectorAll('pre')].some((e) => e.scrollWidth > e.clientWidth)"
+        assert not browser.js(f"return {clipped}")
+        browser.size(1300, 1000)
         browser.js("document.querySelector('.watch').click()")
         frames = browser.js(
             "return moments.map(() => { const said = moments[at].innerText;"

@@ -10,7 +10,7 @@ from threading import Thread
 import pytest
 from support.chromium import CHROMIUM, Browser, driven
 
-from capray.play.films.select_compared_policies import build_stage_from_file
+from capray.play.films.select_compared_policies import build_stage_from_dict, build_stage_from_file
 from capray.play.player_page import render_player_page
 from capray.play.server import Server
 
@@ -443,3 +443,23 @@ def test_on_a_phone_the_caption_says_that_both_were_told_yes(
     browser.open(server.url)
     browser.js("page.go(page._end(3))")
     assert browser.js(SAID).endswith("which still reaches B. Below, both were told yes.")
+
+
+@pytest.mark.parametrize(("nodes", "cut"), [(5, "C|A,B,D,E"), (7, "A,B|C,D,E,F,G")])
+def test_the_sides_of_a_partition_do_not_touch_and_nodes_are_named_by_their_text(
+    browser: Browser, tmp_path: Path, nodes: int, cut: str
+) -> None:
+    stage = build_stage_from_dict({"policy": "abd", "nodes": nodes, "steps": f"1s cut {cut}"})
+    (tmp_path / "page.html").write_text(render_player_page(stage.show()), encoding="utf-8")
+    browser.open((tmp_path / "page.html").as_uri())
+    browser.until("return Boolean(globalThis.page?.shown)")
+    assert browser.js("""
+        page.go(1500000);
+        const sides = [...document.querySelectorAll('.ring .edge')];
+        for (let x = 0; x < 760; x += 4) for (let y = 0; y < 480; y += 4) {
+          const point = new DOMPoint(x, y);
+          if (sides.every((side) => side.isPointInStroke(point))) return false;
+        }
+        return sides.length === 2""")
+    label = browser.js(f"return {NODE.format(0, 1)}.getAttribute('aria-label')")
+    assert label.startswith("B –")

@@ -111,3 +111,14 @@ def test_an_incident_is_found_by_its_name() -> None:
     assert story_file(Path("mine.toml")) == Path("mine.toml")
     with pytest.raises(InputError, match="redis-short-outage"):
         story_file(Path("redis-short-outag"))
+
+
+def test_a_busy_cluster_shows_how_many_requests_each_machine_answered(tmp_path: Path) -> None:
+    (tmp_path / "busy.toml").write_text(
+        'policy = "abd"\nnodes = 3\nworkload = { rate = 8 }\nsteps = "1s cut B|A,C for 3s"'
+    )
+    story = load_presentation(tmp_path / "busy.toml")
+    a, b, c = moments_of(story.sides[0].shown)[0].cells[0].answered
+    assert b == 0 and min(a, c) > 10
+    for drawn in (story_page(story), render_share_card(story)):
+        assert f">{a}</text>" in drawn and ">0</text>" in drawn
