@@ -150,8 +150,10 @@ def validate_consistency_level(consistency: str, known: Collection[str]) -> None
         raise invalid_value(
             "consistency",
             consistency,
-            "snapshot-isolation, which PostgreSQL calls so, or serializable, from which the"
-            " standard's differs in conditions over many rows alone",
+            (
+                "snapshot-isolation (PostgreSQL's REPEATABLE READ) or serializable (which "
+                "differs from the SQL standard's REPEATABLE READ only for predicate reads)"
+            ),
         )
     if consistency not in known:
         raise invalid_value("consistency", consistency, "one of " + ", ".join(known))

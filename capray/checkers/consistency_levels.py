@@ -75,8 +75,8 @@ def _sequential_by_key(
         states=sum(verdict.states for verdict in verdicts),
         by_key=True,
         note=(
-            "each key apart: sequential consistency does not compose, so this is weaker than "
-            "sequential"
+            "Each key was checked separately. This is weaker than sequential consistency, "
+            "which does not compose across keys."
         ),
     )
 

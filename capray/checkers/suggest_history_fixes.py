@@ -35,7 +35,10 @@ _MOST_INITIAL = 4
 _MOST_FAILED = 12
 _MOST_OPERATIONS = 100_000
 _ADDING = ("append", "add", "increment", "decrement", "enqueue")
-_FAIL = "fail is for what certainly did not happen, and what timed out is info"
+_FAIL = (
+    "Use the type fail only for an operation that certainly had no effect, and the "
+    "type info for a timeout"
+)
 _NUMBER = re.compile(r"-?(?:0|[1-9][0-9]*)(?:\.[0-9]+)?")
 
 
@@ -59,7 +62,7 @@ def suggest_history_fixes(
     else:
         changes += _tried_again(one, max(op.process for op in ops) + 1, helps)
     asked = weaker_guarantee_met(ops, model.name)
-    return [*changes, f"no more were asked than by {asked}"] if asked else changes
+    return [*changes, f"it only had to pass {asked}"] if asked else changes
 
 
 def suggest_transaction_fixes(
@@ -93,8 +96,8 @@ def suggest_transaction_fixes(
 
 def _describe_type_mismatch(written: Any, read: Any) -> str:
     return (
-        f"numbers and numeric strings counted as equal: {written!r} was written, but {read!r} "
-        "was read"
+        f"numbers and numeric strings counted as equal ({written!r} was written, but {read!r} "
+        "was read)"
     )
 
 
@@ -158,7 +161,10 @@ def _composed(ops: Ops, helps: Helps) -> Iterator[str]:
         item for op in ops for item in _scalars([op.value, op.result]) if isinstance(item, str)
     }
     if len(set(map(plain, texts))) < len(texts) and helps(change):
-        yield "accents were the same whether they are composed with their letter or stand apart"
+        yield (
+            "strings were compared after Unicode normalization, which makes composed and "
+            "decomposed accents equal"
+        )
 
 
 def _happened(ops: Ops, model: Model, helps: Helps) -> Iterator[str]:
@@ -171,11 +177,13 @@ def _happened(ops: Ops, model: Model, helps: Helps) -> Iterator[str]:
             asked = "" if op.value is None else f" {op.value!r}"
             why = f" ({op.error})" if op.error else ""
             yield (
-                f"the {op.f}{asked} of process {op.process} at {op.invoke}, which is told to "
-                f"have failed{why}, had happened: {_FAIL}"
+                f"the {op.f}{asked} by process {op.process} at time {op.invoke}, which is "
+                f"recorded as failed{why}, had taken effect. {_FAIL}"
             )
             return
-    yield f"some of the {len(failed)} updates that are told to have failed had happened: {_FAIL}"
+    yield (
+        f"some of the {len(failed)} updates that are recorded as failed had taken effect. {_FAIL}"
+    )
 
 
 def _tried_again(ops: Ops, process: int, helps: Helps) -> Iterator[str]:
@@ -187,8 +195,9 @@ def _tried_again(ops: Ops, process: int, helps: Helps) -> Iterator[str]:
         if helps(lambda some, again=again: sorted([*some, again], key=attrgetter("invoke"))):
             asked = "" if op.value is None else f" {op.value!r}"
             yield (
-                f"the {op.f}{asked} at {op.invoke} had happened twice: where a request is tried "
-                "again, each try is an operation, and one without an answer is info"
+                f"the {op.f}{asked} at time {op.invoke} had taken effect twice. If a client "
+                "retries a request, record each attempt as an operation, and give an attempt "
+                "without a response the type info"
             )
             return
 
@@ -217,7 +226,7 @@ def _clocks(ops: Ops, helps: Helps) -> Iterator[str]:
         if apart_ms * 4000 <= span and helps(
             lambda some, ms=apart_ms: widen_intervals(some, ms * 500)
         ):
-            yield f"the clients' clocks were {show_us(apart_ms * 1000)} apart"
+            yield f"the clients' clocks were up to {show_us(apart_ms * 1000)} apart (clock skew)"
             return
 
 
@@ -257,8 +266,8 @@ def _initial(ops: Ops, initial: Any, helps: Helps) -> Iterator[str]:
 def _unknown_reads(ops: Ops, helps: Helps) -> Iterator[str]:
     if any(_reads_nothing(op) for op in ops) and helps(without_nil):
         yield (
-            "a read of nil told nothing, as Knossos takes it; here it found no value "
-            "(--nil-unknown)"
+            "a read of nil meant that the value is unknown, as in Knossos, instead of that "
+            "the key had no value (--nil-unknown)"
         )
 
 

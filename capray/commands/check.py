@@ -282,7 +282,7 @@ def check_loaded_history(
     judged.  Raises InputError."""
     ops, consistency = history.operations, request.consistency
     if not ops:
-        raise InputError(f"{file}: there is nothing to check: it holds no operations")
+        raise InputError(f"{file}: there is nothing to check, because the file has no operations")
     if are_transactions(ops, request.model, consistency):
         ops = interpret_transaction_results(ops)
         return _judge_transactions(file, history._replace(operations=ops), request), ops
@@ -346,12 +346,13 @@ def _judge_transactions(file: str, history: HistoryFile, request: CheckOptions) 
     evidence = verdict.evidence
     if not any(op.type == "ok" for op in ops):
         notes.append(
-            f"none of the {len(ops)} transactions was answered: there was nothing to judge"
+            f"None of the {len(ops)} transactions committed, so there was nothing to check."
         )
     if found.initial:
-        held = ", ".join(f"{key} {value!r}" for key, value in list(found.initial.items())[:3])
+        held = ", ".join(f"{key} = {value!r}" for key, value in list(found.initial.items())[:3])
         notes.append(
-            f"Nobody wrote these, so they were there at first: {held} (--initial says otherwise)"
+            "These values were read but never written, so they are taken as initial values: "
+            f"{held}. Use --initial to override them."
         )
     levels = {one.consistency: one.status for one in found.levels}
     return CheckReport(
@@ -400,8 +401,10 @@ class SplitHistoryDetector:
     def of_one_run(self) -> list[str]:
         """A line for each file that read what another one wrote."""
         return [
-            f"{file}: {other} wrote what was read here: --together judges the logs of one run as "
-            "one"
+            (
+                f"{file}: a value that was read here was written in {other}. If the files are "
+                "logs of one run, add --together to check them as one history."
+            )
             for file, found in self.missed
             for other in [next((name for name, wrote in self.wrote if found in wrote), None)]
             if other is not None
@@ -428,13 +431,15 @@ def _remark(
     if verdict.status != "valid":
         return ""
     if not any(op.type == "ok" for op in ops):
-        return f"none of the {len(ops)} operations was answered: there was nothing to judge"
+        return f"None of the {len(ops)} operations succeeded, so there was nothing to check."
     if all(op.f in _BLIND for op in ops if op.type == "ok"):
-        return "only updates were answered, and nothing contradicts those"
+        return (
+            "Only updates succeeded, and without a successful read no result can contradict them."
+        )
     if sources["initial"] == "inferred" and start != model.initial:
         return (
-            f"{json_module.dumps(start)} was found where nothing had written it, and is taken for "
-            "the initial value (--initial says otherwise)"
+            f"The value {json_module.dumps(start)} was read before any operation wrote it, so "
+            "it is taken as the initial value. Use --initial to override it."
         )
     return ""
 
@@ -445,8 +450,9 @@ def _keys_that_look_alike(ops: Sequence[Operation]) -> str:
     for key in {op.key for op in ops if op.key and not op.key.isascii()}:
         if seen.setdefault(normalize("NFC", key), key) != key:
             return (
-                f"{key} is two keys: its accents stand composed in one and apart in the other, and "
-                "stores compare bytes"
+                f"The key {key} appears in two Unicode normalization forms (composed and "
+                "decomposed accents). These count as two keys, because databases compare "
+                "bytes."
             )
     return ""
 
@@ -473,7 +479,12 @@ def _cut_off(
         return []
     answer = _ask(ops[:-1], model, start, verdict.consistency, _EXCUSE_BUDGET, None)
     if isinstance(answer, Verdict) and answer.status == "valid":
-        return ["the last line, which has no end, were cut off, as while a file is written"]
+        return [
+            (
+                "the last line were ignored. That line has no line break, so it may have "
+                "been cut off while the file was being written"
+            )
+        ]
     return []
 
 

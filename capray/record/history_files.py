@@ -131,7 +131,10 @@ def read_merged_history(
     for path in paths:
         one = read_file(path, columns)
         if not one.timed:
-            raise InputError(f"{path}: has no times, and logs of one run are put together by those")
+            raise InputError(
+                f"{path}: the file has no timestamps, which --together needs to merge the "
+                "logs of one run"
+            )
         numbers: dict[int, int] = {}
         for i, op in enumerate(one.operations):
             if op.process not in numbers:
@@ -204,14 +207,18 @@ def _take_turns(former: Operation, op: Operation, where: Where, before: int, i: 
     ended = former.deadline if former.complete is None else former.complete
     if former.invoke == op.invoke and ended != op.invoke:
         raise InputError(
-            f"{where(i)}: process {op.process}: a second completion of its invocation at "
-            f"{op.invoke} (the first: {where(before)})"
+            f"{where(i)}: process {op.process} has a second completion of its invocation at "
+            f"{op.invoke} (the first is at {where(before)})"
         )
     if former.complete is not None and former.complete > op.invoke:
         begins = (
-            f"{where(i)}: process {op.process} begins at {op.invoke} while its former operation"
+            f"{where(i)}: process {op.process} begins an operation at {op.invoke}, but its "
+            "previous operation"
         )
-        raise InputError(f"{begins} ({where(before)}) is completed later, at {former.complete}")
+        raise InputError(
+            f"{begins} ({where(before)}) does not complete until {former.complete}. A "
+            "process may run only one operation at a time."
+        )
 
 
 # ---- from rows to operations ---------------------------------------------------------------------
@@ -248,8 +255,7 @@ def _within(folder: Path) -> Path:
             if file.is_file():
                 return file
     raise InputError(
-        f"{folder}: cannot be read: Is a directory, and has no history.edn; it takes the file of a"
-        " history"
+        f"{folder}: cannot be read: the directory has no history.edn. Name a history file instead."
     )
 
 
@@ -311,7 +317,8 @@ def _read_foreign(text: str, file: str, columns: Mapping[str, str]) -> HistoryFi
 def _note_no_results(ops: Sequence[Operation]) -> None:
     if any(op.f in ASK_NOTHING and op.value is None for op in ops):
         warn_input(
-            "no field has what reads found (result): those without are taken to have found null"
+            "The file has no result field, so reads without a value are taken to have "
+            "returned null."
         )
 
 
@@ -323,12 +330,14 @@ def _refuse_single_times(table: ColumnTable, clock: str, file: str) -> None:
         return
     if "duration" in table.columns:
         raise InputError(
-            f"{file}: {clock} may be when an operation ended, as loggers note it (--columns "
-            f"complete={clock}), or when it began (--columns invoke={clock}): say which"
+            f"{file}: the field {clock} could be the end or the start of each operation. Add "
+            f"--columns complete={clock} if it is the end, as in most logs, or --columns "
+            f"invoke={clock} if it is the start."
         )
     raise InputError(
-        f"{file}: an operation has one time ({clock}), and it takes its start and its end, or a "
-        f"duration; --columns invoke={clock},complete={clock} says that it took no time"
+        f"{file}: each operation has only one time ({clock}), but the check needs a start "
+        "and an end, or a duration. To treat operations as instantaneous, add --columns "
+        f"invoke={clock},complete={clock}."
     )
 
 

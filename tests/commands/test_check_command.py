@@ -105,7 +105,7 @@ def test_only_the_clock_tells_that_a_written_value_was_there_before(tmp_path: Pa
     ops += [read(8, 0, 9, process=2), read(3, 10, 19, process=2)]
     write_history(file := str(tmp_path / "h.jsonl"), ops)
     status, out, _ = run(file)
-    assert status == 0 and "8 was found where nothing had written it" in out
+    assert status == 0 and "8 was read before any operation wrote it" in out
     for level in ("ladder", "sequential", "causal"):
         status, out, _ = run(file, consistency=level)
         assert status == 1 and "valid if the initial value were 8" in out, level
@@ -148,7 +148,7 @@ def test_a_history_without_operations_is_nothing_to_check(
     assert run(str(tmp_path / name)) == (
         2,
         "",
-        f"{tmp_path / name}: there is nothing to check: it holds no operations\n",
+        f"{tmp_path / name}: there is nothing to check, because the file has no operations\n",
     )
 
 
@@ -242,7 +242,7 @@ def test_the_window_is_where_it_went_wrong_and_not_before() -> None:
     shown = format_evidence(ops, evidence)
     assert (
         "write 71" in shown
-        and "longest linearizable prefix: the 102 operations completed before 1050" in shown
+        and "completed before time 1050 (102 in all)" in shown
         and shown.count(">") >= 3
     )
 
@@ -290,7 +290,7 @@ def test_the_timeline_shows_the_window() -> None:
     assert evidence is not None
     figure = timeline(ops, evidence)
     names = {trace.name for trace in figure.data}
-    assert "contradicts the rest" in names and figure.layout.shapes
+    assert "contradicts the other operations" in names and figure.layout.shapes
 
 
 def test_a_figure_is_written_for_the_first_invalid_history(tmp_path: Path) -> None:
@@ -299,7 +299,7 @@ def test_a_figure_is_written_for_the_first_invalid_history(tmp_path: Path) -> No
     run(good, bad, figure=str(tmp_path / "why.html"))
     page = (tmp_path / "why.html").read_text()
     assert (
-        "One copy would have said 1." in page
+        "A linearizable store would have returned 1." in page
         and page.count("<svg") == 2
         and "http:" not in page.replace("http://www.w3.org/2000/svg", "")
     )

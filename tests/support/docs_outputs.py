@@ -15,7 +15,9 @@ from capray.play.site.incidents import chapters, file_of
 from support.doc_pages import blocks, rows
 
 # the long command below each of choose's settings, and how long a check took
-LEFT_OUT = re.compile(r"^(  capray run .*|.*, in [\d.]+ m?s\. .*)\n", re.MULTILINE)
+LEFT_OUT = re.compile(
+    r"^(  capray run .*|Checked .* in [\d.]+ m?s\.|Add --figure .*)\n", re.MULTILINE
+)
 
 
 def with_output(command: str, printed: str) -> str:

@@ -125,8 +125,8 @@ def _share(searches: list[tuple[str | None, Search]], budget: int, answer: Verdi
                 else f"{MEMORY_BYTES >> 20} MiB of memory"
             )
             answer.status = "unknown"
-            answer.note = f"undecided after {reason}: " + (
-                ", ".join(_about(key) or "the whole" for key, _ in undecided[:5])
+            answer.note = f"The result is undecided after {reason} for " + (
+                ", ".join(_about(key) or "the whole history" for key, _ in undecided[:5])
             )
             return
         slice_ *= 2

@@ -219,7 +219,8 @@ def format_evidence(
         lines.append(f"    ({len(evidence.operations) - len(shown)} more operations in the window)")
     if evidence.prefix:
         lines.append(
-            f"    longest linearizable prefix: the {len(evidence.prefix)} operations completed before {evidence.end_us}"
+            "    The longest linearizable prefix has the operations that completed before "
+            f"time {evidence.end_us} ({len(evidence.prefix)} in all)."
         )
     return "\n".join(lines)
 

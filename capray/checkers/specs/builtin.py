@@ -148,7 +148,7 @@ def _counter_problem(call: Call) -> str:
     field, number = ("result", call.result) if call.f == "read" else ("value", call.value)
     if isinstance(number, (int, float, type(None))) and not isinstance(number, bool):
         return ""
-    return f"{field}: {number!r} is not accepted; a counter takes and gives numbers"
+    return f"{field}: {number!r} is not accepted; it takes a number, because the model is a counter"
 
 
 # ---- set -----------------------------------------------------------------------------------------
@@ -246,7 +246,10 @@ def _list_problem(call: Call) -> str:
     """Sets and lists are read whole."""
     if call.f != "read" or isinstance(call.result, (list, tuple, type(None))):
         return ""
-    return f"result: {call.result!r} is not accepted; a read gives a list of all that it found"
+    return (
+        f"result: {call.result!r} is not accepted; it takes a list of all elements that "
+        "the read returned"
+    )
 
 
 def _items(value: Any) -> tuple[Hashable, ...]:

@@ -34,13 +34,22 @@ _TELLING: tuple[tuple[str, set[str]], ...] = (
 
 # An operation that only these workloads have, and what no model says of them.
 _UNJUDGED: Mapping[str, str] = {
-    "range": "the reports of etcd's robustness tests (range, txn): transactions over revisions",
-    "txn": "transactions as one object: `capray check` judges their isolation",
-    "broadcast": "Maelstrom's broadcast: it asks that messages arrive, not for an order",
-    "echo": "Maelstrom's echo",
-    "read-init": "Jepsen's causal",
-    "insert": "Jepsen's adya",
-    "drain": "Jepsen's total-queue: write each element that a drain gave as a dequeue",
+    "range": (
+        "the reports of etcd's robustness tests, whose range and txn operations are "
+        "transactions over revisions"
+    ),
+    "txn": (
+        "transactions as operations on one object (`capray check` checks their isolation "
+        "level instead)"
+    ),
+    "broadcast": "Maelstrom's broadcast workload, which requires delivery and no order",
+    "echo": "Maelstrom's echo workload",
+    "read-init": "Jepsen's causal workload",
+    "insert": "Jepsen's adya workload",
+    "drain": (
+        "the drain operation of Jepsen's total-queue workload (record each drained "
+        "element as a dequeue)"
+    ),
 }
 
 
@@ -50,11 +59,14 @@ def infer_model(ops: Sequence[Operation], file: str = "history") -> str:
     functions = {op.f for op in ops}
     for f, workload in _UNJUDGED.items():
         if f in functions:
-            raise InputError(f"{file}: no built-in model judges {workload}; {_accepted()}")
+            raise InputError(f"{file}: no built-in model checks {workload}. {_accepted()}")
     happened = [op for op in ops if op.type != "fail"]
     for is_of, workload in _SHAPES:
         if functions <= {"read", "write"} and is_of(happened):
-            raise InputError(f"{file}: this is no register but {workload}; {_accepted()}")
+            raise InputError(
+                f"{file}: this is not the history of a register. It comes from {workload}. "
+                f"{_accepted()}"
+            )
     if functions <= {"read", "write", "cas"} and _counts_versions(happened):
         return "versioned-register"
     if functions == {"append"} and _are_offsets([op.result for op in happened if op.type == "ok"]):
@@ -68,14 +80,21 @@ def infer_model(ops: Sequence[Operation], file: str = "history") -> str:
     if functions <= {"read", "add"}:
         return "set" if _adds_elements(happened) else "counter"
     strange = sorted(functions - {f for model in MODELS.values() for f in model.functions})
-    way = f"; --columns read={strange[0]} says that one is a read, and so on" if strange else ""
+    way = (
+        (f" To map an operation to a known one, use for example --columns read={strange[0]}.")
+        if strange
+        else ""
+    )
     raise InputError(
-        f"{file}: no model has the operations {', '.join(sorted(functions))}; {_accepted()}{way}"
+        f"{file}: no model has the operations {', '.join(sorted(functions))}. {_accepted()}{way}"
     )
 
 
 def _accepted() -> str:
-    return f"there are {', '.join(MODELS)}, and --model package.module:name for one of your own"
+    return (
+        f"The built-in models are {', '.join(MODELS)}, and --model package.module:name "
+        "loads a model of your own."
+    )
 
 
 # ---- by values -----------------------------------------------------------------------------------
@@ -138,9 +157,12 @@ def _reads_all_writes(ops: Sequence[Operation]) -> bool:
 _SHAPES: tuple[tuple[Callable[[Sequence[Operation]], bool], str], ...] = (
     (
         _has_micro_operations,
-        "Jepsen's long-fork: its values are transactions (--model transactions)",
+        ("Jepsen's long-fork workload, whose values are transactions (use --model transactions)"),
     ),
-    (_reads_all_writes, "Jepsen's causal-reverse: a read gives all values written so far"),
+    (
+        _reads_all_writes,
+        ("Jepsen's causal-reverse workload, in which a read returns all values written so far"),
+    ),
 )
 
 

@@ -117,8 +117,8 @@ def _bank_problem(call: Call) -> str:
         if not call.known or balances(call.result) is not None:
             return ""
         return (
-            f"result: {call.result!r} is not accepted; a read of a bank gives each account's "
-            "balance"
+            f"result: {call.result!r} is not accepted; it takes the balance of each account, "
+            "because the model is a bank"
         )
     asked = _transfer(call.value)
     amount = asked.get("amount")

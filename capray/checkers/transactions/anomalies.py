@@ -67,27 +67,49 @@ class Anomaly(NamedTuple):
 
 
 ANOMALIES: Mapping[str, Anomaly] = {
-    "garbage read": Anomaly("A read found what nobody wrote", "", UNCOMMITTED),
+    "garbage read": Anomaly("A read returned a value that no transaction wrote", "", UNCOMMITTED),
     "duplicate write": Anomaly("One append took effect twice", "duplicate-elements", UNCOMMITTED),
-    "dirty write": Anomaly("The writes of transactions are mixed: none wrote first", "G0"),
-    "aborted read": Anomaly("A transaction saw what was taken back", "G1a", COMMITTED),
-    "intermediate read": Anomaly("A transaction saw another's half-done work", "G1b", COMMITTED),
-    "dirty update": Anomaly("A change was built on one that was taken back", "", COMMITTED),
-    "future read": Anomaly("A transaction read what it wrote only later", "", COMMITTED),
-    "two orders": Anomaly("A list has two pasts that do not fit", "incompatible-order", COMMITTED),
-    "circular reads": Anomaly("Transactions built on one another: none can be first", "G1c"),
-    "lost update": Anomaly("One change overwrote another unseen", "", SNAPSHOT),
-    "missed own write": Anomaly("A transaction did not find what it wrote", "internal", SNAPSHOT),
+    "dirty write": Anomaly("Transactions overwrote each other's writes in a cycle", "G0"),
+    "aborted read": Anomaly(
+        "A transaction read a write of an aborted transaction", "G1a", COMMITTED
+    ),
+    "intermediate read": Anomaly(
+        ("A transaction read a value that its writer later overwrote in the same transaction"),
+        "G1b",
+        COMMITTED,
+    ),
+    "dirty update": Anomaly(
+        "A committed write was applied on top of an aborted write", "", COMMITTED
+    ),
+    "future read": Anomaly(
+        "A transaction read a value before writing that value itself", "", COMMITTED
+    ),
+    "two orders": Anomaly(
+        "Reads of one list disagree about the order of its elements",
+        "incompatible-order",
+        COMMITTED,
+    ),
+    "circular reads": Anomaly(
+        "Transactions read or overwrote each other's writes in a cycle", "G1c"
+    ),
+    "lost update": Anomaly("A transaction overwrote an update that it had not seen", "", SNAPSHOT),
+    "missed own write": Anomaly("A transaction did not read its own write", "internal", SNAPSHOT),
     "non-repeatable read": Anomaly(
-        "A transaction did not find again what it had read", "internal", SNAPSHOT
+        "A transaction read one key twice and got different values", "internal", SNAPSHOT
     ),
     "read skew": Anomaly(
-        "A transaction saw what came later, and missed what came first", "G-single"
+        "A transaction missed a write of another transaction that it depends on", "G-single"
     ),
-    "long fork": Anomaly("Readers saw changes in opposite orders", "G-nonadjacent"),
-    "write skew": Anomaly("Each decided on what the other was changing", "G2-item"),
-    "stale read": Anomaly("A transaction missed what was done before it began", ""),
-    "time travel": Anomaly("A transaction took effect before one that was over when it began", ""),
+    "long fork": Anomaly(
+        "Transactions observed independent writes in opposite orders", "G-nonadjacent"
+    ),
+    "write skew": Anomaly(
+        "Each transaction read a value that another one concurrently overwrote", "G2-item"
+    ),
+    "stale read": Anomaly("A transaction missed a write that had committed before it began", ""),
+    "time travel": Anomaly(
+        ("A transaction took effect before another one that had committed before it began"), ""
+    ),
 }
 
 

@@ -46,12 +46,18 @@ from capray.record.record import Operation
 CIRCLES = "circles"
 _MOST_TRIED = 20_000  # transactions, in all ways of reading a history whose values repeat
 _STEPS_A_TRANSACTION = 50  # of the search, beside its budget
-_EITHER_WAY = "Nobody saw in which order some writes came. Each order has a circle; this is one."
-_REPEATED = (
-    "values are written twice, so a read does not tell whose it found: give each write a value or a"
-    " version of its own"
+_EITHER_WAY = (
+    "No read shows the order of some writes. Every possible order has a "
+    "dependency cycle, and the evidence shows one of them."
 )
-_ANY_WRITER = "Values are written twice. Each way to read them has a fault; this is one."
+_REPEATED = (
+    "Some values are written more than once, so a read does not identify its writer. "
+    "Give each write a unique value or a version."
+)
+_ANY_WRITER = (
+    "Some values are written more than once. Every way to match reads with "
+    "writes has an anomaly, and the evidence shows one of them."
+)
 _RANKS = {"invalid": 0, "unknown": 1, "valid": 2}
 Key = ListKey | RegisterKey
 

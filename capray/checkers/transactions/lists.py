@@ -39,7 +39,9 @@ class ListKey:
                     self.before[element] = former
                 last, former = at, element
             elif verb != READ or not isinstance(step[2], (list, type(None))):
-                takes = f"appends, and reads that answer a list: {step[1]} is one"
+                takes = (
+                    f"an append or a read that returns a list, because the key {step[1]} is a list"
+                )
                 raise BadStep(at, f"step: {str(step)[:80]} is not accepted; it takes {takes}")
             elif step[2] and len(step[2]) > len(self.order):
                 self.order, self.teller = step[2], at
@@ -52,7 +54,7 @@ class ListKey:
             self.before.pop(element, None)
             return True
         if self.ops[at].type != "fail":
-            why = "so a read does not tell whose it is; each element takes a value of its own"
+            why = "so a read cannot identify its writer. Append each value to a key only once."
             raise BadStep(at, f"{element!r} is appended to {self.key} a second time, {why}")
         return False
 

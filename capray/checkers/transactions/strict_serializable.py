@@ -37,7 +37,9 @@ def check_strict_serializable(
     model = Model("transactions", ("txn",), start, _step, pure=_only_reads)
     verdict = check_linearizable(whole, model, start, budget)
     if evidence := explain(whole, model, start, verdict):
-        evidence.problem = "No order of the transactions in real time gives these answers"
+        evidence.problem = (
+            "No serial order of the transactions that respects real time produces these results"
+        )
     return verdict
 
 

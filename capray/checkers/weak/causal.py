@@ -59,12 +59,22 @@ def check_causal_levels(
     except (NotDistinct, MemoryError) as error:
         return {
             name: verdict_on(
-                ops, name, _PATTERNS, status="unknown", note=f"{_NAMES[name]}: {error}"
+                ops,
+                name,
+                _PATTERNS,
+                status="unknown",
+                note=f"{_NAMES[name]} cannot be decided, because {error}.",
             )
             for name in wanted
         }
     return {
-        name: verdict_on(ops, name, _PATTERNS, proof, note=_NAMES[name])
+        name: verdict_on(
+            ops,
+            name,
+            _PATTERNS,
+            proof,
+            note=f"The level is {_NAMES[name]} as defined by Bouajjani et al. (2017).",
+        )
         for name, proof in verdicts.items()
     }
 

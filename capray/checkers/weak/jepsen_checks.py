@@ -36,7 +36,10 @@ def _bank(ops: Ops) -> str:
     one_total = len({sum(one.values()) for one in answers}) == 1
     if not one_total or any(amount < 0 for one in answers for amount in one.values()):
         return ""
-    return "Jepsen's bank: all reads have one total, and no balance is negative"
+    return (
+        "Jepsen's bank checker, which requires that all reads have the same total and no "
+        "negative balance"
+    )
 
 
 def _set(ops: Ops) -> str:
@@ -54,7 +57,10 @@ def _set(ops: Ops) -> str:
         if any(known[name] < op.invoke for name in left - answer):
             return ""
         left -= answer
-    return "Jepsen's set-full, and Maelstrom's g-set: no element is lost in the end"
+    return (
+        "Jepsen's set-full or Maelstrom's g-set checker, which require that no element "
+        "is permanently lost"
+    )
 
 
 def _counter(ops: Ops) -> str:
@@ -72,7 +78,10 @@ def _counter(ops: Ops) -> str:
     high = sure + sum(max(amount, 0) for kind, amount in sums if kind == "info")
     if not final or not all(low <= (op.result or 0) <= high for op in final):
         return ""
-    return "Maelstrom's pn-counter: the final reads hold all that was added"
+    return (
+        "Maelstrom's pn-counter checker, which requires that the final reads include "
+        "every acknowledged update"
+    )
 
 
 def _queue(ops: Ops) -> str:
@@ -86,7 +95,10 @@ def _queue(ops: Ops) -> str:
     )
     if not out or out - tried or sure - out:
         return ""
-    return "Jepsen's total-queue: all that went in came out once, in whatever order"
+    return (
+        "Jepsen's total-queue checker, which requires that every enqueued element is "
+        "dequeued once, in any order"
+    )
 
 
 WEAKER: Mapping[str, Callable[[Ops], str]] = {

@@ -69,12 +69,14 @@ def writers(history: Sequence[Operation], initial: Any) -> Writers:
     writer: Writers = {}
     for i, op in enumerate(history):
         if op.f not in ("read", "write"):
-            raise NotDistinct(f"it has {op.f!r} operations")
+            raise NotDistinct(
+                f"the history has {op.f!r} operations, and only reads and writes are supported"
+            )
         if op.f == "write" and op.type != "fail":
             value = canonical(op.value)
             if value == start or (op.key, value) in writer:
                 raise NotDistinct(
-                    f"{op.value!r} is written twice"
+                    f"{op.value!r} is written twice, so a read does not identify its writer"
                     if value != start
                     else f"the initial value {op.value!r} is written again"
                 )
@@ -180,7 +182,7 @@ class Precedence:
         returns the events of a cycle, empty if there is none."""
         count = len(self.ops)
         if count * self.chains * 4 > MOST_CLOCK_BYTES:
-            raise MemoryError("too many events and processes for vector clocks")
+            raise MemoryError("the history has too many events and processes for vector clocks")
         after: list[list[int]] = [[] for _ in range(count)]
         waits = [0] * count
         for e in range(count):

@@ -60,7 +60,7 @@ def check_sequential(
         if refuted is None:
             verdict.status, verdict.algorithm = "valid", "witness verified"
             return verdict
-        verdict.note = f"the given order is no witness: {refuted.problem}"
+        verdict.note = f"The order in the field ts does not explain the results: {refuted.problem}"
     if not ties_in_a_process(ops):
         plain = check_linearizable(ops, model, initial, budget // 4)
         verdict.states = plain.states
@@ -87,8 +87,8 @@ def check_sequential(
     verdict.states += search.spent
     if verdict.status == "unknown":
         verdict.note = (
-            verdict.note + "; " if verdict.note else ""
-        ) + f"undecided after {verdict.states} states"
+            verdict.note + "\n" if verdict.note else ""
+        ) + f"The result is undecided after {verdict.states} states."
     elif verdict.status == "invalid":
         verdict.evidence = Evidence(
             problem=(

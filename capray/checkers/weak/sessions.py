@@ -90,7 +90,10 @@ def _verdict(ops: Sequence[Operation], guarantee: str, broken: list[int] | None)
     """`broken`: the operations that break it; None where the history does not tell."""
     name = guarantee.replace("_", "-")
     if broken is None:
-        note = "needs a register with distinct values"
+        note = (
+            "Session guarantees can be decided only for registers whose written values "
+            "are distinct."
+        )
         return verdict_on(ops, name, "sessions", status="unknown", note=note)
     if not broken:
         return verdict_on(ops, name, "sessions")

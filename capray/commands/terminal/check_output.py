@@ -18,19 +18,23 @@ from rich.text import Text
 from capray.checkers.append_only_logs import ONE_LOG
 from capray.checkers.linearizability.check import DEFAULT_BUDGET
 from capray.checkers.linearizability.evidence import format_evidence
+from capray.checkers.transactions.anomalies import SESSION_SNAPSHOT, SNAPSHOT
 from capray.checkers.transactions.micro_ops import steps_of
 from capray.checkers.verdict import Evidence
 from capray.record.record import Operation
 from capray.report.prose.violation import NarratedRequest
+from capray.report.prose.weak_violation import describe_weak_violation
 from capray.theme import TERMINAL, can_encode, format_duration
 
 GUILTY = "\u25b6"
 _VALID = {
-    "linearizable": " One copy could have given all these answers.",
-    "strict-serializable": " One transaction at a time could have given all these answers.",
-    ONE_LOG: " Nothing is missing, twice or out of order.",
+    "linearizable": " A single copy of the data could have returned all of these results.",
+    "strict-serializable": (
+        " The results match a serial order of the transactions that respects real time."
+    ),
+    ONE_LOG: " No record was lost, duplicated or reordered.",
 }
-_GAVE_UP = "Nothing wrong was found, but the search gave up."
+_GAVE_UP = "The search reached its limit before it found a valid order or a violation."
 
 
 def print_answer(
@@ -49,9 +53,14 @@ def print_answer(
     for line in _lines(checked, told, proof, ascii):
         console.print(line)
     if is_one or told is not None:
-        more = ("  Picture: --figure FILE.html" * (not is_drawn), "  Proof: --proof")
+        more = (
+            " Add --figure FILE.html for a diagram." * (not is_drawn),
+            " Add --proof for the formal evidence.",
+        )
         see = "".join(more) if told is not None and not proof else ""
-        console.print(Text(_size(checked) + see, TERMINAL["faint"]))
+        console.print(Text(_size(checked), TERMINAL["faint"]))
+        if see:
+            console.print(Text(see.strip(), TERMINAL["faint"]))
 
 
 def _lines(checked: Any, told: NarratedRequest | None, proof: str, ascii: bool) -> list[Text]:
@@ -60,19 +69,31 @@ def _lines(checked: Any, told: NarratedRequest | None, proof: str, ascii: bool) 
     lines += [Text(note) for note in notes if told is None or not note.startswith("key ")]
     if checked.strongest is not None and checked.levels is not None:
         wide = max(22, *map(len, checked.levels))
-        lines.append(Text(f"  strongest that holds: {checked.strongest}"))
+        lines.append(Text(f"Strongest level that holds: {_strongest(checked)}"))
         lines += [Text(f"    {level:<{wide}} {status}") for level, status in checked.levels.items()]
     if told is not None:
         lines += [Text(), *_table(told, ascii), Text()]
     if told is not None and told.circle:
-        lines.append(Text("Each must come before the next, and the last before the first."))
+        lines.append(
+            Text(
+                "Dependency cycle: each transaction must precede the next, and the last must "
+                "precede the first."
+            )
+        )
     if told is not None and sum((checked.anomalies or {}).values()) > 1:
         found = ", ".join(f"{name} {count:,}" for name, count in checked.anomalies.items())
-        lines.append(Text(f"Found, at least: {found}."))
-    lines += [Text(f"It would be valid if {excuse}") for excuse in checked.valid_if]
+        lines.append(Text(f"Anomalies found (lower bounds): {found}."))
+    lines += [Text(f"The history would be valid if {excuse}.") for excuse in checked.valid_if]
     if proof:
         lines += map(Text, proof.splitlines())
     return lines
+
+
+def _strongest(checked: Any) -> str:
+    """Return the strongest level, including the session form of snapshot isolation if it holds."""
+    has_sessions = checked.levels.get(SESSION_SNAPSHOT.name) == "valid"
+    name = SESSION_SNAPSHOT.name if has_sessions else SNAPSHOT.name
+    return str(checked.strongest).replace(SNAPSHOT.name, name)
 
 
 def _answer(checked: Any, told: NarratedRequest | None) -> list[str]:
@@ -81,14 +102,23 @@ def _answer(checked: Any, told: NarratedRequest | None) -> list[str]:
     if checked.verdict == "valid":
         return [f"{checked.file}: valid ({level}).{_VALID.get(level, '')}"]
     if checked.verdict == "unknown" and checked.anomalies is not None and checked.note:
-        return [f"{checked.file}: unknown ({level}). Strongest that holds: {checked.strongest}."]
+        return [
+            (
+                f"{checked.file}: unknown ({level}). The strongest level that holds is "
+                f"{checked.strongest}."
+            )
+        ]
+    if checked.verdict == "unknown" and checked.note and "undecided after" not in checked.note:
+        return [f"{checked.file}: unknown ({level})."]  # The note gives the reason.
     if checked.verdict == "unknown":
         longer = max(10 * DEFAULT_BUDGET, 10 * checked.states)
         return [
             f"{checked.file}: unknown ({level}). {_GAVE_UP}",
-            f"Search for longer: --budget {longer}",
+            f"To search for longer, add --budget {longer}.",
         ]
-    problem = told.problem if told is not None else checked.note
+    problem = told.problem if told is not None else ""
+    if told is None and checked.evidence is not None:
+        problem = describe_weak_violation(checked.evidence.problem)
     return [
         f"{checked.file}: invalid (not {level}). {problem}",
         *filter(None, [told and told.one_copy]),
@@ -111,12 +141,12 @@ def _table(told: NarratedRequest, ascii: bool) -> list[Text]:
 
 def _size(checked: Any) -> str:
     held = json.dumps(checked.initial, ensure_ascii=False)
-    at_first = "" if checked.initial is None else f", {held} at first"
+    at_first = "" if checked.initial is None else f", initial value {held}"
     keys = _count(checked.keys, "key")
-    size = f"{_count(checked.ops, 'request')}, {keys} ({checked.model}{at_first})"
+    size = f"{_count(checked.ops, 'operation')} on {keys} (model {checked.model}{at_first})"
     if checked.anomalies is not None:
-        size = f"{_count(checked.ops, 'transaction')}, {keys}{at_first}"
-    return f"{size}, in {format_duration(1000 * checked.check_ms)}."
+        size = f"{_count(checked.ops, 'transaction')} on {keys}{at_first}"
+    return f"Checked {size} in {format_duration(1000 * checked.check_ms)}."
 
 
 def format_proof(checked: Any, ops: Sequence[Operation], names: Mapping[int, str]) -> str:

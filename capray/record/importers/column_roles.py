@@ -54,7 +54,10 @@ def parse_columns(text: str | None) -> dict[str, str]:
     for pair in text.split(",") if text else ():
         ours, equals, theirs = map(str.strip, pair.partition("="))
         if not equals or ours not in {*TOLD, *OWN, *OUR_WORDS} or not theirs:
-            accepts = f"FIELD=COLUMN,..., of the fields {', '.join(TOLD)}; or read=NAME, write=NAME"
+            accepts = (
+                f"FIELD=COLUMN,... with the fields {', '.join(TOLD)}, or pairs such as "
+                "read=NAME that rename an operation"
+            )
             raise invalid_value("columns", pair, accepts)
         several = ours == OTHER and OTHER in columns
         columns[ours] = f"{columns[OTHER]}|{theirs}" if several else theirs
@@ -69,8 +72,8 @@ def normalize_columns(
     there = table.columns
     if "valid?" in there:
         raise InputError(
-            f"{file}: no history: these are Jepsen's results, and the history is history.edn beside"
-            " them"
+            f"{file}: this file is not a history, but Jepsen's results. The history is the "
+            "file history.edn in the same directory."
         )
     if (
         not columns
@@ -88,8 +91,10 @@ def normalize_columns(
     table, pair = _with_pairs(table, ours, others)
     others = [name for name in others if name not in pair]
     if idle := check_unused_columns(table, ours, others, file, told):
-        way = "" if "key" in ours.values() else " (--columns key=NAME says which one is the key)"
-        warn_input(f"fields that are not looked at: {', '.join(idle)}{way}")
+        way = (
+            "" if "key" in ours.values() else " If one of them is the key, add --columns key=NAME."
+        )
+        warn_input(f"These fields are ignored: {', '.join(idle)}.{way}")
     called = {field: name for name, field in ours.items() if name != field}
     left_out = {name for name in others if name in called} | {*told} - {*ours}
     table = table.renamed({name: field for field, name in called.items()}, left_out)
@@ -202,10 +207,10 @@ def require_fields(row: Mapping[str, Any], names: Iterable[str], place: str) -> 
     """Raise InputError where a row lacks one of these fields."""
     for name in names:
         if name in row and row[name] is None:
-            raise InputError(f"{place}: not an operation: no {name}; its cell is empty")
+            raise InputError(f"{place}: not an operation: the field {name} is empty")
         if name not in row:
             raise InputError(
-                f"{place}: not an operation: no {name}; it has "
-                f"{', '.join(filter(None, row)) or 'nothing'}"
-                f" (--columns {name}=NAME says which one it is)"
+                f"{place}: not an operation: the field {name} is missing. The row has "
+                f"{', '.join(filter(None, row)) or 'no fields'}. If the field has another "
+                f"name, add --columns {name}=NAME."
             )

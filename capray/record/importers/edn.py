@@ -129,7 +129,7 @@ def forms(text: str) -> Iterator[tuple[int, Any]]:
             continue
         elif kind == "close":
             if len(stack) == 1 or _CLOSER[stack[-1].opener] != token:
-                raise EdnError(_line(text, began), f"{token!r} closes nothing that is open")
+                raise EdnError(_line(text, began), f"{token!r} has no matching opening bracket")
             closed = stack.pop()
             if closed is given:
                 given = stack[0]

@@ -113,7 +113,10 @@ def _numbers_as_words(table: ColumnTable) -> ColumnTable:
         return table
     if any(value not in (None, "", 0) for f, value in zip(numbers, table.cells("value")) if not f):
         return table
-    warn_input("operations 0, 1 and 2 are read as get, put and append, as Porcupine numbers them")
+    warn_input(
+        "The operations 0, 1 and 2 are read as get, put and append, as in "
+        "Porcupine's key-value model."
+    )
     words = [("get", "put", "append")[f] for f in numbers]
     return ColumnTable(table.lines, {**table.columns, "f": words})
 
@@ -122,8 +125,9 @@ def _outcome(word: Any, place: str) -> Outcome:
     kind = parse_outcome(word)
     if kind in ("", "invoke"):
         raise InputError(
-            f"{place}: type: {word!r} is not accepted; it takes ok, fail or info (unknown), or a"
-            " usual word for one; the operation's name is f"
+            f"{place}: type: {word!r} is not accepted; it takes ok, fail or info (unknown "
+            "outcome), or a synonym such as committed, aborted or timeout. The name of the "
+            "operation belongs in the field f."
         )
     return kind  # type: ignore[return-value]
 

@@ -107,7 +107,8 @@ def _remarks(table: ColumnTable) -> list[bool]:
     if any(remarks):
         first = table.lines[remarks.index(True)]
         warn_input(
-            f"{sum(remarks)} lines name no process and no operation: line {first} is the first"
+            f"Lines with neither a process nor an operation are ignored: {sum(remarks)} in "
+            f"all, from line {first} on."
         )
     return remarks
 
@@ -158,7 +159,7 @@ def _kind(row: Mapping[str, Any], place: str) -> str:
     """The kind of an event that is written otherwise. Raises InputError where it is none."""
     if row.get("process") is None or "type" not in row:
         raise InputError(
-            f"{place}: not an event: it takes a map with :process, :type, :f and :value"
+            f"{place}: not an event: expected a map with :process, :type, :f and :value"
         )
     kind = parse_outcome(row["type"])
     if not kind:
@@ -167,7 +168,9 @@ def _kind(row: Mapping[str, Any], place: str) -> str:
             ":info"
         )
     if row.get("f") is None and kind == "invoke":
-        raise InputError(f"{place}: not an event: it takes an :f, the operation's name")
+        raise InputError(
+            f"{place}: not an event: the field :f, which names the operation, is missing"
+        )
     return kind
 
 
@@ -200,7 +203,7 @@ def _times(table: ColumnTable, file: str, clock: str) -> Numbers:
         return np.full(len(times), -1)
     if None in times:
         line = table.lines[times.index(None)]
-        raise InputError(f"{file}:{line}: :time is missing, where other events have one")
+        raise InputError(f"{file}:{line}: :time is missing, although other events have a time")
     return np.array(times, np.int64)
 
 
@@ -260,18 +263,18 @@ def _refuse_unpaired(events: Events, i: int, opened: int, file: str) -> None:
     place = f"{file}:{table.lines[i]}: process {events.processes[i]}"
     if kinds[i] == "invoke":
         raise InputError(
-            f"{place} begins while its former operation (line {table.lines[opened]}) is completed "
-            "later or never; end it with :info"
+            f"{place} begins an operation before its previous operation (line "
+            f"{table.lines[opened]}) has completed. End an operation of unknown outcome with "
+            ":info."
         )
     if opened >= 0 and functions[i]:
         raise InputError(
-            f"{place}: completes :{functions[i]} but its invocation (line {table.lines[opened]}) "
-            f"was :{functions[opened]}"
+            f"{place} completes :{functions[i]}, but its invocation (line "
+            f"{table.lines[opened]}) was :{functions[opened]}"
         )
     if opened < 0 and kinds[i] != "info":  # an :info of no operation is a remark
         raise InputError(
-            f"{place}: :{kinds[i]} completes nothing: its invocation is missing or already "
-            "completed"
+            f"{place} has an :{kinds[i]} event whose invocation is missing or already completed"
         )
 
 

@@ -50,8 +50,8 @@ def rows_of_object(text: str, path: str | Path) -> list[Row] | None:
         return rows_of_array(text, bytes(parts[(known or lists)[0]]))
     if lists:
         raise InputError(
-            f"{path}: it has several lists ({', '.join(lists)}); it takes one list of operations,"
-            " or one that is called history"
+            f"{path}: the file has several lists ({', '.join(lists)}). Keep only the list of "
+            "operations, or name that list history."
         )
     return list(enumerate(_of_pandas(whole) or [whole], 1))
 

@@ -33,7 +33,10 @@ from capray.text_files import (
     strip_table_borders,
 )
 
-READS = "it takes JSON Lines, a table (CSV) or a Jepsen history.edn, either gzipped or not"
+READS = (
+    "capray reads JSON Lines, tables (CSV), Jepsen's history.edn and the formats of "
+    "Plume and dbcop, plain or gzipped"
+)
 _BEGINS_AS_EDN = re.compile(r"(?:[\s,]|;[^\n]*\n)*(?:[\[(]\s*)?(?:\{\s*:|#[a-z_])")
 _BEGINS_AS_JSON = re.compile(r'\s*(?:\[\s*)?\{\s*"[^"]*"\s*:')
 _NUMBERS = msgspec.json.Decoder(list[int | float | None])
@@ -56,15 +59,24 @@ _VECTORS = re.compile(
 _OTHERS = (
     (
         re.compile(r"(?i)\s*<(?:!doctype|html|head|svg|\?xml)"),
-        "a web page or a picture; the history of a Jepsen run is history.edn beside it",
+        (
+            "a web page or an image. The history of a Jepsen run is the file history.edn in "
+            "the same directory."
+        ),
     ),
     (
         re.compile(r"(?:\s*#.*\n)*\s*(?:[\w.-]+ *= *[\"'\d{\[].*\n|\[\[?[a-z_.]+\]\]? *\n)"),
-        "TOML: `capray run` takes a scenario or a story, `capray import` runs of a real store",
+        (
+            "TOML. Use `capray run` for a scenario or a story, and `capray import` for runs "
+            "of a real database."
+        ),
     ),
     (
         re.compile(r'(?:.*\n){0,6}?[\w.:-]+ \{"[^"]+": ?\d+(?:, ?"[^"]+": ?\d+)*\}'),
-        "a log of messages with vector clocks (ShiViz); it takes what clients asked and were told",
+        (
+            "a ShiViz log of messages with vector clocks. A history lists the requests of "
+            "clients and their responses."
+        ),
     ),
 )
 
@@ -85,7 +97,7 @@ def _rows(text: str, path: str | Path) -> list[Row] | ColumnTable:
         return list(_log(_VECTORS.sub(r"\1", text)))
     for begin, kind in _OTHERS:
         if begin.match(text[:4000]):
-            raise InputError(f"{path}: no history: this is {kind}")
+            raise InputError(f"{path}: this file is not a history, but {kind}")
     if _ASIDE.match(text.lstrip()):
         text = _ASIDE.sub("", text)
     if _BEGINS_AS_JSON.match(text) or text.lstrip().startswith(("[", "{")):
@@ -115,7 +127,7 @@ def _edn(text: str, path: str | Path) -> list[Row]:
 def _plain(form: Any, place: str) -> dict[str, Any]:
     if not isinstance(form, dict):
         raise InputError(
-            f"{place}: not an event: it takes a map with :process, :type, :f and :value"
+            f"{place}: not an event: expected a map with :process, :type, :f and :value"
         )
     return {name.lstrip(":"): value for name, value in form.items()}
 
@@ -155,10 +167,10 @@ def _json(text: str, path: str | Path) -> list[Row]:
                 row = _value(line)
             except msgspec.MsgspecError as error:
                 is_cut = number == len(lines) and "truncated" in str(error)
-                cause = "; the last line has no end: is the file still being written?"
+                cause = ". The last line is incomplete, so another program may still be writing the file."
                 raise _no_row(line, f"{path}:{number}", f"{error}{cause * is_cut}") from None
             if not isinstance(row, dict):
-                raise _no_row(line, f"{path}:{number}", "it is no JSON object")
+                raise _no_row(line, f"{path}:{number}", "the line is not a JSON object")
             rows.append((number, row))
     return rows
 
@@ -196,7 +208,9 @@ def _table(text: str, path: str | Path) -> ColumnTable:
     if not separator:
         line = first[0].strip() if first else ""
         number = text[: text.find(line)].count("\n") + 1 if line else 1
-        raise _no_row(line, f"{path}:{number}", "it is no JSON object, and no table")
+        raise _no_row(
+            line, f"{path}:{number}", "the line is neither a JSON object nor a row of a table"
+        )
     rows = _cells(text, separator)
     if has_mark:
         next(rows)
@@ -205,8 +219,8 @@ def _table(text: str, path: str | Path) -> ColumnTable:
         (above, names), (number, below) = (number, below), next(rows, (0, []))
     if any(isinstance(_cell(name), (int, float)) for name in names):
         raise InputError(
-            f"{path}:{above}: its first line must name the columns: process,f,value,...; "
-            f"it has {separator.join(names)}"
+            f"{path}:{above}: the first line must name the columns, such as process,f,value, "
+            f"but it is {separator.join(names)}"
         )
     parts, known = [], dict[str, Any]()
     rows = chain([(number, below)] if below else (), rows)
@@ -229,7 +243,8 @@ def _without_cut_end(
         last = row
     if last is not None and before and len(last[1]) < width:
         warn_input(
-            f"{path}:{last[0]}: the last line is cut off, as while it is written: passed over"
+            f"{path}:{last[0]}: the last line is cut off and was ignored. The file may still "
+            "be being written."
         )
     elif last is not None:
         yield last
@@ -256,8 +271,8 @@ def _part(
     if any(map(any, columns[len(names) :])):
         number, cells = next(row for row in rows if any(row[1][len(names) :]))
         raise InputError(
-            f"{path}:{number}: not an operation: {len(cells)} cells under {len(names)} columns; "
-            "a cell that holds the separator stands in quotes"
+            f"{path}:{number}: not an operation: the row has {len(cells)} cells, but there "
+            f"are {len(names)} columns. Put quotes around a cell that contains the separator."
         )
     filled = [*columns, *[()] * (len(names) - len(columns))]
     meant = {name: _column(cells, known) for name, cells in zip(names, filled)}

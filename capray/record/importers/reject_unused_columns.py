@@ -61,10 +61,11 @@ def check_unused_columns(
         is_settled = field in told.values()
         if field and not (is_settled and field in ("invoke", "time")):  # the clock was chosen
             so_far = "".join(f"{theirs}={column}," for column, theirs in told.items())
-            takes = "" if is_settled else f"{so_far}{field}={name} takes it, "
+            takes = "" if is_settled else f"--columns {so_far}{field}={name} to use the field, or "
             raise InputError(
-                f"{file}:{table.lines[at]}: {name}: {cells[at]!r} might change the verdict, and is "
-                f"not looked at: --columns {takes}{so_far}other={name} passes it over"
+                f"{file}:{table.lines[at]}: the field {name} (here {cells[at]!r}) is not "
+                f"used, but it might change the verdict. Add {takes}--columns "
+                f"{so_far}other={name} to ignore it."
             )
     known = {*IDLE, "exception"}
     return [

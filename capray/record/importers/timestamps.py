@@ -61,7 +61,7 @@ def parse_times_ns(cells: Sequence[Any], name: str, default: str) -> list[int | 
 def _unit(numbers: Sequence[int | float], name: str, default: str) -> str:
     unit = detect_epoch_unit(min(numbers)) or unit_in(name)
     if not unit and any(isinstance(one, float) for one in numbers):
-        warn_input(f"{name}: times with fractions, and without a unit, are read as seconds")
+        warn_input(f"The times in {name} have fractions and no unit, so they are read as seconds.")
         unit = "s"
     return unit or default
 
@@ -130,9 +130,7 @@ def read_durations(
         if number is None and cell in (None, ""):
             lengths.append(None)
         elif number is None or number < 0 or not (own or unit):
-            takes = (
-                "how long the operation took, with a unit here or in the column's name (took_ms)"
-            )
+            takes = "a duration with a unit, either in the cell or in the column's name (took_ms)"
             raise InputError(f"{file}:{line}: {invalid_value(name, cell, takes)}")
         else:
             lengths.append(round(number * NS[own or unit]))

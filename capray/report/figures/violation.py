@@ -44,7 +44,7 @@ QUICK = 100_000  # states for what one copy might have said
 
 _LOOKS = {  # what the legend says of the operations of a kind, and their colour
     "prefix": ("in the longest linearizable prefix", "#56B4E9"),
-    "offending": ("contradicts the rest", "#D55E00"),
+    "offending": ("contradicts the other operations", "#D55E00"),
     "other": ("completed later", "#999999"),
     "unknown": ("outcome unknown", "#E69F00"),
 }
@@ -103,7 +103,7 @@ def draw_violation(
             figure.text(0, line, size if is_wide else size - 4, colour, 700)
     figure.y += 20
     top, places = figure.y, _places(told, is_wide)
-    words = f"from here on {told.since[1]}" if told.since else ""
+    words = f"from here on, {told.since[1]}" if told.since else ""
     is_said = is_wide  # between two rows, where there is no room for a line through all
     for number, request in enumerate(told.requests):
         if told.since and not is_said and request.begin > told.since[0]:
@@ -117,8 +117,8 @@ def draw_violation(
         figure.y += 20
         figure.text(x, words, 13, "said", 600, "middle")
     figure.y += 26
-    whose = f"{file}, {count:,} requests" if is_wide else f"{count:,} requests"
-    figure.text(0, f"{whose}. Left to right: what came first.", 12, "faint")
+    whose = f"{file} has {count:,} operations" if is_wide else f"{count:,} operations"
+    figure.text(0, f"{whose}. Time runs left to right, not to scale.", 12, "faint")
     figure.y += 8
     return figure.svg(f"{told.problem} {told.one_copy}")
 
@@ -146,10 +146,14 @@ def _draw_request(
         ground = f'<path d="M0 {top:g}h{width:g}v{high}h-{width:g}z" fill="{colours["warn"]}"/>'
         edge = f'<path d="M0 {top:g}h4v{high}h-4z" fill="{colours["stale"]}"/>'
         figure.parts += [ground, edge]
-    without = request.end is None or request.answer == "no answer"
+    without = request.end is None or request.answer == "outcome unknown"
     colour = "stale" if request.wrong else "missing" if without else "answered"
     tone = (
-        "said" if request.wrong else "ink" if without or request.answer == "refused" else "answered"
+        "said"
+        if request.wrong
+        else "ink"
+        if without or request.answer in ("rejected", "failed")
+        else "answered"
     )
     begin = places[request.begin]
     end = (RIGHT if is_wide else NARROW_RIGHT) if request.end is None else places[request.end]

@@ -29,22 +29,25 @@ _TAIL = 4  # elements of a list
 _NUMERIC = re.compile(r"-?\d+(?:\.\d+)?")
 _BEFORE = {
     RW: "did not see {other}'s {write} {key}",
-    WR: "{other} saw its {write} {key}",
-    WW: "{other}'s {write} {key} came after its own",
-    SESSION: "its client asked {other} later",
-    REAL_TIME: "ended before {other} began",
+    WR: "{other} read its {write} {key}",
+    WW: "{other}'s {write} {key} followed its own",
+    SESSION: "precedes {other} in the same session",
+    REAL_TIME: "committed before {other} began",
 }
 # What is said of the guilty transaction, and of the other one.
 _FOUND = {
-    "garbage read": ("nobody wrote {value}", ""),
-    "duplicate write": ("found {value} twice", "appended {value} once"),
-    "aborted read": ("saw {value}", "was refused"),
-    "intermediate read": ("saw {value}, and not what followed", "went on after {value}"),
-    "dirty update": ("built on it", "was refused"),
-    "future read": ("read {value} before it wrote it", ""),
-    "two orders": ("saw another order", "has one order"),
-    "missed own write": ("did not find its own write", ""),
-    "non-repeatable read": ("found something else the second time", ""),
+    "garbage read": ("no transaction wrote {value}", ""),
+    "duplicate write": ("read {value} twice", "appended {value} once"),
+    "aborted read": ("read {value}", "aborted"),
+    "intermediate read": (
+        "read the intermediate value {value}",
+        "wrote the key again after {value}",
+    ),
+    "dirty update": ("wrote on top of the aborted write", "aborted"),
+    "future read": ("read {value} before writing it", ""),
+    "two orders": ("read a conflicting order", "shows the first order"),
+    "missed own write": ("did not read its own write", ""),
+    "non-repeatable read": ("read a different value the second time", ""),
 }
 
 
@@ -75,7 +78,9 @@ def narrate_isolation_violation(
         )
         line = f"{name} {'; '.join(steps)}"
         requests[number] = requests[number]._replace(asked=line, parts=(name, *steps))
-    more = f" The first {len(some)} of {len(places):,} are shown." * (len(places) > len(some))
+    more = f" The first {len(some)} of {len(places):,} transactions are shown." * (
+        len(places) > len(some)
+    )
     first = next((number for number, at in enumerate(some) if at in guilty), 0)
     return NarratedRequest(
         f"{evidence.problem}.", _holds(strongest) + more, requests, first, circle=len(circle)
@@ -90,15 +95,19 @@ def _taking_part(ops: Sequence[Operation], evidence: Evidence) -> list[int]:
 
 def _holds(strongest: str) -> str:
     if strongest in ("none", "unknown"):
-        return "No level holds." if strongest == "none" else "No level is known to hold."
-    return f"{strongest.replace('-', ' ').capitalize()} holds."
+        return (
+            "No isolation level holds."
+            if strongest == "none"
+            else "No isolation level is known to hold."
+        )
+    return f"The history satisfies {strongest.replace('-', ' ')}."
 
 
 def _before(ops: Sequence[Operation], link: Link, labels: Mapping[int, str]) -> str:
     """Why a transaction comes before the next."""
     steps = steps_of(ops[link.before if link.why == WR else link.after])
     appends = any(verb_of(step) == APPEND and canonical(step[1]) == link.key for step in steps)
-    write = "append to" if appends else "write of"
+    write = "append to" if appends else "write to"
     return _BEFORE[link.why].format(other=labels[link.after], write=write, key=_key(link.key))
 
 

@@ -33,13 +33,13 @@ from capray.report.prose.violation import (
 
 # what a log would have done that keeps what it is told
 _ONE_LOG = {
-    LOST: "One log would have had {record}.",
-    GONE: "One log would have kept {record}.",
-    REFUSED: "One log would not have had {record}.",
-    UNSENT: "One log would not have had {record}.",
-    TWICE: "One log would have had {record} once.",
-    MOVED: "One log would have given each a place of its own.",
-    ORDER: "One log would have had {record} later.",
+    LOST: "A correct log would contain {record}.",
+    GONE: "A correct log would still contain {record}.",
+    REFUSED: "A correct log would not contain {record}.",
+    UNSENT: "A correct log would not contain {record}.",
+    TWICE: "A correct log would contain {record} once.",
+    MOVED: "A correct log would give each record its own offset.",
+    ORDER: "A correct log would have {record} at a later offset.",
 }
 
 
@@ -70,13 +70,13 @@ def _answer(op: Operation, value: object, fault: LogAnomaly) -> str:
     """What somebody was told, as far as it is about the record with the fault."""
     if op.f == "append":
         said = "ok" if op.type == "ok" else describe_response(op)
-        where = f", at {offset_of(op)}" * (offset_of(op) != UNKNOWN)
+        where = f", at offset {offset_of(op)}" * (offset_of(op) != UNKNOWN)
         return said + where + ", but lost" * (fault.how == LOST)
     had = [offset for offset, one in op.result if canonical(one) == canonical(value)]
     if had:
-        return f"{describe_value(value)} at {' and '.join(map(str, had))}"
+        return f"{describe_value(value)} at offset {' and '.join(map(str, had))}"
     behind = [(offset, one) for offset, one in op.result if offset >= fault.offset]
     if not behind:
-        return f"nothing behind {max([offset for offset, _ in op.result], default='the beginning')}"
+        return f"no record at offset {fault.offset} or later"
     offset, other = min(behind, key=lambda one: one[0])
-    return f"{describe_value(other)} at {offset}"
+    return f"{describe_value(other)} at offset {offset}"

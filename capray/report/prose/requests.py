@@ -25,18 +25,18 @@ _ASKED = {
     "cas": "writes {key} = {new} if {old}",
     "delete": "deletes {key}",
     "append": "appends {value} to {key}",
-    "acquire": "takes the lock {key}",
-    "release": "lets the lock {key} go",
-    "enqueue": "puts {value} into {key}",
-    "dequeue": "takes one out of {key}",
+    "acquire": "acquires the lock {key}",
+    "release": "releases the lock {key}",
+    "enqueue": "enqueues {value} to {key}",
+    "dequeue": "dequeues from {key}",
     "poll": "polls {key}",
     "add": "adds {value} to {key}",
     "increment": "adds {value} to {key}",
-    "decrement": "takes {value} from {key}",
-    "remove": "takes {value} out of {key}",
+    "decrement": "subtracts {value} from {key}",
+    "remove": "removes {value} from {key}",
     "contains": "looks for {value} in {key}",
-    "generate": "asks for a number",
-    "transfer": "moves {value}",
+    "generate": "generates an id",
+    "transfer": "transfers {value}",
 }
 _NAMELESS = {"dequeue": "the queue", "enqueue": "the queue"}  # where there is one object
 
@@ -120,9 +120,9 @@ def describe_invocation(op: Operation) -> str:
     if isinstance(op.value, dict) and op.f == "transfer":
         parts = {str(name).lstrip(":"): describe_value(one) for name, one in op.value.items()}
         if parts.keys() == {"from", "to", "amount"}:
-            return "moves {amount} from {from} to {to}".format(**parts)
+            return "transfers {amount} from {from} to {to}".format(**parts)
     pair = op.value if isinstance(op.value, (list, tuple)) and len(op.value) == 2 else (None, None)
-    form = _ASKED.get(op.f, f"asks {op.f}" + ("" if op.value is None else " {value}"))
+    form = _ASKED.get(op.f, f"calls {op.f}" + ("" if op.value is None else " {value}"))
     if op.key is None and op.f in _NAMELESS:
         return form.format(key=_NAMELESS[op.f], value=describe_value(op.value))
     told = form.format(
@@ -139,9 +139,9 @@ def describe_invocation(op: Operation) -> str:
 def describe_response(op: Operation) -> str:
     """What somebody was told."""
     if op.type == "info" or op.complete is None:
-        return "no answer"
+        return "outcome unknown"
     if op.type == "fail" or op.result is False:
-        return "refused"
+        return "rejected" if op.result is False else "failed"
     return (
         "ok"
         if op.result is None and op.f not in (*READS, "dequeue") or op.result is True
@@ -156,8 +156,10 @@ def process_name(op: Operation, names: Mapping[int, str]) -> str:
 def format_request_times(times: Sequence[int], first: int, timed: bool) -> list[str]:
     """When each request was made, exactly enough to tell them apart; since the history's beginning,
     where its clock counts from long ago."""
+    if not timed and len(times) > 1 and not any(times):  # The history has no times at all.
+        return [""] * len(times)
     if not timed:
-        return [f"no. {time}" for time in times]
+        return [f"event {time}" for time in times]
     since = [time - first for time in times] if first > _HOUR_US else list(times)
     longest = max(since)
     unit, size = next(

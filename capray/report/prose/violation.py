@@ -1,11 +1,8 @@
-"""Why a history is not one truth, in words: what a user lost, what one copy would have said, and
-the requests that show it.
+"""Explain in words why a history is not linearizable.
 
-Decides: which requests are shown, which is the guilty one, what is said of it.
-May not know: how a verdict is reached, how this is printed or drawn.
-
-What one copy would have said is tried: the answer is put in place of the one that was given, and
-the history judged again, up to that instant.
+`narrate_violation` picks the operation that contradicts the others and the few operations that show
+the contradiction. To find what a linearizable store would have returned, it substitutes candidate
+results for the recorded one and checks the history again up to that operation.
 """
 
 from __future__ import annotations
@@ -29,6 +26,7 @@ from capray.report.prose.requests import (
     describe_value,
     quote_value,
 )
+from capray.report.prose.weak_violation import describe_weak_violation
 
 __all__ = [
     "NarratedRequest",
@@ -121,9 +119,9 @@ def narrate_violation(
     cause = explain(case) or _any_order(case) if model else _as_proved(ops, evidence)
     if cause.problem == "":
         count = len(evidence.operations) or len(evidence.offending)
-        these = f"these {count} requests" if count <= MOST_SHOWN else f"{count:,} requests"
-        these = these if count > 1 else "the requests"
-        cause = cause._replace(problem=f"No order of {these} gives these answers.")
+        these = f"these {count} operations" if count <= MOST_SHOWN else f"{count:,} operations"
+        these = these if count > 1 else "the operations"
+        cause = cause._replace(problem=f"No valid order of {these} produces these results.")
     guilty = at if cause.guilty is None else cause.guilty
     first = {guilty, at, *evidence.offending, *cause.answers}
     rest = sorted({*evidence.operations, *cause.beside} - first, key=lambda i: -ops[i].invoke)
@@ -160,7 +158,7 @@ def _as_proved(ops: Sequence[Operation], evidence: Evidence) -> Explanation:
         if op.f in READS and op.type == "ok" and (op.key, canonical(op.result)) in written:
             readers.setdefault(op.process, {}).setdefault((op.key, canonical(op.result)), i)
     reads = max(readers.values(), key=len, default={})
-    return Explanation(f"{evidence.problem}.", beside=reads.values())
+    return Explanation(describe_weak_violation(evidence.problem), beside=reads.values())
 
 
 def _any_order(case: ViolationContext) -> Explanation:
@@ -169,7 +167,9 @@ def _any_order(case: ViolationContext) -> Explanation:
     known = sorted(
         (operation_as_of(case.ops[i], end) for i in case.before), key=lambda op: op.invoke
     )
-    return Explanation("", "Without the marked one there is an order." if case.judge(known) else "")
+    return Explanation(
+        "", "Without the marked operation, a valid order exists." if case.judge(known) else ""
+    )
 
 
 def _register(case: ViolationContext) -> Explanation | None:
@@ -191,7 +191,7 @@ def _register(case: ViolationContext) -> Explanation | None:
         return None
     if bad.f == "cas":
         return _conditional(case, fitting)
-    instead, copy = fitting[0], f"One copy would have said {_either(fitting)}."
+    instead, copy = fitting[0], f"A linearizable store would have returned {_either(fitting)}."
     sources = [i for i, op in enumerate(ops) if op.key == bad.key and _writes(op, bad.result)]
     problem = _out_of_nowhere(case, sources)
     old = [i for i in sources if problem or i in case.before][-1:]
@@ -210,21 +210,19 @@ def _register(case: ViolationContext) -> Explanation | None:
         return Explanation(problem, copy, {}, [*old, *knew[-1:]], since)
     if lost := _never_seen(case, instead, knew):
         write, reads = lost
-        answers = {
-            i: f"{describe_value(ops[i].result)}, out of date" for i in reads[: MOST_SHOWN - 3]
-        }
-        said = f"A write was lost: no read found {describe_value(instead)}."
+        answers = {i: f"{describe_value(ops[i].result)} (stale)" for i in reads[: MOST_SHOWN - 3]}
+        said = f"An acknowledged write was lost: no read returned {describe_value(instead)}."
         return Explanation(said, copy, {**answers, write: "ok, but lost"}, old, since, guilty=write)
     if not sources and bad.result is not None and case.is_start_known:
-        said = f"A read was out of date: it said {describe_value(bad.result)}, which was there at first."
+        said = f"A stale read returned the initial value {describe_value(bad.result)}."
         return Explanation(
-            said, copy, {case.at: f"{describe_value(bad.result)}, out of date"}, knew[:1], since
+            said, copy, {case.at: f"{describe_value(bad.result)} (stale)"}, knew[:1], since
         )
     if not sources and bad.result is not None:  # it is taken for the value that was there at first
-        found = f"{describe_value(bad.result)}, which nobody wrote"
-        return Explanation(f"A read found {found}.", copy, {case.at: found}, knew[:1], since)
-    answer = {case.at: f"{describe_value(bad.result)}, out of date"}
-    said = f"A read was out of date: it said {describe_value(bad.result)}."
+        found = f"{describe_value(bad.result)}, which was never written"
+        return Explanation(f"A read returned {found}.", copy, {case.at: found}, knew[:1], since)
+    answer = {case.at: f"{describe_value(bad.result)} (stale)"}
+    said = f"A stale read returned {describe_value(bad.result)}."
     return Explanation(said, copy, answer, [*old, *knew[:1]], since)
 
 
@@ -235,12 +233,12 @@ def _of_another_type(case: ViolationContext, writes: Sequence[int]) -> Explanati
     if not alike or found is None or any(_writes(case.ops[i], found) for i in alike):
         return None
     read, wrote = (
-        f"the {'text' if isinstance(value, str) else 'number'} {quote_value(value)}"
+        f"the {'string' if isinstance(value, str) else 'number'} {quote_value(value)}"
         for value in (found, _written(case.ops[alike[-1]]))
     )
-    way = "These are two values: log what is written and what is read in one form."
+    way = "A string never equals a number, so log written and read values with the same type."
     return Explanation(
-        f"A read found {read}, where {wrote} was written.", way, {case.at: read}, alike[-1:]
+        f"A read returned {read}, but {wrote} was written.", way, {case.at: read}, alike[-1:]
     )
 
 
@@ -258,9 +256,13 @@ def _text(case: ViolationContext) -> Explanation | None:
     if not missing:
         return _twice(case, appended, str(bad.result))
     lacks = describe_value(ops[missing[0]].value)
-    known = (ops[missing[0]].complete or 0, f"it has {lacks}")
+    known = (ops[missing[0]].complete or 0, f"the value contains {lacks}")
     return Explanation(
-        f"A read missed {lacks}.", "One copy would have had it.", {}, missing[:3], known
+        f"A read missed {lacks}.",
+        "A linearizable store would have included that append.",
+        {},
+        missing[:3],
+        known,
     )
 
 
@@ -273,8 +275,8 @@ def _twice(
     for i in appended[-MOST_TRIED:]:
         value = str(case.ops[i].value) if isinstance(answer, str) else case.ops[i].value
         if (written.count(value), answer.count(value)) == (1, 2):
-            said = f"A read found {describe_value(value)} twice, which was appended once."
-            return Explanation(said, "One copy would have had it once.", {}, [i])
+            said = f"A read returned {describe_value(value)} twice, although it was appended once."
+            return Explanation(said, "A linearizable store would have returned it once.", {}, [i])
     return None
 
 
@@ -285,21 +287,23 @@ def _conditional(case: ViolationContext, fitting: Sequence[Any]) -> Explanation 
         return None
     needed, knew = bad.value[0], case.done(*READS, "write", "cas", "delete")
     problem = (
-        f"A write that needed {describe_value(needed)} went through, though {_key(bad)} was "
-        f"{_either(fitting)}."
+        f"A compare-and-set that expected {describe_value(needed)} succeeded, although "
+        f"{_key(bad)} was {_either(fitting)}."
     )
-    return Explanation(problem, "One copy would have refused it.", {}, knew[-2:])
+    return Explanation(
+        problem, "A linearizable store would have rejected the compare-and-set.", {}, knew[-2:]
+    )
 
 
 def _either(values: Sequence[Any]) -> str:
     """`1`, `1 or 2`; of more the first."""
     if len(values) > 2:
-        return f"something else, such as {describe_value(values[0])}"
+        return f"another value, such as {describe_value(values[0])}"
     return " or ".join(map(describe_value, values))
 
 
 def _key(op: Operation) -> str:
-    return "it" if op.key is None else describe_value(op.key)
+    return "the value" if op.key is None else describe_value(op.key)
 
 
 def _written(op: Operation) -> Any:
@@ -328,11 +332,11 @@ def _out_of_nowhere(case: ViolationContext, sources: Sequence[int]) -> str:
     if canonical(case.bad.result) == canonical(case.start):
         return ""
     if not sources:
-        return f"A read found {value}, which nobody wrote."
+        return f"A read returned {value}, which was never written."
     if all(case.ops[i].type == "fail" for i in sources):
-        return f"A read found {value}, whose write had been refused."
+        return f"A read returned {value}, although the write of {value} had failed."
     if all(case.ops[i].invoke > (case.bad.complete or 0) for i in sources):
-        return f"A read found {value} before it was written."
+        return f"A read returned {value} before it was written."
     return ""
 
 
@@ -363,9 +367,15 @@ def _lock(case: ViolationContext) -> Explanation | None:
         return None
     holder = held[-1]
     lock = "the lock" if bad.key is None else f"the lock {describe_value(bad.key)}"
-    since = (ops[holder].complete or 0, f"process {ops[holder].process} has it")
-    waiting = f"One copy would have kept client {bad.process} waiting."
-    return Explanation(f"Two had {lock} at once.", waiting, {case.at: "ok, too"}, [holder], since)
+    since = (ops[holder].complete or 0, f"process {ops[holder].process} holds the lock")
+    waiting = "A linearizable lock would have made the second client wait."
+    return Explanation(
+        f"Two clients held {lock} at the same time.",
+        waiting,
+        {case.at: "ok (conflict)"},
+        [holder],
+        since,
+    )
 
 
 def _queue(case: ViolationContext) -> Explanation | None:
@@ -378,20 +388,29 @@ def _queue(case: ViolationContext) -> Explanation | None:
     left = [i for i in put if canonical(ops[i].value) not in gone]
     options = [*(ops[i].value for i in left[:MOST_TRIED]), None]
     instead = next((value for value in options if case.fits(value)), bad.result)
-    copy = "" if instead == bad.result else f"One copy would have given {describe_value(instead)}."
+    copy = (
+        ""
+        if instead == bad.result
+        else f"A linearizable queue would have returned {describe_value(instead)}."
+    )
     value, twice = quote_value(bad.result), [i for i in taken if ops[i].result == bad.result]
     if bad.result is None:
-        missed = f"{describe_value(ops[left[0]].value)} was" if left else "something was"
-        return Explanation(f"The queue seemed empty, though {missed} in it.", copy, {}, left[:3])
-    if twice:
-        since = (ops[twice[0]].complete or 0, f"{describe_value(bad.result)} is taken")
-        answer = {case.at: f"{describe_value(bad.result)}, again"}
+        missed = f"{describe_value(ops[left[0]].value)} was" if left else "an element was"
         return Explanation(
-            f"{value} was given out twice.", copy, answer, [*put[-4:], twice[0]], since
+            f"A dequeue found the queue empty, although {missed} still in the queue.",
+            copy,
+            {},
+            left[:3],
+        )
+    if twice:
+        since = (ops[twice[0]].complete or 0, f"{describe_value(bad.result)} has been dequeued")
+        answer = {case.at: f"{describe_value(bad.result)} (duplicate)"}
+        return Explanation(
+            f"{value} was dequeued twice.", copy, answer, [*put[-4:], twice[0]], since
         )
     if not any(op.f == "enqueue" and op.key == bad.key and op.value == bad.result for op in ops):
-        return Explanation(f"{value} was given out, and nobody had put it in.", copy, {}, left[:3])
-    return Explanation(f"{value} was given out before its turn.", copy, {}, left[:4])
+        return Explanation(f"{value} was dequeued but never enqueued.", copy, {}, left[:3])
+    return Explanation(f"{value} was dequeued out of order.", copy, {}, left[:4])
 
 
 def _items(case: ViolationContext) -> Explanation | None:
@@ -405,21 +424,25 @@ def _items(case: ViolationContext) -> Explanation | None:
     there = [ops[i].value for i in adds if canonical(ops[i].value) not in gone]
     seen = set(map(canonical, answer))
     missing = [i for i in adds if canonical(ops[i].value) not in {*seen, *gone}]
-    copy = f"One copy would have said {describe_value(there)}." if case.fits(there) else ""
+    copy = (
+        f"A linearizable store would have returned {describe_value(there)}."
+        if case.fits(there)
+        else ""
+    )
     if not missing:
         known = {canonical(ops[i].value) for i in case.before if ops[i].f in ("add", "append")}
         strange = [one for one in answer if canonical(one) not in known - gone]
         if not strange:
             return _twice(case, case.done("append"), answer)
-        why = "which was taken out" if canonical(strange[0]) in gone else "which nobody had added"
+        why = "which had been removed" if canonical(strange[0]) in gone else "which was never added"
         return Explanation(
-            f"A read found {describe_value(strange[0])}, {why}.",
+            f"A read returned {describe_value(strange[0])}, {why}.",
             copy,
             {},
             [*adds[-3:], *removed[-3:]],
         )
     lacks = describe_value([ops[i].value for i in missing])
-    since = (ops[missing[0]].complete or 0, f"{describe_value(ops[missing[0]].value)} is in it")
+    since = (ops[missing[0]].complete or 0, f"{describe_value(ops[missing[0]].value)} is present")
     answers = {
         case.at: f"{describe_value(answer)}; {lacks} {'is' if len(missing) == 1 else 'are'} missing"
     }
@@ -444,8 +467,8 @@ def _counter(case: ViolationContext) -> Explanation | None:
     if total == bad.result or not case.fits(total):
         return None
     return Explanation(
-        f"A read was wrong: it said {describe_value(bad.result)}.",
-        f"One copy would have said {total}.",
+        f"A read of the counter returned the wrong total, {describe_value(bad.result)}.",
+        f"A linearizable counter would have returned {total}.",
         {},
         updates[-4:],
     )
@@ -459,14 +482,19 @@ def _bank(case: ViolationContext) -> Explanation | None:
         below = [(name, one) for name, one in _balances(ops[i].result) if one < 0]
         if below:
             name, amount = below[0]
-            said = f"An account was below 0: {name} had {amount}."
+            said = f"A balance was negative: account {name} had {amount}."
             moves = case.done("transfer")[-3:]
-            return Explanation(said, "One copy would have refused a transfer.", {}, moves, guilty=i)
+            return Explanation(
+                said, "A correct bank would have rejected a transfer.", {}, moves, guilty=i
+            )
     totals = {i: sum(one for _, one in _balances(ops[i].result)) for i in reversed(reads)}
     first = next(iter(totals.values()), 0)
     if reads[:1] == [case.at] and totals[case.at] != first:
         return Explanation(
-            f"A read found {totals[case.at]} in all accounts, where there were {first}.",
+            (
+                f"A read returned balances that total {totals[case.at]}, but the first read's "
+                f"total was {first}."
+            ),
             "",
             {},
             reads[-1:],
@@ -484,7 +512,9 @@ def _numbers(case: ViolationContext) -> Explanation | None:
     """A number that was given out twice."""
     same = [i for i in case.before if case.ops[i].result == case.bad.result]
     return (
-        Explanation(f"{describe_value(case.bad.result)} was given out twice.", "", {}, same[:1])
+        Explanation(
+            f"The id {describe_value(case.bad.result)} was generated twice.", "", {}, same[:1]
+        )
         if same
         else None
     )

@@ -173,7 +173,7 @@ def test_a_search_that_gives_up_says_so(monkeypatch: pytest.MonkeyPatch) -> None
 def test_a_long_circle_is_found_and_cut_short(tmp_path: Path) -> None:
     ops = script(*(f"r {i} [], a {(i + 1) % 300} 1" for i in range(300)))
     status, out = said(tmp_path, ops, figure=str(tmp_path / "f.svg"))
-    assert status == 1 and "The first 8 of 300 are shown" in out
+    assert status == 1 and "The first 8 of 300 transactions are shown" in out
     assert "and 292 more" in (tmp_path / "f.svg").read_text()
 
 
@@ -194,8 +194,8 @@ ON_CALL = script("r ann 1, r bob 1, w ann 0", "r ann 1, r bob 1, w bob 0")
 def test_levels_are_asked_for_by_name(tmp_path: Path) -> None:
     assert [said(tmp_path, ON_CALL, consistency=level)[0] for level in LEVELS] == [1, 1, 1, 0, 0, 0]
     out = said(tmp_path, ON_CALL, consistency="ladder")[1]
-    assert "strongest that holds: snapshot-isolation" in out
-    assert "reads ann: 1; reads bob: 1; writes ann = 0   did not see T2's write of bob" in out
+    assert "Strongest level that holds: strong-session-snapshot-isolation" in out
+    assert "reads ann: 1; reads bob: 1; writes ann = 0   did not see T2's write to bob" in out
     row = json.loads(said(tmp_path, ON_CALL, json=True)[1])
     assert row["evidence"]["circle"] == [[0, 1, "rw", "bob"], [1, 0, "rw", "ann"]]
     assert capray.check(ON_CALL, "serializable").status == "invalid"
@@ -248,7 +248,7 @@ def test_files_may_leave_out_much(tmp_path: Path, text: str) -> None:
         (["a x 1, w x 2"], {}, "h.edn:1: step: ['w', 'x', 2] is not accepted"),
         (["r x 1, incr x 2"], {}, "it takes [r key value], [w key value] or"),
         (["w x 1"], {"consistency": "causal"}, "read-uncommitted or ladder for transactions"),
-        (["w x 1"], {"consistency": "repeatable-read"}, "snapshot-isolation, which PostgreSQL"),
+        (["w x 1"], {"consistency": "repeatable-read"}, "snapshot-isolation (PostgreSQL's"),
     ],
 )
 def test_what_cannot_be_judged_is_one_line(

@@ -144,7 +144,7 @@ def test_a_store_s_order_is_verified_and_not_believed() -> None:
     assert (
         refused.status == "valid"
         and refused.algorithm != "witness verified"
-        and "no witness" in refused.note
+        and "does not explain the results" in refused.note
     )
     assert verify_order(ops, REGISTER, None, version_order(ops, {("x", 1): 1})) is not None, (
         "an ok write without a place"

@@ -125,7 +125,7 @@ def test_a_log_is_judged_under_whatever_names(tmp_path: Path, text: str) -> None
 def test_columns_can_be_told(tmp_path: Path) -> None:
     odd = TABLE.replace("client,op", "baker,what").replace("{}", "12")
     status, said = told(tmp_path, odd)
-    assert status == 2 and "no process; it has invoke, complete, baker, what" in said
+    assert status == 2 and "process is missing. The row has invoke, complete, baker" in said
     assert "--columns process=NAME" in said
     assert told(tmp_path, odd, columns="process=baker,f=what")[0] == 0
     status, said = told(tmp_path, odd, columns="process=cook")
@@ -136,7 +136,7 @@ def test_columns_can_be_told(tmp_path: Path) -> None:
 def test_a_field_that_is_not_looked_at_is_said(tmp_path: Path) -> None:
     row = {"process": 1, "f": "write", "thing": "bun", "value": 1, "invoke": 1, "complete": 2}
     (tmp_path / "h.jsonl").write_text(lines(row))
-    with pytest.warns(match="fields that are not looked at: thing "):
+    with pytest.warns(match="These fields are ignored: thing"):
         [op] = read_history(tmp_path / "h.jsonl")
     assert (op.key, op.type) == (None, "ok")
     with warnings.catch_warnings():
@@ -204,13 +204,13 @@ def test_a_day_of_ours_is_known_in_any_unit(second: int, unit: str) -> None:
 @pytest.mark.parametrize(
     ("text", "says"),
     [
-        ("1,write,5\n2,read,5\n", ":1: its first line must name the columns"),
+        ("1,write,5\n2,read,5\n", ":1: the first line must name the columns"),
         (
             TABLE.replace("ann,write", 'ann,"write,x"').replace("12,ok", "[1, 2],ok"),
-            "8 cells under 7",
+            "8 cells, but there are 7",
         ),
         (TABLE.replace("\n5,", "\n01/02/2026 5:00,"), "start: '01/02/2026 5:00' is not accepted"),
-        ("hello\n", "it is no JSON object, and no table; it takes JSON Lines, a table"),
+        ("hello\n", "nor a row of a table; capray reads JSON Lines"),
     ],
 )
 def test_a_table_that_is_none_is_named(tmp_path: Path, text: str, says: str) -> None:
@@ -313,14 +313,14 @@ def test_logs_of_one_run_are_judged_as_one(tmp_path: Path) -> None:
     files[1].write_text(head + "1,read,,71,250,290\n1,read,,72,400,440\n")
     out = io.StringIO()
     assert check(files, out=out, err=out) == 1
-    assert f"{files[1]}: {files[0]} wrote what was read here: --together" in out.getvalue()
+    assert f"{files[1]}: a value that was read here was written in {files[0]}." in out.getvalue()
     out = io.StringIO()
     assert check(files, out=out, err=out, together=True) == 0
     files[1].write_text(head + "1,read,,71,350,390\n")
     assert check(files, out=out, err=out, together=True) == 1
     assert "1 of bob.csv reads" in out.getvalue()
     files[1].write_text(LOG)
-    with pytest.raises(InputError, match="has no times"):
+    with pytest.raises(InputError, match="has no timestamps"):
         from capray.record.history_files import read_merged_history
 
         read_merged_history(files)

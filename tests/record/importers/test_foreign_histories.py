@@ -197,19 +197,19 @@ def test_another_key_s_value_is_not_taken_for_the_initial_one(tmp_path: Path) ->
     )
     status, said = told(tmp_path, text, "h.jsonl")
     assert status == 1 and "nothing wrote that value" in said
-    assert "It would be valid if the initial value were 1, not null (--initial)" in said
+    assert "The history would be valid if the initial value were 1, not null (--initial)" in said
 
 
 def test_a_value_that_is_taken_for_the_initial_one_is_named(tmp_path: Path) -> None:
     status, said = told(tmp_path, rows({"f": "read", "result": 3}, {"value": 4}), "h.jsonl")
-    assert status == 0 and "3 was found where nothing had written it" in said
+    assert status == 0 and "3 was read before any operation wrote it" in said
 
 
 def test_a_history_that_nothing_can_contradict_says_so(tmp_path: Path) -> None:
     text = rows({"value": 1, "type": "info", "complete": None}, {"f": "read", "type": "fail"})
     status, said = told(tmp_path, text, "h.jsonl")
-    assert status == 0 and "none of the 2 operations was answered" in said
-    assert "only updates were answered" in told(tmp_path, rows({"value": 1}), "h.jsonl")[1]
+    assert status == 0 and "None of the 2 operations succeeded" in said
+    assert "Only updates succeeded" in told(tmp_path, rows({"value": 1}), "h.jsonl")[1]
 
 
 @pytest.mark.parametrize(
@@ -273,7 +273,7 @@ IDS = events(
         (VERSIONED.replace("[2 4]", "[3 4]"), 1, "'versioned-register'"),
         (BANK, 0, "'bank'"),
         (BANK.replace("{0 6, 1 4}", "{0 6, 1 5}"), 1, "'bank'"),
-        (BANK.replace("{0 6, 1 4}", "{0 10, 1 0}"), 1, "all reads have one total"),
+        (BANK.replace("{0 6, 1 4}", "{0 10, 1 0}"), 1, "all reads have the same total"),
         (LOCK.replace("{}", "fail"), 0, "'lock'"),
         (LOCK.replace("{}", "ok"), 1, "'lock'"),
         (IDS.replace("{}", "8"), 0, "'unique-ids'"),
@@ -285,7 +285,7 @@ IDS = events(
             "causal-reverse",
         ),
         (events("0 invoke txn [[:r 1 nil]]", "0 ok txn [[:r 1 [1]]]"), 1, "garbage read"),
-        (events("0 invoke broadcast 1", "0 ok broadcast 1"), 2, "judges Maelstrom's broadcast"),
+        (events("0 invoke broadcast 1", "0 ok broadcast 1"), 2, "checks Maelstrom's broadcast"),
     ],
 )
 def test_workloads_of_jepsen_s_and_maelstrom_s(
@@ -302,19 +302,19 @@ def test_what_people_do_wrong_most_is_told_after_invalid(tmp_path: Path) -> None
     def excuse(*operations: dict[str, Any]) -> str:
         status, said = told(tmp_path, rows(*operations), "h.jsonl")
         assert status == 1
-        return said.partition("It would be valid if ")[2]
+        return said.partition("The history would be valid if ")[2]
 
     assert "4 was written, but '4' was read" in excuse({"value": 4}, {"f": "read", "result": "4"})
     late = {"type": "fail", "value": 2, "error": "timeout"}
     said = excuse({"value": 1}, late, {"f": "read", "result": 2}, {"f": "read", "result": 1})
     assert not said, "it is read, and then it is not"
     said = excuse({"value": 1}, late, {"f": "read", "result": 2})
-    assert "the write 2 of process 1 at 20, which is told to have failed (timeout)" in said
-    assert "a read of nil told nothing" in excuse({"value": 1}, {"f": "read"})
+    assert "the write 2 by process 1 at time 20, which is recorded as failed (timeout)" in said
+    assert "a read of nil meant that the value is unknown" in excuse({"value": 1}, {"f": "read"})
     apart = [{"value": i, "invoke": 4000 * i, "complete": 4000 * i + 3000} for i in range(9)]
     last = {"f": "read", "invoke": 36_000, "complete": 36_100}
     said = excuse(*apart, {**last, "result": 7})
-    assert "the clients' clocks were 1ms apart" in said
+    assert "the clients' clocks were up to 1ms apart" in said
     assert not excuse(*apart, {**last, "result": 0})
 
 
@@ -323,10 +323,10 @@ def test_accents_that_look_the_same_are_told(tmp_path: Path) -> None:
     one, two = "caf\u00e9", "cafe\u0301"
     table = f"client,op,key,value,result,start,end\n1,write,{one},1,,1,2\n2,write,{two},2,,3,4\n"
     status, said = told(tmp_path, table, "h.csv")
-    assert (status, "is two keys" in said, "2 keys" in said) == (0, True, True)
-    assert "is two keys" not in told(tmp_path, table.replace(two, one), "h.csv")[1]
+    assert (status, "count as two keys" in said, "2 keys" in said) == (0, True, True)
+    assert "count as two keys" not in told(tmp_path, table.replace(two, one), "h.csv")[1]
     read = rows({"value": one}, {"f": "read", "result": two})
-    assert "valid if accents were the same" in told(tmp_path, read, "h.jsonl")[1]
+    assert "after Unicode normalization" in told(tmp_path, read, "h.jsonl")[1]
 
 
 def test_a_read_of_nil_can_be_asked_to_say_nothing(tmp_path: Path) -> None:
@@ -366,7 +366,7 @@ JSONL = rows({"value": 1}, {"f": "read", "result": 1})
 )
 def test_a_file_is_read_as_it_was_saved(tmp_path: Path, name: str, data: bytes) -> None:
     status, said = told(tmp_path, data, name)
-    assert status == 0 and "2 requests, 1 key" in said
+    assert status == 0 and "2 operations on 1 key" in said
 
 
 def test_events_may_be_json_lines(tmp_path: Path) -> None:
@@ -385,7 +385,7 @@ def test_events_may_be_json_lines(tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     ("text", "says"),
     [
-        ("{:valid? true}", "these are Jepsen's results, and the history is history.edn beside"),
+        ("{:valid? true}", "Jepsen's results. The history is the file history.edn"),
         ("JEPSEN\0\0", "Jepsen's binary test.jepsen, and the history is history.edn beside it"),
         ("PK\x03\x04", "a zip archive or a spreadsheet"),
     ],
@@ -480,7 +480,7 @@ def test_what_jepsen_and_maelstrom_ask_is_told_beside_the_verdict(
     reads = ["1 invoke read nil", f"1 ok read {first}", "1 invoke read nil", f"1 ok read {last}"]
     text = events(f"0 invoke add {added}", f"0 ok add {added}", *reads)
     status, said = told(tmp_path, text.replace(f"{last} :time 5", f"{last} :final? true :time 5"))
-    assert status == 1 and ("no more were asked than by" in said, holds in said) == (
+    assert status == 1 and ("it only had to pass" in said, holds in said) == (
         bool(holds),
         True,
     )

@@ -71,8 +71,8 @@ def test_a_column_that_might_change_the_verdict_is_taken_or_refused(
     """Beside it stands a column of each usual name, but for its own field's."""
     text = LAMP.format(column, well, badly)
     status, said = told(tmp_path, text)
-    assert status == 2 and f"{column}: " in said, said
-    assert f"--columns {field}={column} takes it, other={column} passes it over" in said
+    assert status == 2 and f"the field {column} (here " in said, said
+    assert f"{field}={column} to use the field, or --columns other={column} to ignore it" in said
     assert told(tmp_path, text, columns=f"other={column}")[0] == 1
     same = LAMP.format(column, "" if field == "result" else well, "" if field == "result" else well)
     assert told(tmp_path, same)[0] == 1, "where it tells nothing new it is passed over"
@@ -83,7 +83,7 @@ def test_two_columns_may_tell_one_outcome(tmp_path: Path) -> None:
     both = LAMP.replace("{0}", "status,ok").replace("{1}", "done,true")
     assert told(tmp_path, both.replace("{2}", "timeout,false"))[0] == 0
     status, said = told(tmp_path, both.replace("{2}", "done,false"))
-    assert status == 2 and ":3: ok: False might change the verdict" in said
+    assert status == 2 and ":3: the field ok (here False) is not used" in said
 
 
 @pytest.mark.parametrize(
@@ -119,7 +119,7 @@ def test_an_end_may_be_told_by_how_long_it_took(
 def test_a_length_without_a_unit_is_refused_beside_dates(tmp_path: Path) -> None:
     text = "start,took,client,op,value\n2026-01-31T08:00:00Z,30,ann,write,on\n"
     status, said = told(tmp_path, text)
-    assert status == 2 and "took: 30 is not accepted; it takes how long" in said
+    assert status == 2 and "took: 30 is not accepted; it takes a duration with a unit" in said
 
 
 @pytest.mark.parametrize("clock", ["t", "when", "at", "wall_ms"])
@@ -130,7 +130,7 @@ def test_events_go_by_their_clock_whatever_it_is_called(tmp_path: Path, clock: s
     text += "3000000,bob,invoke,write,off\n4000000,bob,ok,write,off\n"
     status, said = told(tmp_path, text)
     assert status == (2 if clock == "wall_ms" else 1)
-    assert status == 1 or "--columns time=wall_ms takes it" in said
+    assert status == 1 or "--columns time=wall_ms to use the field" in said
 
 
 @pytest.mark.parametrize(
@@ -165,7 +165,9 @@ def test_remarks_between_events_are_said_and_passed_over(tmp_path: Path) -> None
     for process, f, value in ((0, "write", 4), (1, "read", 4)):
         for kind in ("invoke", "ok"):
             text += f'{{"time": 2, "process": {process}, "type": "{kind}", "f": "{f}", "value": {value}}}\n'
-    with pytest.warns(match="1 lines name no process and no operation: line 1 is the first"):
+    with pytest.warns(
+        match="neither a process nor an operation are ignored: 1 in all, from line 1"
+    ):
         assert told(tmp_path, text, "h.jsonl")[0] == 0
 
 

@@ -84,7 +84,7 @@ def test_each_form_is_judged_as_it_was_meant(tmp_path: Path, form: str) -> None:
     text = re.sub('["\u201c]{}["\u201d]', "{}", FORMS[form])
     assert told(tmp_path, text.replace("{}", "45"))[0] == 0
     status, said = told(tmp_path, text.replace("{}", "30"))
-    assert status == 1 and "out of date: it said 30" in said, said
+    assert status == 1 and "stale read returned 30" in said, said
 
 
 @given(st.lists(st.lists(st.text("ab1.", max_size=5), min_size=3, max_size=3), max_size=5))
@@ -104,7 +104,7 @@ kim,5,6,read,101,,ida
 @pytest.mark.parametrize("name", ["room", "id", "row", "sku"])
 def test_a_column_that_names_the_object_is_not_passed_over(tmp_path: Path, name: str) -> None:
     status, said = told(tmp_path, ROOMS.format(name))
-    assert status == 2 and f"--columns key={name} takes it" in said
+    assert status == 2 and f"--columns key={name} to use the field" in said
     assert told(tmp_path, ROOMS.format(name), columns=f"key={name}")[0] == 0
     assert told(tmp_path, ROOMS.format(name), columns=f"other={name}")[0] == 1
 
@@ -128,9 +128,9 @@ def test_a_line_that_is_still_being_written_is_no_answer(tmp_path: Path) -> None
     status, said = told(tmp_path, whole[: whole.index("{}")] + "4")
     assert status == 0 and "h.txt:4: the last line is cut off" in said
     assert told(tmp_path, whole.format(30).rstrip())[0] == 1, "a whole line needs no end"
-    assert "valid if the last line, which has no end" in told(tmp_path, CSV.format(4).rstrip())[1]
+    assert "valid if the last line were ignored" in told(tmp_path, CSV.format(4).rstrip())[1]
     lines = "".join(json.dumps(row) + "\n" for row in RECORDS)
-    assert "still being written" in told(tmp_path, lines[:-9])[1]
+    assert "The last line is incomplete" in told(tmp_path, lines[:-9])[1]
 
 
 def test_the_ways_out_lead_to_a_verdict(tmp_path: Path) -> None:
@@ -142,7 +142,7 @@ def test_the_ways_out_lead_to_a_verdict(tmp_path: Path) -> None:
         while (answer := told(tmp_path, text, columns=columns))[0] == 2:
             assert answer[1] not in seen and "note:" not in answer[1]
             seen.add(answer[1])
-            columns = re.findall(r"(\S+=\S+) (?:takes|passes) it", answer[1])[which]
+            columns = re.findall(r"(\S+=\S+) to (?:use|ignore)", answer[1])[which]
         assert len(seen) >= 2
 
 
@@ -152,7 +152,7 @@ def test_one_time_a_line_is_said_to_be_what_it_is(tmp_path: Path) -> None:
     assert status == 2 and "complete=when" in said and "invoke=when" in said
     assert told(tmp_path, text, initial="0", columns="complete=when")[0] == 0
     text = re.sub(r",[^,]*\n", "\n", text)
-    assert "--columns invoke=when,complete=when says" in told(tmp_path, text)[1]
+    assert "--columns invoke=when,complete=when." in told(tmp_path, text)[1]
     assert told(tmp_path, text, initial="0", columns="invoke=when,complete=when")[0] == 1
 
 
@@ -194,7 +194,7 @@ def test_an_operation_of_another_name_can_be_told(tmp_path: Path) -> None:
         (b"ab\0\0\xf3\xff", "no text"),
         ("<!DOCTYPE html>\n<p>a, b</p>\n", "a web page"),
         ('nodes = 5\npolicy = "abd"\n', "`capray run`"),
-        ("{:perf {:valid? true}, :time 3, :valid? true}\n", "history.edn beside"),
+        ("{:perf {:valid? true}, :time 3, :valid? true}\n", "history.edn in the same directory"),
         ('sent hello\nalpha {"alpha":1, "beta":2}\n', "vector clocks"),
     ],
 )
@@ -213,15 +213,17 @@ def test_the_folder_of_a_run_is_its_history(tmp_path: Path) -> None:
 
 
 def test_what_is_wrong_is_told_as_it_is(tmp_path: Path) -> None:
-    assert 'found the text "45", where the number 45' in told(tmp_path, CSV.format('"""45"""'))[1]
+    assert (
+        'returned the string "45", but the number 45' in told(tmp_path, CSV.format('"""45"""'))[1]
+    )
     first = told(tmp_path, CSV.format(12), initial="12")[1]
-    assert "out of date: it said 12, which was there at first" in first
+    assert "stale read returned the initial value 12" in first
     ends = CSV.replace("start,end", "took_ms,end_ms").replace(",4,", ",4000,")
     ends = ends.replace(",8,", ",8000,").replace(",14,", ",14000,")
     assert "14 s  joe reads jam" in told(tmp_path, ends.format(30))[1]
     twice = 'who,start,end,op,value,result\nida,1,9,append,4,\njoe,11,12,read,,"[4,4]"\n'
     said = told(tmp_path, twice)[1]
-    assert "found 4 twice" in said and "valid if the append 4 at 1 had happened twice" in said
+    assert "returned 4 twice" in said and "valid if the append 4 at 1 had happened twice" in said
 
 
 def test_a_figure_is_said_to_be_there(tmp_path: Path) -> None:

@@ -46,33 +46,33 @@ def told(tmp_path: Path, ops: list[Operation], **options: Any) -> str:
     [
         (
             [("write", "open", None), ("write", "shut", None), ("read", None, "open")],
-            "A read was out of date: it said open.",
-            "One copy would have said shut.",
-            "4 s  client 2 reads door           open, out of date",
+            "A stale read returned open.",
+            "A linearizable store would have returned shut.",
+            "4 s  client 2 reads door           open (stale)",
         ),
         (
             [("write", 5, None), ("write", 6, None), ("read", None, 5), ("read", None, 5)],
-            "A write was lost: no read found 6.",
-            "One copy would have said 6.",
+            "An acknowledged write was lost: no read returned 6.",
+            "A linearizable store would have returned 6.",
             "2 s  client 1 writes door = 6   ok, but lost",
         ),
         (
             [("write", 5, None), ("read", None, 9)],
-            "A read found 9, which nobody wrote.",
-            "One copy would have said 5.",
+            "A read returned 9, which was never written.",
+            "A linearizable store would have returned 5.",
             "2 s  client 1 reads door       9",
         ),
         (
             [("write", 5, None), ("read", None, 9), ("write", 9, None)],
-            "A read found 9 before it was written.",
-            "One copy would have said 5.",
+            "A read returned 9 before it was written.",
+            "A linearizable store would have returned 5.",
             "2 s  client 1 reads door       9",
         ),
         (
             [("acquire", None, None), ("acquire", None, None)],
-            "Two had the lock door at once.",
-            "One copy would have kept client 1 waiting.",
-            "2 s  client 1 takes the lock door   ok, too",
+            "Two clients held the lock door at the same time.",
+            "A linearizable lock would have made the second client wait.",
+            "2 s  client 1 acquires the lock door   ok (conflict)",
         ),
         (
             [
@@ -81,50 +81,50 @@ def told(tmp_path: Path, ops: list[Operation], **options: Any) -> str:
                 ("dequeue", None, "a"),
                 ("dequeue", None, "a"),
             ],
-            '"a" was given out twice.',
-            "One copy would have given b.",
-            "6 s  client 3 takes one out of door   a, again",
+            '"a" was dequeued twice.',
+            "A linearizable queue would have returned b.",
+            "6 s  client 3 dequeues from door   a (duplicate)",
         ),
         (
             [("enqueue", "a", None), ("enqueue", "b", None), ("dequeue", None, "b")],
-            '"b" was given out before its turn.',
-            "One copy would have given a.",
-            "4 s  client 2 takes one out of door   b",
+            '"b" was dequeued out of order.',
+            "A linearizable queue would have returned a.",
+            "4 s  client 2 dequeues from door   b",
         ),
         (
             [("add", "milk", None), ("add", "eggs", None), ("read", None, ["eggs"])],
             "A read missed milk.",
-            "One copy would have said milk, eggs.",
+            "A linearizable store would have returned milk, eggs.",
             "4 s  client 2 reads door          eggs; milk is missing",
         ),
         (
             [("increment", 2, None), ("increment", 3, None), ("read", None, 3)],
-            "A read was wrong: it said 3.",
-            "One copy would have said 5.",
+            "A read of the counter returned the wrong total, 3.",
+            "A linearizable counter would have returned 5.",
             "4 s  client 2 reads door       3",
         ),
         (
             [("put", "ab", None), ("append", "cd", None), ("get", None, "ab")],
             "A read missed cd.",
-            "One copy would have had it.",
+            "A linearizable store would have included that append.",
             "4 s  client 2 reads door           ab",
         ),
         (
             [("read", None, {"a": 5, "b": 0}), ("read", None, {"a": 6, "b": -1})],
-            "An account was below 0: b had -1.",
-            "One copy would have refused a transfer.",
+            "A balance was negative: account b had -1.",
+            "A correct bank would have rejected a transfer.",
             "2 s  client 1 reads door   a 6, b -1",
         ),
         (
             [("generate", None, 4), ("generate", None, 4)],
-            "4 was given out twice.",
+            "The id 4 was generated twice.",
             "",
-            "2 s  client 1 asks for a number   4",
+            "2 s  client 1 generates an id   4",
         ),
         (
             [("write", 1, None), ("cas", [2, 3], None)],
-            "A write that needed 2 went through, though door was 1.",
-            "One copy would have refused it.",
+            "A compare-and-set that expected 2 succeeded, although door was 1.",
+            "A linearizable store would have rejected the compare-and-set.",
             "2 s  client 1 writes door = 3 if 2   ok",
         ),
     ],
@@ -145,7 +145,10 @@ def test_any_other_history_is_one_that_has_no_order(tmp_path: Path) -> None:
     said = told(
         tmp_path, history(("acquire", None, None), ("release", None, None), ("release", None, None))
     )
-    assert "No order of " in said and "Without the marked one there is an order." in said
+    assert (
+        "No valid order of " in said
+        and "Without the marked operation, a valid order exists." in said
+    )
 
 
 def test_a_value_that_was_found_once_is_not_lost(tmp_path: Path) -> None:
@@ -156,14 +159,14 @@ def test_a_value_that_was_found_once_is_not_lost(tmp_path: Path) -> None:
         ("read", None, 5),
         ("read", None, 5),
     ]
-    assert "A read was out of date: it said 5." in told(tmp_path, history(*rows))
+    assert "A stale read returned 5." in told(tmp_path, history(*rows))
 
 
 def test_one_copy_may_have_had_a_choice(tmp_path: Path) -> None:
     """Two writes at one time came before the read: either may be the later one."""
     ops = history(("write", 4, None), ("write", 5, None), ("write", 6, None), ("read", None, 4))
     ops[2].invoke = ops[1].invoke
-    assert "One copy would have said 6 or 5." in told(tmp_path, ops)
+    assert "A linearizable store would have returned 6 or 5." in told(tmp_path, ops)
 
 
 def test_the_formal_proof_is_there_for_who_asks(tmp_path: Path) -> None:
@@ -177,7 +180,7 @@ def test_the_formal_proof_is_there_for_who_asks(tmp_path: Path) -> None:
         consistency="causal",
         initial="null",
     )
-    assert weaker.startswith("h: invalid (not causal). ") and "One copy" not in weaker
+    assert weaker.startswith("h: invalid (not causal). ") and "linearizable store" not in weaker
 
 
 def test_values_are_said_as_people_say_them() -> None:

@@ -42,8 +42,8 @@ def draw_transaction_cycle(
     if told.circle > len(told.requests):
         more = f"and {told.circle - len(told.requests):,} more"
         _remark(figure, RequestLine("", "", more, 0, 0), letters, True, True, top)
-    why = "An arrow: must come before. No order keeps them all." if told.circle else ""
-    whose = f"{file}, {count:,} transactions." if is_wide else f"{count:,} transactions."
+    why = "An arrow means 'must precede'. The arrows form a cycle." if told.circle else ""
+    whose = f"{file} has {count:,} transactions." if is_wide else f"{count:,} transactions."
     figure.y += 10
     for line in filter(None, (why, whose)):
         figure.y += 18
