@@ -122,8 +122,8 @@ class Jdbc(Libpq):
     settings: Any
     broken = "An I/O error occurred while sending to the backend"
 
-    def __init__(self, *given: Any) -> None:
-        super().__init__(*given)
+    def __init__(self, *arguments: Any) -> None:
+        super().__init__(*arguments)
         self.passed_at: dict[int, int] = {}  # when each host was last unreachable or no primary
         self.timeouts = ConnectTimeouts(self.settings, 0)
 

@@ -64,8 +64,8 @@ class Libpq(Library):
     settings: LibpqSettings
     broken = "server closed the connection unexpectedly"
 
-    def __init__(self, *given: Any) -> None:
-        super().__init__(*given)
+    def __init__(self, *arguments: Any) -> None:
+        super().__init__(*arguments)
         self.server = NOBODY  # the server of the open connection
         self.round = self.servers  # the hosts to try for the new connection
         self.turn = NOBODY  # the index in `round` of the host that is being tried

@@ -42,17 +42,21 @@ def apply_setting_overrides(raw: Mapping[str, Any], given: Mapping[str, Any]) ->
     `[settings]`. If the scenario has transactions but neither clients nor steps, two clients are
     added beside each node. Raises InputError if the target is not a table.
     """
-    found = {"settings": {}, **raw}
+    updated = {"settings": {}, **raw}
     for name, value in given.items():
         table = "transactions" if name.startswith(PREFIX) else "settings"
-        if not isinstance(found.get(table, {}), dict):
-            raise invalid_value(table, found[table], f"a table: [{table}]")
-        found[table] = {**found.get(table, {}), name.removeprefix(PREFIX): value}
+        if not isinstance(updated.get(table, {}), dict):
+            raise invalid_value(table, updated[table], f"a table: [{table}]")
+        updated[table] = {**updated.get(table, {}), name.removeprefix(PREFIX): value}
     nodes = raw.get("nodes", NODES)
-    if "transactions" in found and not {"clients", "steps"} & raw.keys() and isinstance(nodes, int):
+    if (
+        "transactions" in updated
+        and not {"clients", "steps"} & raw.keys()
+        and isinstance(nodes, int)
+    ):
         places = range(min(nodes, MOST // BESIDE_EACH))
-        found["clients"] = [{"beside": node, "count": BESIDE_EACH} for node in places]
-    return found
+        updated["clients"] = [{"beside": node, "count": BESIDE_EACH} for node in places]
+    return updated
 
 
 def resolve_client_groups(scenario: Scenario) -> tuple[ClientGroup, ...]:
@@ -60,7 +64,7 @@ def resolve_client_groups(scenario: Scenario) -> tuple[ClientGroup, ...]:
 
     A group's own settings override those of `[transactions]`.
     """
-    asked = {one.f for one in scenario.requests}
+    asked = {request.f for request in scenario.requests}
     if not scenario.transactions and asked.isdisjoint(TRANSACTS):
         return scenario.clients
     shared = {"work": "on_call"} if "leave" in asked else {}
@@ -75,8 +79,11 @@ def resolve_client_groups(scenario: Scenario) -> tuple[ClientGroup, ...]:
 
 def application_settings_by_host(scenario: Scenario) -> dict[int, ApplicationSettings]:
     """Return the settings of each client that runs transactions, by host index."""
-    settings = enumerate((one.settings for one in scenario.visitors), scenario.nodes)
-    return {host: one for host, one in settings if isinstance(one, ApplicationSettings)}
+    return {
+        host: client.settings
+        for host, client in enumerate(scenario.visitors, scenario.nodes)
+        if isinstance(client.settings, ApplicationSettings)
+    }
 
 
 def weakest_isolation(scenario: Scenario) -> str:
@@ -97,7 +104,9 @@ def unused_transaction_settings(scenario: Scenario) -> Iterator[str]:
     hosts = [group for group in scenario.clients for _ in range(group.count)]
     reasons: dict[str, list[str]] = {}
     for host, how in running.items():
-        programs = TRANSACTS.keys() & {str(one.f) for one in scenario.requests if one.node == host}
+        programs = TRANSACTS.keys() & {
+            str(request.f) for request in scenario.requests if request.node == host
+        }
         has_load = bool(scenario.rates[host])
         if has_load or not programs:
             programs.add(PROGRAM_OF_WORK[how.work])
@@ -115,17 +124,17 @@ def unused_transaction_settings(scenario: Scenario) -> Iterator[str]:
 def transaction_problems(scenario: Scenario) -> Iterator[str]:
     """Yield an error message for each part of the scenario that cannot work with transactions."""
     running, load = application_settings_by_host(scenario), scenario.workload
-    named = [one for one in scenario.requests if one.f in TRANSACTS]
+    named = [request for request in scenario.requests if request.f in TRANSACTS]
     if not (running or named or scenario.transactions):
         return
     able = isinstance(scenario.policy_settings, TransactionSettings)
     mode = scenario.effective_cut_mode
-    rows = {row for one in named for row in one.key.split(",")}
+    rows = {row for request in named for row in request.key.split(",")}
     pays = any(how.work == "transfers" and scenario.rates[host] for host, how in running.items())
     plain = not (load.delete_share or load.update_share or load.increments or load.ttl_us)
     works = sorted({how.work for how in running.values()})
     libraries = [group.library for group in scenario.clients for _ in range(group.count)]
-    asked = {one.node - scenario.nodes for one in named if one.node not in running}
+    asked = {request.node - scenario.nodes for request in named if request.node not in running}
     unable = [name for client, name in enumerate(libraries) if client in asked or not running]
     checks: list[Check] = [
         ("policy", scenario.policy, able, STORES),
@@ -136,9 +145,11 @@ def transaction_problems(scenario: Scenario) -> Iterator[str]:
         ("workload.keys", load.keys, load.keys > 1 or not pays, "2 accounts or more"),
         ("transactions", scenario.transactions, plain, "a workload of reads and writes alone"),
     ]
-    for one in scenario.requests:
-        if one.f in TRANSACTS:
-            checks.append(("request.node", one.node, one.node in running, "one with transactions"))
+    for request in scenario.requests:
+        if request.f in TRANSACTS:
+            checks.append(
+                ("request.node", request.node, request.node in running, "one with transactions")
+            )
         else:
-            checks.append(("request.key", one.key, one.key not in rows, APART))
+            checks.append(("request.key", request.key, request.key not in rows, APART))
     yield from describe_failed_checks(checks)

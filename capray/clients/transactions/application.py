@@ -86,8 +86,8 @@ class Application(Libpq):
     Settings = ApplicationSettings  # type: ignore[assignment]
     settings: ApplicationSettings
 
-    def __init__(self, *given: Any) -> None:
-        super().__init__(*given)
+    def __init__(self, *arguments: Any) -> None:
+        super().__init__(*arguments)
         self.deadline_us = 0  # the workload's deadline
         self.kernel = Kernel(self, self.settings.patience)
         # by request number, until written to the history
@@ -108,10 +108,10 @@ class Application(Libpq):
             return
         number = self._next_number()
         order = parse_transaction_request(request.f, request.key, request.value, number)
-        one = self.tries[request.id] = TransactionAttempt(request.id, order, number, request.to)
-        self.queue.append(one)
+        attempt = self.tries[request.id] = TransactionAttempt(request.id, order, number, request.to)
+        self.queue.append(attempt)
         if len(self.queue) > 1 or not self.settings.patient:
-            self.later(self.deadline_us, self._overdue, one)
+            self.later(self.deadline_us, self._overdue, attempt)
         if len(self.queue) == 1:
             self._begin()
 
@@ -121,36 +121,39 @@ class Application(Libpq):
 
     def _begin(self) -> None:
         """Start the first attempt in the queue, after opening a session if necessary."""
-        one = self.queue[0]
-        if self.socket is not None and one.to != self.named:
+        attempt = self.queue[0]
+        if self.socket is not None and attempt.to != self.named:
             self._close()
         if self.socket is None:
-            self.named, self.hosts = one.to, [one.to] if one.to >= 0 else self._session_hosts()
+            self.named, self.hosts = (
+                attempt.to,
+                [attempt.to] if attempt.to >= 0 else self._session_hosts(),
+            )
             self.later(max(0, self.rests_until - self.now), self._try_host)
         else:
-            one.server = self.socket.peer
-            self.program = PROGRAMS[one.order.do](one.order, self.settings)
+            attempt.server = self.socket.peer
+            self.program = PROGRAMS[attempt.order.do](attempt.order, self.settings)
             self._proceed(None)
 
-    def _proceed(self, found: Any = None) -> None:
-        """Resume the program with the values `found`, and send its next statement or wait."""
+    def _proceed(self, values: Any = None) -> None:
+        """Resume the program with the `values` it read, and send its next statement or wait."""
         if self.program is None or self.socket is None:
             return
         try:
-            wanted = self.program.send(found)
+            step = self.program.send(values)
         except StopIteration:
             self._end("ok")
             return
-        if isinstance(wanted, str):
-            how = self.settings
-            thinks = how.think_us + self.stream.below(how.jitter_us + 1)
-            self.later(thinks if wanted == THINK else how.pause_us, self._proceed)
+        if isinstance(step, str):
+            settings = self.settings
+            think_us = settings.think_us + self.stream.below(settings.jitter_us + 1)
+            self.later(think_us if step == THINK else settings.pause_us, self._proceed)
             return
-        one, socket = self.queue[0], self.socket
-        one.awaits, one.sent_at, socket.watched = wanted.does, self.now, True
-        self.asked[one.request] = socket.peer
-        rows = {row: self.settings.opening(row) for row in wanted.rows}
-        socket.send(sql.Statement(socket.name, one.number, wanted.does, rows, *wanted[2:]))
+        attempt, socket = self.queue[0], self.socket
+        attempt.awaits, attempt.sent_at, socket.watched = step.does, self.now, True
+        self.asked[attempt.request] = socket.peer
+        rows = {row: self.settings.opening(row) for row in step.rows}
+        socket.send(sql.Statement(socket.name, attempt.number, step.does, rows, *step[2:]))
         if self.settings.cancel_after_us:
             self.later(self.settings.cancel_after_us, self._cancel)
 
@@ -163,24 +166,24 @@ class Application(Libpq):
             self._close()
         if self.program is None:
             return
-        one = self.queue[0]
-        one.awaits, socket.watched = "", False
-        one.steps += outcome.steps
-        one.waited_us += outcome.waited_us
+        attempt = self.queue[0]
+        attempt.awaits, socket.watched = "", False
+        attempt.steps += outcome.steps
+        attempt.waited_us += outcome.waited_us
         if outcome.error or outcome.warning:
             self._end("fail" if outcome.error else "ok", outcome.error or outcome.warning)
         else:
             self._proceed([step[2] for step in outcome.steps])
 
-    def _overdue(self, one: TransactionAttempt) -> None:
+    def _overdue(self, attempt: TransactionAttempt) -> None:
         """Time out an attempt at its deadline, unless the attempt runs and the client is
         patient.
         """
-        if one not in self.queue:
+        if attempt not in self.queue:
             return
-        if one is not self.queue[0]:
-            self.queue.remove(one)
-            self.reply(one.request, "fail", None, TIMEOUT)
+        if attempt is not self.queue[0]:
+            self.queue.remove(attempt)
+            self.reply(attempt.request, "fail", None, TIMEOUT)
         elif not self.settings.patient:
             self._close()
             self._broke_off(TIMEOUT)
@@ -193,15 +196,20 @@ class Application(Libpq):
         """Report the outcome of the running attempt, and start its retry or the next
         transaction.
         """
-        one, how, self.program = self.queue.popleft(), self.settings, None
+        attempt, settings, self.program = self.queue.popleft(), self.settings, None
         self.never(self._proceed)
-        retries = {"fail": how.retry != "never", "info": how.retry in ("blindly", "with_key")}
-        if retries.get(outcome) and error != sql.DUPLICATE and one.tries < how.tries:
-            one.again = TransactionAttempt(0, one.order, self._next_number(), one.to, one.tries + 1)
-            self.queue.appendleft(one.again)
-            if not how.patient:
-                self.later(self.deadline_us, self._overdue, one.again)
-        self.reply(one.request, outcome, None, error)
+        retries = {
+            "fail": settings.retry != "never",
+            "info": settings.retry in ("blindly", "with_key"),
+        }
+        if retries.get(outcome) and error != sql.DUPLICATE and attempt.tries < settings.tries:
+            attempt.again = TransactionAttempt(
+                0, attempt.order, self._next_number(), attempt.to, attempt.tries + 1
+            )
+            self.queue.appendleft(attempt.again)
+            if not settings.patient:
+                self.later(self.deadline_us, self._overdue, attempt.again)
+        self.reply(attempt.request, outcome, None, error)
         if self.queue:
             self._begin()
 

@@ -57,8 +57,8 @@ class JdbcApplication(Application, Jdbc):
     Settings: ClassVar[Any] = JdbcApplicationSettings
     settings: JdbcApplicationSettings
 
-    def __init__(self, *given: Any) -> None:
-        super().__init__(*given)
+    def __init__(self, *arguments: Any) -> None:
+        super().__init__(*arguments)
         self.session_timeouts: ConnectTimeouts | None = None  # None before the first host is tried
 
     @property
@@ -101,8 +101,8 @@ class JdbcApplication(Application, Jdbc):
             self.passed_at[host] = self.elapsed
         super()._skip_host()
 
-    def _proceed(self, found: Any = None) -> None:
-        super()._proceed(found)
+    def _proceed(self, values: Any = None) -> None:
+        super()._proceed(values)
         if self.settings.socket_timeout_us and self.queue and self.queue[0].awaits:
             self.later(self.settings.socket_timeout_us, self._on_socket_timeout)
 

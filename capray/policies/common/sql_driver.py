@@ -206,13 +206,13 @@ class Pool:
         """Start a query. `once_us` is the timeout of a one-off request, or 0 for a pooled query."""
         owner, number = self.owner, request.id
         now = owner.now - owner.clock_set_us  # `elapsed`, at a fraction of its cost
-        found = self._take_idle(server) if self.idle and not once_us else None
-        name = self._new_name(server) if found is None else found
+        idle_name = self._take_idle(server) if self.idle and not once_us else None
+        name = self._new_name(server) if idle_name is None else idle_name
         if request.f == "read":
             query: Select | Update = Select(number, request.key, name)
         else:
             query = Update(number, request.key, request.value, name)
-        if found is None:
+        if idle_name is None:
             pending = PendingQuery(query, server, now, False, 0, now + self.connect_timeout_us)
             owner.send_named(server, name, Startup(number, name))
             if once_us:
@@ -240,10 +240,10 @@ class Pool:
         if (usual := (server, "")) in idle:
             idle.remove(usual)
             return ""
-        for one in reversed(idle):
-            if one[0] == server:
-                idle.remove(one)
-                return one[1]
+        for connection in reversed(idle):
+            if connection[0] == server:
+                idle.remove(connection)
+                return connection[1]
         return None
 
     def _new_name(self, server: int) -> str:
@@ -421,7 +421,9 @@ class Driver(Pool):
     def _look_after(self) -> None:
         """Check the idle connections, unless a server has responded since the previous check."""
         if self.owner.elapsed - self.heard >= KEEP_ALIVE_US:
-            self.looked_at = {-1 - number: one for number, one in enumerate(self.idle)}
+            self.looked_at = {
+                -1 - number: connection for number, connection in enumerate(self.idle)
+            }
             self.idle = []
             for number, (server, name) in self.looked_at.items():
                 self.owner.send_named(server, name, Startup(number, name))

@@ -48,10 +48,10 @@ def calculate_timeouts(members: int, left_us: int) -> tuple[int, int, int]:
     """
     tries = 4 - min(members, 3)
     while members > 0:
-        each = left_us // members
-        if each >= SECOND_US:
-            most = max(n for n in range(1, tries + 1) if n == 1 or each // n >= SECOND_US)
-            return members, each // most, most
+        per_member_us = left_us // members
+        if per_member_us >= SECOND_US:
+            most = max(n for n in range(1, tries + 1) if n == 1 or per_member_us // n >= SECOND_US)
+            return members, per_member_us // most, most
         members, tries = members - 1, 1
     return 0, 0, 0
 
@@ -162,13 +162,15 @@ class Client:
         `ask` builds the request from its ID. Raises Unreachable at about the time `until`.
         """
         pause = SECOND_US // 10
-        count, each, tries = calculate_timeouts(len(self.etcd), until - self.owner.now)
+        count, attempt_us, tries = calculate_timeouts(len(self.etcd), until - self.owner.now)
         while count:
             order = [self.base, *(member for member in self.etcd if member != self.base)]
             for member in order[:count]:
                 for _ in range(tries):
                     # Connecting to a remote host gets half of the time (Timeout(connect=...)).
-                    patience = each if member == self.owner.node else max(SECOND_US, each // 2)
+                    patience = (
+                        attempt_us if member == self.owner.node else max(SECOND_US, attempt_us // 2)
+                    )
                     number = self._next_number()
                     self.owner.ask(member, ask(number))
                     answer = yield Wait(("call", number), patience)
@@ -178,7 +180,9 @@ class Client:
                         return answer
                     self.owner.hang_up(member, COMMANDS)
             nap = pause + self.owner.stream.below(81) * (SECOND_US // 100)
-            count, each, tries = calculate_timeouts(len(self.etcd), until - nap - self.owner.now)
+            count, attempt_us, tries = calculate_timeouts(
+                len(self.etcd), until - nap - self.owner.now
+            )
             if count:
                 yield from sleep(nap)
                 pause *= 2

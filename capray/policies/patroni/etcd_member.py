@@ -108,14 +108,14 @@ class EtcdMember(Etcd):
         }
 
     # ---- events ----------------------------------------------------------------------------------
-    def run(self, handler: Callable[..., None], *given: Any) -> None:
+    def run(self, handler: Callable[..., None], *arguments: Any) -> None:
         """Call one of this member's handlers with the node's clock and the node's list of
         effects.
         """
         owner = self.owner
         self.now, self.clock_set_us = owner.now, owner.clock_set_us
         self.kernel_phase, self.effects = owner.kernel_phase, owner.effects
-        handler(*given)
+        handler(*arguments)
 
     def on_message(self, src: int, message: Any) -> None:
         asked = self.asked.get(type(message))

@@ -89,8 +89,8 @@ class Instance(Server):
         if self.process != STOPPING:
             return
         end = self.log.lsn
-        for each in self.senders.connected.values():
-            if each.flush < end:
+        for sender in self.senders.connected.values():
+            if sender.flush < end:
                 return
         if self.flushed >= end:
             self._stopped()

@@ -35,7 +35,9 @@ class AdvisoryLocks:
         """Release the locks and drop the waiting requests of a client whose connection
         has closed.
         """
-        self.waiting = {at: one for at, one in self.waiting.items() if at[0] != client}
+        self.waiting = {
+            waiter: request for waiter, request in self.waiting.items() if waiter[0] != client
+        }
         self._grant(self.locks.leave(client))
 
     def _grant(self, grants: list[Grant]) -> None:

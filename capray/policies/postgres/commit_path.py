@@ -127,9 +127,11 @@ class Sessions:
         """
         for locked, row in list(self.locks.items()):
             if key in ("", locked):
-                for waits in [one for one in row.queue if one.keeps and one.client == client]:
-                    row.forget(waits)
-                    del self.queries[(waits.src, waits.id)]
+                for waiting in [
+                    write for write in row.queue if write.keeps and write.client == client
+                ]:
+                    row.forget(waiting)
+                    del self.queries[(waiting.src, waiting.id)]
                 if row.holder.keeps and row.holder.client == client:
                     self._pass_on(row)
 
@@ -263,12 +265,12 @@ class Sessions:
         While a flush is in progress, the trial's record is updated only after the flush, so that
         these updates do not overtake those of earlier commits that wait for the disk.
         """
-        for each in sorted(waiting for waiting in self.commits if waiting <= lsn):
-            _, key, value = self.log.entries[each - 1]
+        for commit_lsn in sorted(waiting for waiting in self.commits if waiting <= lsn):
+            _, key, value = self.log.entries[commit_lsn - 1]
             if key != NO_ROW and self.server.flushed < self.log.lsn:
-                self.owner.when_synced(self.owner.applied, key, value, *self.log.show(each))
+                self.owner.when_synced(self.owner.applied, key, value, *self.log.show(commit_lsn))
             else:
-                self.show(each)
+                self.show(commit_lsn)
         self.commits.clear()
 
     def show(self, lsn: int) -> None:

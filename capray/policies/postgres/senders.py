@@ -152,12 +152,16 @@ class Senders:
         """Recompute the acknowledged LSNs if `src` is a synchronous standby, and release
         commits.
         """
-        counted = {node: each for node, each in self.connected.items() if each.flush or each.write}
+        counted = {
+            node: sender for node, sender in self.connected.items() if sender.flush or sender.write
+        }
         if src not in names.synchronous(counted):
             return
-        for at, what in enumerate(("write", "flush", "apply")):
-            reached = names.confirmed({node: getattr(each, what) for node, each in counted.items()})
-            self.confirmed[at] = max(self.confirmed[at], reached)
+        for index, position in enumerate(("write", "flush", "apply")):
+            reached = names.confirmed(
+                {node: getattr(sender, position) for node, sender in counted.items()}
+            )
+            self.confirmed[index] = max(self.confirmed[index], reached)
         self.server.sessions.release()
 
     def heard(self, src: int) -> None:

@@ -38,7 +38,7 @@ class ServerSettings(TransactionSettings, frozen=True):
     vacuum_at: The time at which VACUUM on the primary removes rows that the long query needs. The
         default, chosen for capray, is 0, which means never.
     max_standby_streaming_delay: How long WAL replay waits for a conflicting query before it cancels
-        the query. A value of -1 means no limit. The default is 30 s (manual 20.6.3).
+        the query. The default is 30 s (manual 20.6.3).
     hot_standby_feedback: Whether standbys report the rows that their queries need, so that VACUUM
         keeps those rows. The default is false (manual 20.6.3).
     wal_receiver_timeout: How long a standby waits for an unresponsive primary before it
@@ -116,15 +116,15 @@ class ServerSettings(TransactionSettings, frozen=True):
 
     def checks(self, nodes: int) -> Iterator[Check]:
         """Yield the validity checks of these settings for a cluster of `nodes` nodes."""
-        one, several = self.standby, self.standbys
+        standby, standbys = self.standby, self.standbys
         place = f"a node from 0 to {nodes - 1}"
         yield "server", 0 <= self.server < nodes, place
-        fine = -1 <= one < nodes and one != self.server
-        yield "standby", fine, f"-1 (none) or {place} other than the server"
-        fine = are_distinct_nodes(several, nodes) and self.server not in several
-        yield "standbys", fine, f"different nodes from 0 to {nodes - 1}, without the server"
-        fine = not several or one in (-1, *several)
-        yield "standbys", fine, "the nodes of all standbys, also the one that `standby` names"
+        is_valid = -1 <= standby < nodes and standby != self.server
+        yield "standby", is_valid, f"-1 (none) or {place} other than the server"
+        is_valid = are_distinct_nodes(standbys, nodes) and self.server not in standbys
+        yield "standbys", is_valid, f"different nodes from 0 to {nodes - 1}, without the server"
+        is_valid = not standbys or standby in (-1, *standbys)
+        yield "standbys", is_valid, "the nodes of all standbys, also the one that `standby` names"
 
 
 def are_distinct_nodes(named: tuple[int, ...], nodes: int) -> bool:

@@ -55,8 +55,8 @@ class Locks(Generic[Who]):
             self._give(winner, row)
             if row in changed:
                 racers, queue = racers + queue, []
-            self.racers[row] = [one for one in racers if one is not winner]
-            self.queues[row] = [one for one in queue if one is not winner]
+            self.racers[row] = [waiter for waiter in racers if waiter is not winner]
+            self.queues[row] = [waiter for waiter in queue if waiter is not winner]
             woken += [winner, *self.racers[row], *self.queues[row][:1]]
         return woken
 

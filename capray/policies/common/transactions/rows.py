@@ -58,7 +58,9 @@ class MvccTable:
 
     def seen(self, row: str, first: int, snapshot: int) -> RowVersion:
         """Return the version of `row` that `snapshot` sees. `first` is the row's initial value."""
-        older = (one for one in reversed(self.versions.get(row, ())) if one.tick <= snapshot)
+        older = (
+            version for version in reversed(self.versions.get(row, ())) if version.tick <= snapshot
+        )
         return next(older, RowVersion(0, first, None))
 
     def newest(self, row: str, first: int) -> RowVersion:

@@ -56,7 +56,7 @@ class Conflicts:
         This follows CheckForSerializableConflictOut.
         """
         self._take_predicate_lock(own, row)
-        writers = [one for one in self._beside(own) if self._covers(one.writes, row)]
+        writers = [other for other in self._beside(own) if self._covers(other.writes, row)]
         return all(self._conflict(own, writer, own) for writer in writers) and not own.doomed
 
     def _take_predicate_lock(self, own: Transaction, row: str) -> None:
@@ -104,7 +104,7 @@ class Conflicts:
         own.doomed = not own.committed
         if own.committed:
             self.committed.append(own)
-        oldest = min((one.snapshot for one in self.running), default=own.committed)
+        oldest = min((other.snapshot for other in self.running), default=own.committed)
         while self.committed and self.committed[0].committed <= oldest:
             self.committed.popleft()
 
@@ -113,8 +113,8 @@ class Conflicts:
 
     def _beside(self, own: Transaction) -> Iterator[Transaction]:
         """Yield the concurrent transactions, whose writes the snapshot of `own` does not see."""
-        yield from (one for one in self.running if one is not own and not one.doomed)
-        yield from takewhile(lambda one: one.committed > own.snapshot, reversed(self.committed))
+        yield from (other for other in self.running if other is not own and not other.doomed)
+        yield from takewhile(lambda other: other.committed > own.snapshot, reversed(self.committed))
 
     def _conflict(self, reader: Transaction, writer: Transaction, own: Transaction) -> bool:
         """Record a conflict from `reader` to `writer`, one of which is `own` (FlagRWConflict).
@@ -134,8 +134,8 @@ class Conflicts:
         return True
 
 
-def _is_open(one: Transaction) -> bool:
-    return not one.committed and not one.doomed
+def _is_open(transaction: Transaction) -> bool:
+    return not transaction.committed and not transaction.doomed
 
 
 def _is_dangerous(first: Transaction, middle: Transaction, last: Transaction) -> bool:
@@ -147,6 +147,6 @@ def _is_dangerous(first: Transaction, middle: Transaction, last: Transaction) ->
     """
     if not last.prepared or first.doomed or last.doomed:
         return False
-    if any(0 < one.committed < last.prepared for one in (first, middle)):
+    if any(0 < earlier.committed < last.prepared for earlier in (first, middle)):
         return False
     return bool(first.writes) or not first.committed or last.prepared <= first.snapshot
