@@ -141,7 +141,6 @@ class Jdbc(Libpq):
 
     def pass_over(self) -> None:
         self.passed_at[self.round[self.turn]] = self.elapsed
-        self.never(self._try_next)
         super().pass_over()
 
     def _dial(self, host: int) -> None:

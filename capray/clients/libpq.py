@@ -152,6 +152,7 @@ class Libpq(Library):
 
     def pass_over(self) -> None:
         """Skip the current host and try the next host."""
+        self.never(self._try_next)
         self._try(self.turn + 1)
 
     def _try(self, turn: int) -> None:

@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from capray.clients.libpq import NOT_DONE
+from capray.clients.libpq import NOT_DONE, Libpq
 from capray.policies.common.sql_driver import READ_ONLY, REFUSED
 from capray.record.record import Operation
 from capray.scenario.scenario import from_dict
@@ -118,3 +118,20 @@ def test_java_leaves_out_a_host_that_would_not_do(recheck, waits):
     }
     read, write = simulate(story_from_dict(story).scenario(), 0).history
     assert (read.complete // S, write.complete // S) == (13, 14 + waits)
+
+
+def test_libpq_does_not_reconnect_by_itself_after_every_host_has_refused(monkeypatch) -> None:
+    attempts = []
+    dial = Libpq._dial
+    monkeypatch.setattr(
+        Libpq, "_dial", lambda self, host: (attempts.append(host), dial(self, host))
+    )
+    story = {
+        "policy": "postgres",
+        "nodes": 2,
+        "duration": "20s",
+        "clients": [{"name": "eve"}],
+        "steps": "1s crash A\n1s crash B\n3s eve writes x = 1",
+    }
+    [write] = simulate(story_from_dict(story).scenario()).history
+    assert (write.type, attempts) == ("fail", [0, 1])
