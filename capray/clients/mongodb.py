@@ -1,7 +1,16 @@
-"""A MongoDB driver on a machine of its own, as PyMongo 4 is set.
+"""A MongoDB driver for remote clients, modelled on PyMongo 4 and the drivers' specifications.
 
-Decides: nothing; capray/policies/mongodb has the driver, for it stands beside members, too.
-May not know: who leads.
+The driver monitors all members and sends writes to the primary of the latest election. It sends
+reads according to `read_preference`. After a network error or a change of primary, it retries a
+request once. A request to an unreachable member waits until that member's monitor times out, which
+takes 20 to 30 s by default. The clients on the nodes use the same driver, so the implementation is
+in capray/policies/mongodb/driver.py.
+
+Simplifications:
+
+- A connection pool has no size limit, and all requests of a client form one session.
+- The driver measures a member's round-trip time once per connection. It picks one of the nearest
+  members at random, and not the less busy of two.
 """
 
 from __future__ import annotations
@@ -16,7 +25,7 @@ from capray.replica.messages import Request
 
 
 class MongoClient(Library):
-    """One application."""
+    """A remote client that passes its requests and its network events to a MongoDB driver."""
 
     name = "mongodb"
     claims = (

@@ -1,1 +1,12 @@
-"""MongoDB's replica sets, and its drivers."""
+"""The `mongodb` policy, a model of a MongoDB replica set and of its drivers.
+
+Start with replica.py, which describes the protocol and connects these parts:
+
+- heartbeats.py tracks which of the other members are up.
+- election.py elects a primary and makes it step down.
+- oplog.py stores a member's oplog, documents and journal.
+- fetcher.py replicates the oplog from member to member.
+- commands.py serves the reads and writes of clients.
+- driver.py is the client, and driver_server_selection.py chooses the member for each request.
+- connections.py, messages.py, settings.py and status_text.py support the other modules.
+"""

@@ -1,17 +1,19 @@
-"""What a member does for clients: it greets their monitors, reads and writes.
+"""The commands that a MongoDB member serves for clients: hello, reads and writes.
 
-Decides: what each read concern returns, and what each write concern waits for.
-May not know: how the oplog travels, who is elected.
-Source: read_concern_mongod.cpp (waitForReadConcernImpl, waitForLinearizableReadConcernImpl),
-topology_coordinator.cpp (haveNumNodesReachedOpTime); the manual 8.0, "Write Concern", "Read
-Concern" and "Retryable Writes"; the specification "Server Monitoring".
+This module implements the read concerns and the write concerns:
 
-- A write is done first. Its concern says only what the answer waits for, and no time-out undoes it.
-- Only a linearizable read asks anybody: it reads, writes a no-op, and waits for a majority.
+- The primary always performs a write first. The write concern only decides how long the response
+  waits, and a timeout does not undo the write.
+- Only a linearizable read involves other members. The primary reads the document, writes a no-op,
+  and responds once a majority has that no-op.
 - A causal session sends afterClusterTime once it has seen a result. The server rejects that field
   unless the read concern is local, majority or snapshot (read_concern_args.cpp).
 - If `w` exceeds the number of data-bearing members, the primary performs the write and returns
   UnsatisfiableWriteConcern at once (ReplSetConfig::checkIfWriteConcernCanBeSatisfied).
+
+Sources: read_concern_mongod.cpp (waitForReadConcernImpl, waitForLinearizableReadConcernImpl) and
+topology_coordinator.cpp (haveNumNodesReachedOpTime); "Write Concern", "Read Concern" and "Retryable
+Writes" in the MongoDB 8.0 manual; the drivers' specification "Server Monitoring".
 """
 
 from __future__ import annotations
@@ -39,14 +41,14 @@ if TYPE_CHECKING:
     from capray.policies.mongodb.replica import MongoDB
 
 DIFFERS, NO_NUMBER = "the value differs", "the value is no number"
-COMMITTED = ("majority", "snapshot")  # the read concerns that see nothing which can be undone
+COMMITTED = ("majority", "snapshot")  # read concerns that return only majority-committed data
 NOT_IN_CAUSAL_SESSION = ("linearizable", "available")  # read concerns without afterClusterTime
 INVALID_OPTIONS = "InvalidOptions: a causal session needs read concern local, majority or snapshot"
-Concern = tuple[int | str, bool]  # w and j
+Concern = tuple[int | str, bool]  # a write concern, as its options w and j
 
 
 class ConcernWaiter(NamedTuple):
-    """A command that is done, and its answer."""
+    """A completed command whose response waits until oplog position `at` meets its concern."""
 
     at: Position
     client: int
@@ -56,7 +58,9 @@ class ConcernWaiter(NamedTuple):
 
 
 class Watcher:
-    """A driver's monitor, to which a member speaks unasked."""
+    """The server's side of a driver's monitoring connection, on which it streams hello
+    responses.
+    """
 
     def __init__(self, commands: Commands, client: int, asked: Hello) -> None:
         self.commands = commands
@@ -65,6 +69,7 @@ class Watcher:
         self.idle = Alarm(commands.me, self.greet)
 
     def greet(self) -> None:
+        """Send this member's state to the driver, and schedule the next periodic response."""
         me = self.commands.me
         state = PRIMARY if me.accepts_writes else ARBITER if me.state == ARBITER else SECONDARY
         about = state, me.term, self.commands.version, me.oplog.applied[1]
@@ -73,13 +78,13 @@ class Watcher:
 
 
 class Commands:
-    """One member's clients."""
+    """Serves the clients of one MongoDB member, and holds the commands that have to wait."""
 
     def __init__(self, me: MongoDB) -> None:
         self.me = me
         self.version = 0
         self.watchers: dict[int, Watcher] = {}
-        self.waiting: dict[Concern, deque[ConcernWaiter]] = {}  # each in the oplog's order
+        self.waiting: dict[Concern, deque[ConcernWaiter]] = {}  # each queue is in oplog order
         self.held: list[tuple[int, Read]] = []  # reads that wait for the oplog to advance
 
     # ---- monitors --------------------------------------------------------------------------------
@@ -94,7 +99,11 @@ class Commands:
             self.watchers.pop(client).idle.stop()
 
     def changed(self) -> None:
-        """This member takes writes from now on, or no more: then nothing waits any longer."""
+        """Tell all drivers that this member has started or stopped accepting writes.
+
+        Every command that is waiting for its concern ends with PrimarySteppedDown, which means that
+        its outcome is unknown.
+        """
         self.version += 1
         for watcher in self.watchers.values():
             watcher.greet()
@@ -106,6 +115,7 @@ class Commands:
 
     # ---- reads and writes ------------------------------------------------------------------------
     def on_read(self, src: int, asked: Read) -> None:
+        """Serve a read according to its read concern, or hold it until the oplog has advanced."""
         me = self.me
         concern = me.settings.read_concern if asked.concern == "default" else asked.concern
         me.cluster_time = max(me.cluster_time, asked.after)
@@ -125,6 +135,7 @@ class Commands:
             self._answer(src, asked, "ok", me.oplog.read(asked.key, sees), time=sees[1])
 
     def on_write(self, src: int, asked: Write) -> None:
+        """Perform a write if this member accepts writes, and wait for the write concern."""
         me, settings = self.me, self.me.settings
         me.cluster_time = max(me.cluster_time, asked.after)
         if not me.accepts_writes:
@@ -146,7 +157,10 @@ class Commands:
         self._wait(ConcernWaiter(me.oplog.last, src, asked, value, refusal), (w, j))
 
     def _write(self, asked: Write) -> tuple[Any, str | None]:
-        """Change the document, unless that is done already. Returns the result, or why not."""
+        """Apply a write to its document, unless it is a retry of a write that is already applied.
+
+        Return the result and None, or None and the reason why the write was rejected.
+        """
         oplog = self.me.oplog
         done = None if asked.write is None else oplog.writes.get(asked.write)
         if done is not None:
@@ -163,7 +177,7 @@ class Commands:
         self.me.log(asked.key, value, asked.write)
         return value if asked.f == "increment" else None, None
 
-    # ---- what answers wait for -------------------------------------------------------------------
+    # ---- waiting for write concerns --------------------------------------------------------------
     def _wait(self, one: ConcernWaiter, concern: Concern) -> None:
         self.waiting.setdefault(concern, deque()).append(one)
         if concern[1] or concern[0] == "majority":
@@ -171,7 +185,10 @@ class Commands:
         self.me.progressed()
 
     def reached(self, concern: Concern) -> Position:
-        """Up to where the oplog meets a write concern. The primary is always among those counted."""
+        """Return the newest oplog position that satisfies the write concern `concern`.
+
+        The primary itself must always be among the members that have that position.
+        """
         me, (w, j) = self.me, concern
         journalled = j or (w == "majority" and me.settings.write_concern_majority_journal_default)
         own = me.oplog.durable if journalled else me.oplog.applied
@@ -184,7 +201,7 @@ class Commands:
         return min(own, sorted(theirs, reverse=True)[w - 2])
 
     def go_on(self) -> None:
-        """Answer what has waited long enough, and begin what was held."""
+        """Respond to the commands whose concern is now satisfied, and retry the held reads."""
         for concern, line in self.waiting.items():
             reached = self.reached(concern) if line else NOWHERE
             while line and line[0].at <= reached:
@@ -196,6 +213,9 @@ class Commands:
             self.on_read(client, asked)
 
     def _time_is_up(self, concern: Concern, client: int, number: int) -> None:
+        """Return a write concern error for a write that is still waiting when its `wtimeout`
+        ends.
+        """
         for one in self.waiting.get(concern, ()):
             if (one.client, one.asked.number) == (client, number):
                 self.waiting[concern].remove(one)

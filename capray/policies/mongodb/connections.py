@@ -1,9 +1,10 @@
-"""The connections that a process of MongoDB's dials: each carries one question at a time.
+"""The outgoing connections of a MongoDB member or driver, with their timeouts.
 
-Decides: when a question is given up, and that its connection is closed with it.
-May not know: what is asked.
-Source: the server's connection pool (executor/connection_pool.cpp) and the drivers' (specification
-"Connection Monitoring and Pooling"): a connection with an answer outstanding is never used again.
+A connection carries one request at a time. If a request times out or is replaced, its connection is
+closed, because MongoDB never reuses a connection on which a response is outstanding.
+
+Sources: the server's executor/connection_pool.cpp and the drivers' specification "Connection
+Monitoring and Pooling".
 """
 
 from __future__ import annotations
@@ -14,12 +15,16 @@ from typing import Any
 from capray.policies.mongodb.messages import Answer, Question
 from capray.replica import NEVER_US, Replica
 
-Then = Callable[[Any], None]  # is told each answer; or, once, why there will be none
+Then = Callable[[Any], None]  # a callback for each response, or for the reason of a failure
 CLOSED, SILENT, UNREACHED = "connection closed", "network timeout", "connection timeout"
 
 
 class Alarm:
-    """A time-out that is put off far more often than it runs out: only then it costs a timer."""
+    """A timeout that is cheap to postpone, for timeouts that are reset often and rarely expire.
+
+    Postponing only changes `due`. The underlying timer fires at its original time `wakes`, and is
+    then set again for the remaining time.
+    """
 
     __slots__ = ("due", "owner", "ring", "wakes")
 
@@ -29,7 +34,7 @@ class Alarm:
         self.due = self.wakes = NEVER_US
 
     def set(self, delay_us: int) -> None:
-        """Ring after so long, and not before."""
+        """Call `ring` after `delay_us`, instead of at any time that was set before."""
         self.due = due = self.owner.elapsed + delay_us
         if due < self.wakes:
             self.wakes = due
@@ -51,7 +56,7 @@ class Alarm:
 
 
 class PeerConnection:
-    """One connection with one peer; the first question dials it."""
+    """A named connection to one peer, which the first request opens."""
 
     __slots__ = ("alarm", "is_open", "name", "number", "owner", "peer", "since", "then", "wait_us")
 
@@ -60,18 +65,23 @@ class PeerConnection:
         self.peer = peer
         self.name = name
         self.is_open = peer == owner.node
-        # from anywhere: no late answer to an earlier process is taken for this one's
+        # Request numbers start at a random value, so that a late response to an earlier process on
+        # this node is not mistaken for a response to this process.
         self.number = owner.stream.below(1 << 30) << 24
         self.then: Then | None = None
-        self.since = 0  # when the question went out
+        self.since = 0  # when the request was sent, or when the connection opened
         self.wait_us = 0
         self.alarm = Alarm(owner, self.give_up)
 
     def ask(
         self, then: Then, wait_us: int, kind: type[Question], *about: Any, dial_us: int = 0
     ) -> None:
-        """Ask, in place of a question that is under way. The answer may take `wait_us` (0: for
-        ever); with `dial_us` that counts from when the connection stands."""
+        """Send a request of type `kind`, and call `then` with its response or its error.
+
+        If another request is pending, the connection is closed and opened again. The response may
+        take `wait_us`, where 0 means no limit. If `dial_us` is given, opening the connection may
+        take that long, and `wait_us` starts only once the connection is open.
+        """
         if self.then is not None:
             self.close()
         self.number += 1
@@ -80,26 +90,28 @@ class PeerConnection:
         self.owner.send_named(self.peer, self.name, kind(self.name, self.number, *about))
 
     def wait(self, wait_us: int) -> None:
-        """Give the next answer so long."""
+        """Set the timeout for the next response to `wait_us`, where 0 means no limit."""
         if wait_us:
             self.alarm.set(wait_us)
         else:
             self.alarm.stop()
 
     def listen(self, then: Then, wait_us: int) -> None:
-        """More answers to the last question are to come."""
+        """Wait up to `wait_us` for a further response to the last request, and pass it to
+        `then`.
+        """
         self.then = then
         self.wait(wait_us)
 
     def tell(self, answer: Answer | str) -> None:
-        """The question has its answer, or has failed."""
+        """Pass a response, or the reason for a failure, to the callback of the pending request."""
         then, self.then = self.then, None
         self.alarm.stop()
         if then is not None:
             then(answer)
 
     def close(self) -> None:
-        """Hang up; nobody is told."""
+        """Close the connection, and drop the pending request without calling its callback."""
         self.then = None
         self.alarm.stop()
         if self.peer != self.owner.node:
@@ -107,7 +119,9 @@ class PeerConnection:
             self.owner.close_named(self.peer, self.name)
 
     def give_up(self) -> None:
-        """Hang up, and tell who asked that the peer was silent."""
+        """Close the connection after a timeout, and report the timeout to the request's
+        callback.
+        """
         then, why = self.then, SILENT if self.is_open else UNREACHED
         self.close()
         if then is not None:
@@ -115,14 +129,14 @@ class PeerConnection:
 
 
 class PeerConnections:
-    """All connections that one process has dialled."""
+    """All outgoing connections of one MongoDB member or driver, by peer and name."""
 
     def __init__(self, owner: Replica) -> None:
         self.owner = owner
         self.known: dict[tuple[int, str], PeerConnection] = {}
 
     def to(self, peer: int, purpose: str) -> PeerConnection:
-        """The connection with this peer for this purpose."""
+        """Return the connection to `peer` for `purpose`, and create it on first use."""
         name = f"{purpose} of {self.owner.node}"
         if (peer, name) not in self.known:
             self.known[peer, name] = PeerConnection(self.owner, peer, name)

@@ -1,15 +1,18 @@
-"""A MongoDB driver: it finds a member for each request, and tries once more where that fails.
+"""A MongoDB driver, which sends each request to a suitable member and retries it once.
 
-Decides: by which connection a request goes, when it is sent again, and what its user is told.
-May not know: who leads, but by what members have said (driver_server_selection.py).
-Source: the specifications "Retryable Writes", "Retryable Reads", "Causal Consistency", "Connection
-Monitoring and Pooling" and "Server Discovery and Monitoring" (error handling); PyMongo 4.
+The clients on the nodes (replica.py) and the remote clients (capray/clients/mongodb.py) both use
+this driver. It knows the primary only from what the members report (driver_server_selection.py).
 
-- A request has a connection to itself, and no time-out unless one is set. On a silent one it waits
-  until the member's monitor gives up.
-- A write is sent again with its number, by which the server does it once.
-- When its user stops waiting, its connection is closed, as with timeoutMS.
-Simplified: a pool has no limit; all requests of a client are one causal session.
+- Each request has a connection to itself, and has no timeout unless `socket_timeout` is set. If the
+  member becomes unreachable, the request waits until the member's monitor times out.
+- A retried write carries the same transaction number, so the server applies it only once.
+- When the application's deadline passes, the request's connection is closed, as with timeoutMS.
+
+In this model a connection pool has no size limit, and all requests of a client form one session.
+
+Sources: PyMongo 4 and the drivers' specifications "Retryable Writes", "Retryable Reads", "Causal
+Consistency", "Connection Monitoring and Pooling" and "Server Discovery and Monitoring" (error
+handling).
 """
 
 from __future__ import annotations
@@ -32,14 +35,15 @@ from capray.policies.mongodb.messages import (
 from capray.policies.mongodb.settings import ClientSettings
 from capray.replica import Replica, Request
 
-# what one request may ask for by name: a read concern, and the write concern that goes with it
+# The consistency levels that a single request can name. Each is a read concern, and maps to the
+# write concern that a write at that level uses.
 LEVELS: dict[str, int | str] = {"local": 1, "majority": "majority", "linearizable": "majority"}
 NO_SERVER, CLEARED = "ServerSelectionTimeoutError", "connection pool cleared"
 Tell = Callable[[Request, str, Any, str | None], None]
 
 
 class Operation:
-    """A request under way."""
+    """A client's request that the driver has not completed yet, with the state of its retry."""
 
     __slots__ = ("error", "line", "may_be_done", "may_retry", "number", "request")
 
@@ -47,25 +51,28 @@ class Operation:
         self.request = request
         self.number = number
         self.may_retry = may_retry
-        self.line: PeerConnection | None = None  # None: it waits for a member
-        self.error = ""  # of its first try
-        self.may_be_done = False  # whether that may have taken effect
+        self.line: PeerConnection | None = None  # None while it waits for server selection
+        self.error = ""  # the error of the first try
+        self.may_be_done = False  # whether a failed try may have taken effect
 
 
 class Driver:
-    """One MongoClient."""
+    """One MongoClient, with its view of the replica set, its connection pools and its requests."""
 
     def __init__(
         self, owner: Replica, lines: PeerConnections, settings: ClientSettings, tell: Tell
     ) -> None:
         self.owner, self.lines, self.settings, self.tell = owner, lines, settings, tell
         self.topology = Topology(owner, lines, settings, self._place_all, self._clear_pool)
-        self.operations: dict[int, Operation] = {}  # by request
-        self.unplaced: dict[int, Operation] = {}  # those that wait for a member
+        self.operations: dict[int, Operation] = {}  # by request id
+        self.unplaced: dict[int, Operation] = {}  # those that wait for server selection
         self.pools: dict[int, list[PeerConnection]] = {}  # by member
-        self.asks: Callable[[int, int], None] = lambda request, node: None  # for a history
-        self.number = owner.stream.below(1 << 30) << 24  # its session, and the last write in it
-        self.seen = 0  # the latest operationTime that it was told
+        # A hook that is called with each request and its member, so that the history can name the
+        # member.
+        self.asks: Callable[[int, int], None] = lambda request, node: None
+        # The last transaction number. Its random upper bits identify the session.
+        self.number = owner.stream.below(1 << 30) << 24
+        self.seen = 0  # the highest operationTime in any response so far
 
     def start(self, seeds: Iterable[int]) -> None:
         self.topology.watch(seeds)
@@ -80,7 +87,9 @@ class Driver:
         self._place(operation)
 
     def forget(self, request: int) -> None:
-        """Nobody waits for this request any more."""
+        """Drop a request that has ended or timed out, and close its connection if that is in
+        use.
+        """
         operation = self.operations.pop(request, None)
         if operation is None:
             return
@@ -91,14 +100,17 @@ class Driver:
             operation.line.close()
 
     def _end(self, operation: Operation, outcome: str, value: Any, error: str | None) -> None:
-        """What the second try did not do, the first may have."""
+        """Report the outcome of a request. A failure is unknown if a try may have taken effect."""
         self.forget(operation.request.id)
         unsure = outcome == "fail" and operation.may_be_done
         self.tell(operation.request, "info" if unsure else outcome, value, error)
 
-    # ---- to whom ---------------------------------------------------------------------------------
+    # ---- server selection ------------------------------------------------------------------------
     def _place(self, operation: Operation) -> None:
-        """Who names a member is connected with it directly."""
+        """Send a request to a suitable member, or queue it until server selection finds a member.
+
+        A request that names a member goes directly to that member.
+        """
         request = operation.request
         node = request.to if request.to != NOBODY else self.topology.choose(self._prefers(request))
         if node is not None:
@@ -113,6 +125,9 @@ class Driver:
             self.owner.later(self.settings.server_selection_timeout_us, self._no_server, request.id)
 
     def _prefers(self, request: Request) -> str:
+        """Return the request's read preference, which is `primary` for writes and linearizable
+        reads.
+        """
         anywhere = request.f == "read" and request.level != "linearizable"
         return self.settings.read_preference if anywhere else "primary"
 
@@ -124,9 +139,9 @@ class Driver:
         operation = self.operations[request]
         self._end(operation, "fail", None, operation.error or NO_SERVER)
 
-    # ---- by which connection ---------------------------------------------------------------------
+    # ---- connection pools ------------------------------------------------------------------------
     def _check_out(self, node: int) -> PeerConnection:
-        """An idle connection, one that stands before others; else a new one."""
+        """Return an idle connection to `node`, preferably an open one, or add a new connection."""
         pool = self.pools.setdefault(node, [])
         idle = [line for line in pool if line.then is None]
         if not idle:
@@ -158,7 +173,9 @@ class Driver:
             self._end(operation, "ok", None, None)
 
     def _clear_pool(self, node: int, interrupts: bool) -> None:
-        """Idle connections with a member are closed; after silence those in use, too."""
+        """Close the idle connections to `node`. With `interrupts`, also fail the pending
+        requests.
+        """
         for line in list(self.pools.get(node, ())):
             then = line.then
             if (then is None and line.is_open) or (then is not None and interrupts):
@@ -166,12 +183,14 @@ class Driver:
             if then is not None and interrupts:
                 then(CLEARED)
 
-    # ---- what came of it -------------------------------------------------------------------------
+    # ---- responses and retries -------------------------------------------------------------------
     def _take(self, operation: Operation, line: PeerConnection, result: Result | str) -> None:
+        """Handle a response or a network error, and retry the request if the error allows that."""
         operation.line = None
         monitor = self.topology.monitors.get(line.peer)
         if isinstance(result, str):
-            # an answer that is late says nothing against the member
+            # A socket timeout does not mark the member as unknown, because the request may just be
+            # slow.
             if monitor is not None and result not in (SILENT, CLEARED):
                 monitor.begin_anew()
                 self._clear_pool(line.peer, interrupts=False)

@@ -1,15 +1,17 @@
-"""What a driver knows of a replica set, and whom it chooses.
+"""A MongoDB driver's view of the replica set, and its choice of a member for each request.
 
-Decides: who is taken for the primary, when a member is unknown, which one a request goes to.
-May not know: requests, retries.
-Source: the drivers' specifications "Server Discovery and Monitoring", "Server Monitoring", "Server
-Selection" and "Max Staleness"; PyMongo 4 (monitor.py, topology.py).
+The driver has one `Monitor` per member. A member reports whenever its state changes, and otherwise
+once per `heartbeat_frequency`. So the driver notices an unreachable member only when
+`heartbeat_frequency` plus `connect_timeout` have passed since the last report.
 
-- A member speaks when it changes, and else each heartbeat_frequency. So silence is noticed only
-  after that time and connect_timeout more.
-- Of two primaries the one of the later election counts. What is under way to the other stays so.
-Simplified: a member's distance is measured once for each connection; of those that are near enough
-any is taken, not the less busy of two.
+If two members claim to be the primary, the driver uses the one from the later election. Requests
+that were already sent to the other primary are not cancelled.
+
+In this model a member's round-trip time is measured once per connection. The driver picks one of
+the nearest members at random, and not the less busy of two.
+
+Sources: PyMongo 4 (monitor.py, topology.py) and the drivers' specifications "Server Discovery and
+Monitoring", "Server Monitoring", "Server Selection" and "Max Staleness".
 """
 
 from __future__ import annotations
@@ -25,7 +27,7 @@ SOONEST_US = 500_000  # minHeartbeatFrequencyMS
 
 
 class Monitor:
-    """One member, and the thread that listens to it."""
+    """The driver's monitoring thread for one member, with that member's last reported state."""
 
     def __init__(self, topology: Topology, node: int) -> None:
         self.topology = topology
@@ -34,23 +36,25 @@ class Monitor:
         self.line = topology.lines.to(node, "monitor")
         self.state, self.version = UNKNOWN, -1
         self.round_trip_us = 0
-        self.checked = 0  # when it last answered, or failed to
-        self.behind_us = 0  # that time, less the time of its last write
+        self.checked = 0  # when the last check succeeded or failed
+        self.behind_us = 0  # the age of the member's last write at its last report
         self.pause = Alarm(self.owner, self.check)
 
     def check(self) -> None:
+        """Send a streaming hello command to the member."""
         wait, every = self.settings.connect_timeout_us, self.settings.heartbeat_frequency_us
-        # an application has been running for a while: when a member last spoke is chance
+        # The first periodic report comes at a random time, as if the application had been running
+        # for a while.
         first = every if self.checked else 1 + self.owner.stream.below(every)
         self.line.ask(self._take_first, wait, Hello, every, first, dial_us=wait)
 
     def hurry(self) -> None:
-        """Somebody waits: a member that has failed is asked again soon."""
+        """Check a failed member again 500 ms after its last check, because a request is waiting."""
         if self.pause.is_set():
             self.pause.set(max(0, self.checked + SOONEST_US - self.owner.elapsed))
 
     def begin_anew(self) -> None:
-        """A request's connection has failed: the check under way is given up, too."""
+        """Mark the member as unknown, cancel the running check and schedule a new check."""
         self.state, self.version, self.checked = UNKNOWN, -1, self.owner.elapsed
         self.line.close()
         self.pause.set(self.settings.heartbeat_frequency_us)
@@ -77,8 +81,11 @@ class Monitor:
 
 
 class Topology:
-    """`changed` is called after each news; `lost` when a member has failed, and whether by
-    silence."""
+    """A driver's monitors for all members of a replica set.
+
+    It calls `changed()` after every report or failure. It calls `lost(node, timed_out)` when a
+    member's monitor fails, where `timed_out` is false if the connection was closed.
+    """
 
     def __init__(
         self,
@@ -91,7 +98,7 @@ class Topology:
         self.owner, self.lines, self.settings = owner, lines, settings
         self.changed, self.lost = changed, lost
         self.monitors: dict[int, Monitor] = {}
-        self.term = 0  # the latest election that it has heard of
+        self.term = 0  # the highest term that any primary has reported
 
     def watch(self, nodes: Iterable[int]) -> None:
         for node in nodes:
@@ -100,7 +107,11 @@ class Topology:
                 self.monitors[node].check()
 
     def hear(self, monitor: Monitor, greeting: Greeting) -> None:
-        """Each member names all others."""
+        """Update a member's state from its hello response, and ignore a primary of an older term.
+
+        Every response lists all members, so the driver also starts to monitor the remaining
+        members.
+        """
         self.watch(range(self.owner.nodes))
         if greeting.state == PRIMARY and greeting.term < self.term:
             monitor.state = UNKNOWN
@@ -115,7 +126,7 @@ class Topology:
         return [monitor for monitor in self.monitors.values() if monitor.state == state]
 
     def choose(self, preference: str) -> int | None:
-        """A member that may take a request with this read preference; None: there is none now."""
+        """Return a member that matches the read preference, or None if no such member is known."""
         primary = self._all(PRIMARY)
         if primary and preference in ("primary", "primaryPreferred"):
             return primary[0].node
@@ -129,7 +140,11 @@ class Topology:
         return near[self.owner.stream.below(len(near))]
 
     def _fresh(self, secondaries: list[Monitor], primary: list[Monitor]) -> list[Monitor]:
-        """Those that seem not too far behind the primary, or else behind the newest of them."""
+        """Return the secondaries whose estimated lag is within `max_staleness`.
+
+        The lag is measured against the primary, or against the most recent secondary if no primary
+        is known.
+        """
         limit_us = self.settings.max_staleness_us - self.settings.heartbeat_frequency_us
         if not self.settings.max_staleness_us or not secondaries:
             return secondaries

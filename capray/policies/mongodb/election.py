@@ -1,14 +1,16 @@
-"""Who becomes primary, when it takes writes, and when it steps down.
+"""Elections in a MongoDB replica set, the catch-up of a new primary, and stepping down.
 
-Decides: when a member stands, whom it votes for, how long the winner catches up.
-May not know: documents, clients.
-Source: topology_coordinator.cpp of 8.0 (processReplSetRequestVotes, _shouldTakeOverPrimary,
-latestKnownOpTimeSinceHeartbeatRestart, isSafeToStepDown), replication_coordinator_impl_elect_v1.cpp,
-repl/README.md ("Elections").
+A secondary calls an election when it has not heard from a primary for `election_timeout`. A refused
+connection does not shorten that wait. The candidate first holds a dry run in the old term, and
+starts a new term only if a majority would vote for it.
 
-- A refused connection hastens nothing: a secondary stands when it has had no news of a primary.
-- The winner takes no write before every member has answered a new heartbeat or is marked down. A
-  silent one holds it up until the attempt under way has had its time.
+The winner accepts no writes until every member has responded to a new heartbeat or has been marked
+down. An unreachable member therefore delays the first write until the pending heartbeat to that
+member times out.
+
+Sources: topology_coordinator.cpp of MongoDB 8.0 (processReplSetRequestVotes,
+_shouldTakeOverPrimary, latestKnownOpTimeSinceHeartbeatRestart, isSafeToStepDown),
+replication_coordinator_impl_elect_v1.cpp, and "Elections" in repl/README.md.
 """
 
 from __future__ import annotations
@@ -35,11 +37,13 @@ if TYPE_CHECKING:
 
 OFFSET_PERCENT = 15  # replElectionTimeoutOffsetLimitFraction
 FRESH_US = 2_000_000  # priorityTakeoverFreshnessWindowSeconds
-HAND_OVER_US, FROZEN_US = 10_000_000, 60_000_000  # rs.stepDown(): its two default periods
+# The defaults of rs.stepDown(): how long the primary waits for a successor, and how long it may not
+# be elected again.
+HAND_OVER_US, FROZEN_US = 10_000_000, 60_000_000
 
 
 class Election:
-    """One member's part in elections."""
+    """The election state of one MongoDB member, as a candidate, a voter and a primary."""
 
     def __init__(self, me: MongoDB) -> None:
         self.me = me
@@ -47,9 +51,9 @@ class Election:
         self.voters = [peer for peer in me.peers.values() if peer.node in settings.voters(me.nodes)]
         self.needed = majority(len(settings.voters(me.nodes)))
         self.priorities = [settings.priority(node, me.nodes) for node in range(me.nodes)]
-        self.voted_in = 0  # the last term in which it gave its vote
-        self.asked: set[int] = set()  # whose votes are outstanding
-        self.votes: set[int] | None = None  # those that it has; None: it does not stand
+        self.voted_in = 0  # the last term in which this member voted
+        self.asked: set[int] = set()  # the voters that have not responded yet
+        self.votes: set[int] | None = None  # the votes won, or None if it is not a candidate
         self.frozen_until = LONG_AGO_US
         self.is_handing_over = False
         self.liveness_checked_us = LONG_AGO_US  # when the primary last looked for overdue members
@@ -58,12 +62,13 @@ class Election:
         self.catch_up = Alarm(me, self._end_catch_up)
         self.liveness = Alarm(me, self._look_who_lives)
 
-    # ---- when a member stands --------------------------------------------------------------------
+    # ---- calling an election ---------------------------------------------------------------------
     def heard_of_primary(self) -> None:
-        """Wait for a whole time-out from now on, and a random part more."""
+        """Restart the election timer with a full `election_timeout` plus a random offset."""
         self.timeout.set(self._a_while(self.settings.election_timeout_us))
 
     def _a_while(self, least_us: int) -> int:
+        """Return `least_us` plus a random offset of up to 15% of `election_timeout`."""
         most = self.settings.election_timeout_us * OFFSET_PERCENT // 100
         return least_us + self.me.stream.below(most)
 
@@ -72,8 +77,11 @@ class Election:
         self.stand()
 
     def consider_takeover(self, primary: Peer) -> None:
-        """Plan to stand against a primary of lower priority, or one that is stuck in its catch-up
-        with less than this member has."""
+        """Schedule a takeover if `primary` has a lower priority or is stuck in its catch-up.
+
+        For a priority takeover, a member waits one election timeout, and one more for each member
+        with a higher priority.
+        """
         mine = self.priorities[self.me.node]
         if self.takeover.is_set():
             return
@@ -84,9 +92,15 @@ class Election:
             self.takeover.set(self.settings.catch_up_takeover_delay_us)
 
     def _is_stuck(self, primary: Peer) -> bool:
+        """Return whether `primary` is behind this member and has written nothing in its term
+        yet.
+        """
         return primary.last < self.me.oplog.last < (self.me.term, 0)
 
     def _take_over(self) -> None:
+        """Call the scheduled takeover election if it is still justified and this oplog is
+        recent.
+        """
         me, primary = self.me, self.me.peers.get(self.me.primary)
         if primary is None:
             return
@@ -101,13 +115,20 @@ class Election:
         return 1 + sum(peer.is_up for peer in self.voters) >= self.needed
 
     def may_stand(self) -> bool:
+        """Return whether this member is electable, sees a majority and is not already a
+        candidate.
+        """
         me = self.me
         is_free = self.votes is None and me.elapsed >= self.frozen_until
         is_electable = me.state == SECONDARY and self.priorities[me.node] > 0
         return is_electable and is_free and self._sees_majority()
 
     def stand(self, dry_run: bool = True) -> None:
-        """First ask who would vote for it, in the old term: a vain try disturbs nobody."""
+        """Call an election if this member is allowed to.
+
+        With `dry_run`, the member first asks for votes without raising the term, so that a
+        candidate that cannot win does not make the current primary step down.
+        """
         if not self.may_stand():
             return
         self.me.role("candidate")
@@ -150,6 +171,7 @@ class Election:
         self._count(dry_run)
 
     def _count(self, dry_run: bool) -> None:
+        """Proceed if a majority has voted for this member, and give up if all votes are in."""
         if self.votes is None:
             return
         if len(self.votes) >= self.needed:
@@ -164,13 +186,15 @@ class Election:
         self.votes, self.asked = None, set()
 
     def withdraw(self) -> None:
-        """It has lost, or its term is over."""
+        """Cancel this member's candidacy and any scheduled takeover, after a loss or a newer
+        term.
+        """
         self.takeover.stop()
         if self.votes is not None:
             self._stop_asking()
             self.me.role("follower")
 
-    # ---- whom it votes for -----------------------------------------------------------------------
+    # ---- voting ----------------------------------------------------------------------------------
     def on_ask_vote(self, src: int, asked: AskVote) -> None:
         me = self.me
         granted = self.grants(src, asked)
@@ -182,7 +206,12 @@ class Election:
             answer()
 
     def grants(self, candidate: int, asked: AskVote) -> bool:
-        """A secondary votes against a primary that it hears; an arbiter does not."""
+        """Return whether this member votes for `candidate`.
+
+        A member rejects an older term, an older oplog and a second vote in one term. An arbiter
+        also rejects a candidate while it sees a primary of at least the same priority. A secondary
+        votes even while it sees a primary.
+        """
         me = self.me
         if asked.term < me.term or asked.last < me.oplog.last:
             return False
@@ -191,7 +220,7 @@ class Election:
         has_primary = me.state == ARBITER and me.primary not in (NOBODY, candidate)
         return not (has_primary and self.priorities[me.primary] >= self.priorities[candidate])
 
-    # ---- from the win to the first write ---------------------------------------------------------
+    # ---- the catch-up of a new primary -----------------------------------------------------------
     def _win(self) -> None:
         me, limit = self.me, self.settings.catch_up_timeout_us
         me.become_primary()
@@ -203,6 +232,7 @@ class Election:
         self.look_whether_caught_up()
 
     def look_whether_caught_up(self) -> None:
+        """End a new primary's catch-up once all heartbeats have ended and no member up is ahead."""
         me = self.me
         if me.state != PRIMARY or me.is_writable:
             return
@@ -216,7 +246,7 @@ class Election:
         self.catch_up.stop()
         self.me.become_writable()
 
-    # ---- when a primary steps down ---------------------------------------------------------------
+    # ---- stepping down ---------------------------------------------------------------------------
     def lead(self) -> None:
         """Stop the timers of a secondary, and start to check the liveness of the other members."""
         self.timeout.stop()
@@ -225,6 +255,7 @@ class Election:
         self._look_who_lives()
 
     def follow(self) -> None:
+        """Stop the timers of a primary, and start the election timer."""
         self.catch_up.stop()
         self.liveness.stop()
         self.is_handing_over = False
@@ -295,5 +326,6 @@ class Election:
             me.lines.to(successor, "step up").ask(lambda _: None, HAND_OVER_US, StepUp, me.term)
 
     def on_step_up(self, src: int, asked: StepUp) -> None:
+        """Call an election without a dry run, as a primary that is stepping down has requested."""
         if asked.term == self.me.term:
             self.stand(dry_run=False)

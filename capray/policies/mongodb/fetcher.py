@@ -1,18 +1,23 @@
-"""How the oplog gets from member to member: each pulls it from one that is ahead, and reports back.
+"""Oplog replication between MongoDB members: sync sources, progress reports and rollbacks.
 
-Decides: who copies from whom, when a source is left, and what is rolled back.
-May not know: who waits for a write.
-Source: topology_coordinator.cpp of 8.0 (_chooseNearbySyncSource, shouldChangeSyncSource),
-oplog_fetcher.cpp, sync_source_feedback.cpp, repl/README.md ("Oplog Fetching", "Update Position
-Commands", "Commit Point Propagation", "Rollback"); Zhou and Mu, NSDI 2021.
+Each secondary pulls the oplog from a sync source, which is any member that is ahead of it
+(`Fetcher`). The source streams new entries (`OplogCursors`), and the secondary reports its progress
+back (`Reporter`). Three rules matter in a network partition:
 
-- A silent source is left when its cursor has timed out, and a new one has too: 10 and 7 s, as the
-  logs of a real 8.3.7 show. The second try is saved where a better source is known by then.
-- A report to a silent source holds up all later ones for 30 s. Until then the new primary learns by
-  heartbeats alone what this member has, and a write for a majority takes up to 2 s.
-- Reports travel upstream with the sender's term. So a primary never counts what a member copied
-  after it had voted for another.
-Simplified: a batch has no limit; a source is not left for a nearer one; a rollback takes no time.
+- A secondary leaves an unreachable source only after its cursor has timed out (10 s) and a new
+  cursor has timed out too (7 s), as the logs of a real MongoDB 8.3.7 show. It skips the second try
+  if it knows of a better source by then.
+- A report to an unreachable source blocks all later reports for 30 s. Meanwhile the new primary
+  learns of this member's progress only from heartbeats, so a `majority` write takes up to 2 s.
+- Reports carry the sender's term as they are forwarded towards the primary. So a primary never
+  counts entries that a member copied after it had voted for another candidate.
+
+In this model a batch has no size limit, a rollback takes no time, and a secondary does not switch
+to a source just because that source is nearer.
+
+Sources: topology_coordinator.cpp of MongoDB 8.0 (_chooseNearbySyncSource, shouldChangeSyncSource),
+oplog_fetcher.cpp and sync_source_feedback.cpp; "Oplog Fetching", "Update Position Commands",
+"Commit Point Propagation" and "Rollback" in repl/README.md; Zhou and Mu, NSDI 2021.
 """
 
 from __future__ import annotations
@@ -37,7 +42,7 @@ from capray.policies.mongodb.messages import (
 if TYPE_CHECKING:
     from capray.policies.mongodb.replica import MongoDB
 
-NETWORK_US = 5_000_000  # kNetworkTimeoutBufferMS: beyond what the source may wait
+NETWORK_US = 5_000_000  # kNetworkTimeoutBufferMS, added to the time that the source may wait
 FIND_US = 2_000_000  # oplogRetriedFindMaxSeconds
 REPORT_US = 30_000_000  # reporter.cpp: syncSourceFeedbackNetworkTimeoutSecs
 LAG_US = 30_000_000  # maxSyncSourceLagSecs
@@ -45,18 +50,22 @@ AS_NEAR_US = 5_000  # changeSyncSourceThresholdMillis
 
 
 class Fetcher:
-    """The side that pulls."""
+    """Chooses a member's sync source, and pulls the oplog from that source."""
 
     def __init__(self, me: MongoDB) -> None:
         self.me = me
-        self.idle_us = me.settings.election_timeout_us // 2  # of an empty batch, and of a report
+        # The interval between empty batches, and between reports, while nothing is written.
+        self.idle_us = me.settings.election_timeout_us // 2
         self.source: Peer | None = None
         self.line: PeerConnection | None = None
-        self.may_restart = False  # oplogFetcherSteadyStateMaxFetcherRestarts: once
+        self.may_restart = False  # one restart, as in oplogFetcherSteadyStateMaxFetcherRestarts
 
-    # ---- whom it copies from ---------------------------------------------------------------------
+    # ---- choosing a sync source ------------------------------------------------------------------
     def look_for_source(self) -> None:
-        """The nearest of those that are ahead; the primary where that is as near."""
+        """Choose a sync source if this member has none: the nearest member that is ahead of it.
+
+        The primary is preferred unless another member is more than 5 ms nearer.
+        """
         me = self.me
         if self.source is not None or me.state == ARBITER or me.is_writable:
             return
@@ -72,7 +81,7 @@ class Fetcher:
         return [peer for peer in holders if peer.last > self.me.oplog.last]
 
     def _lags(self, last: Position) -> bool:
-        """Whether a log is far behind that of a member that is up."""
+        """Return whether an oplog that ends at `last` is over 30 s behind a member that is up."""
         return any(
             peer.is_up and peer.last[1] > last[1] + LAG_US for peer in self.me.peers.values()
         )
@@ -88,21 +97,26 @@ class Fetcher:
         self.line.ask(self._take, FIND_US + NETWORK_US, Fetch, self.me.term, self.me.oplog.last)
 
     def leave(self) -> None:
-        """Copy from nobody; heartbeats will show from whom."""
+        """Stop replicating from the current sync source, without choosing a new source."""
         if self.line is not None:
             self.line.close()
         self.source = self.line = None
 
     def _is_useless(self, source: Peer, batch: Batch) -> bool:
-        """Whether nothing more is to be had of a source that has just sent all it has."""
+        """Return whether this member should leave `source`, which has just sent all that it has.
+
+        A primary is always kept. A secondary is left if chaining is disabled, if it has no other
+        member as its own source, or if it lags far behind.
+        """
         me = self.me
         if batch.primary == source.node:
             return False
         unchained = not me.settings.chaining_allowed and me.state != PRIMARY
         return unchained or batch.source in (NOBODY, me.node) or self._lags(me.oplog.last)
 
-    # ---- what comes ------------------------------------------------------------------------------
+    # ---- responses from the sync source ----------------------------------------------------------
     def _take(self, answer: Batch | Diverged | str) -> None:
+        """Handle a batch, a divergence or a failure of the oplog cursor, which is retried once."""
         source, line = self.source, self.line
         assert source is not None and line is not None
         if isinstance(answer, Batch) and answer.after == self.me.oplog.last:
@@ -118,7 +132,7 @@ class Fetcher:
             self._leave_for_good(source)
 
     def _leave_for_good(self, source: Peer) -> None:
-        """It is not chosen again before it has answered a heartbeat."""
+        """Look for another sync source, and exclude `source` until it responds to a heartbeat."""
         source.last = self.me.oplog.entries[0].at
         self.leave()
         self.look_for_source()
@@ -147,12 +161,17 @@ class Fetcher:
         self.me.progressed()
 
     def _roll_back(self, source: Peer, theirs: Diverged) -> None:
-        """Only for a log that is ahead, and never what is known to be committed."""
+        """Roll back to the common point with a sync source whose oplog has diverged.
+
+        The member leaves the source instead if the source is not ahead, or if committed entries
+        would be lost. A new primary ends its catch-up instead. The member exits if the rollback
+        would exceed `rollback_time_limit`.
+        """
         me = self.me
         common = me.oplog.common_point(theirs.ends)
         if theirs.ends[-1] <= me.oplog.last or common < me.committed:
             self._leave_for_good(source)
-        elif me.state == PRIMARY:  # it has won with what it has
+        elif me.state == PRIMARY:  # it won the election with this oplog, so it keeps it
             me.become_writable()
         elif me.oplog.last[1] - common[1] > me.settings.rollback_time_limit_us:
             me.exit("not willing to roll back so much: it needs a new copy of the data")
@@ -163,16 +182,21 @@ class Fetcher:
 
 
 class Reporter:
-    """Tells the source how far all are: one report at a time, whoever the source is by then."""
+    """Reports the oplog progress of this member and of its live peers to the sync source.
+
+    Only one report is outstanding at a time, even if the sync source changes meanwhile.
+    """
 
     def __init__(self, me: MongoDB) -> None:
         self.me = me
         self.next = Alarm(me, self._send)
-        self.is_waiting = False  # for the last report's answer
+        self.is_waiting = False  # whether the last report is still unacknowledged
         self.has_news = False
 
     def report(self) -> None:
-        """As soon as it can, and all that happens at this instant has."""
+        """Send a report after the current instant's events, or once the pending report has
+        ended.
+        """
         self.has_news = True
         if not self.is_waiting:
             self.next.set(0)
@@ -191,7 +215,7 @@ class Reporter:
 
 
 class Cursor:
-    """What one reader has been sent."""
+    """A sync source's oplog cursor for one reader, which remembers what has been sent."""
 
     def __init__(self, me: MongoDB, reader: int, asked: Fetch) -> None:
         self.me = me
@@ -202,7 +226,7 @@ class Cursor:
         self.idle = Alarm(me, self.send)
 
     def send(self) -> None:
-        """All that is new: entries that are applied here, and the commit point."""
+        """Send the reader a batch with all newly applied entries and the current commit point."""
         me, source = self.me, self.me.fetcher.source
         entries = tuple(one for one in me.oplog.behind(self.after) if one.at <= me.oplog.applied)
         about = me.term, self.after, entries, me.committed, me.primary
@@ -212,7 +236,7 @@ class Cursor:
 
 
 class OplogCursors:
-    """The side that is pulled from."""
+    """The oplog cursors that a member serves as the sync source of other members."""
 
     def __init__(self, me: MongoDB) -> None:
         self.me = me
@@ -228,6 +252,7 @@ class OplogCursors:
             me.answer(src, asked, Diverged, me.term, me.oplog.ends())
 
     def feed(self) -> None:
+        """Send a batch to each reader that lacks an applied entry or the current commit point."""
         applied, committed = self.me.oplog.applied, self.me.committed
         for cursor in self.cursors.values():
             if cursor.after < applied or cursor.committed < committed:
@@ -238,7 +263,7 @@ class OplogCursors:
             self.cursors.pop(reader).idle.stop()
 
     def end_all(self) -> None:
-        """Who has read here must begin anew."""
+        """Close all oplog cursors and their connections, so that each reader has to start again."""
         for reader, cursor in list(self.cursors.items()):
             self.hung_up(reader, cursor.asked.line)
             self.me.hang_up(reader, cursor.asked.line)

@@ -1,14 +1,15 @@
-"""What a member knows of each other one, and the heartbeats by which it finds out.
+"""The heartbeats between MongoDB members, and what each member knows about the others.
 
-Decides: when a heartbeat is sent, who counts as up, and who as alive.
-May not know: what follows from that: elections, sync sources.
-Source: topology_coordinator.cpp of 8.0 (prepareHeartbeatRequestV1, processHeartbeatResponse,
-checkMemberTimeouts), member_data.cpp.
+A heartbeat attempt may take `heartbeat_timeout` in total. Within that time, a failed heartbeat is
+retried at once, up to twice. So a member that refuses connections is marked down immediately, and
+an unreachable member only after the timeout.
 
-- An attempt has heartbeat_timeout in all. Within it a heartbeat that fails is sent again at once,
-  twice. So a refusal marks a member down at once, and silence only after that time.
-- *Up* goes by one's own heartbeats alone. *Alive* is whoever was heard of within the election
-  time-out, also at second hand.
+MongoDB has two notions of a working member. A member is *up* if it responded to this member's last
+heartbeat. A member is *alive* if any news of it has arrived within `election_timeout`, including
+progress reports that another member forwarded. Elections and the choice of a sync source use both.
+
+Sources: topology_coordinator.cpp of MongoDB 8.0 (prepareHeartbeatRequestV1,
+processHeartbeatResponse, checkMemberTimeouts) and member_data.cpp.
 """
 
 from __future__ import annotations
@@ -30,22 +31,24 @@ from capray.replica import LONG_AGO_US
 if TYPE_CHECKING:
     from capray.policies.mongodb.replica import MongoDB
 
-TRIES = 3  # kMaxHeartbeatRetries, and the first
+TRIES = 3  # the first try plus kMaxHeartbeatRetries
 
 
 class Peer:
-    """Another member, as this one sees it."""
+    """One member's view of another member of the replica set, and its heartbeats to that member."""
 
     def __init__(self, me: MongoDB, node: int) -> None:
         self.me = me
         self.node = node
         self.line = me.lines.to(node, "heartbeats")
-        self.state, self.term, self.last = UNKNOWN, 0, FIRST  # by its last answer
+        self.state, self.term, self.last = UNKNOWN, 0, FIRST  # from its last heartbeat response
         self.ping_us = 0
-        self.progress = Progress(node)  # the furthest that anybody has told
+        self.progress = Progress(node)  # the highest positions reported for it
         self.heard = LONG_AGO_US
-        self.has_answered = False  # or failed to, since the heartbeats were begun anew
-        self.began, self.tries = LONG_AGO_US, 0  # of the attempt under way; 0: none is
+        self.has_answered = False  # whether a heartbeat has ended since this member won an election
+        # The start of the current heartbeat attempt and its remaining tries, which are 0 between
+        # attempts.
+        self.began, self.tries = LONG_AGO_US, 0
 
     @property
     def is_up(self) -> bool:
@@ -56,7 +59,11 @@ class Peer:
         return self.me.elapsed - self.heard < self.me.settings.election_timeout_us
 
     def start(self, primary: int) -> None:
-        """The set has been running for a while: when the last heartbeat was is chance."""
+        """Treat the peer as up at the start of a trial, and send the first heartbeat at random.
+
+        The random delay is at most one heartbeat interval, as if the set had been running for a
+        while.
+        """
         me = self.me
         role = ARBITER if self.node in me.settings.arbiters else SECONDARY
         self.state, self.term = PRIMARY if self.node == primary else role, 1
@@ -64,7 +71,10 @@ class Peer:
         me.later(me.stream.below(me.settings.heartbeat_interval_us), self.beat)
 
     def tell(self, progress: Progress) -> bool:
-        """Somebody says how far this member is, which is a sign of its life. Whether it is news."""
+        """Record a report of the peer's oplog positions, and return whether any position advanced.
+
+        Every report also counts as a sign that the peer is alive.
+        """
         self.heard, known = self.me.elapsed, self.progress
         if progress != known:
             self.progress = Progress(
@@ -76,7 +86,7 @@ class Peer:
         return self.progress != known
 
     def beat(self) -> None:
-        """Send a heartbeat, in place of the one that is planned."""
+        """Send a heartbeat now, and cancel the scheduled heartbeat."""
         me = self.me
         me.never(self.beat)
         if not self.tries:
@@ -85,11 +95,12 @@ class Peer:
         self.line.ask(self._take, left, Heartbeat, me.term, me.state == PRIMARY)
 
     def beat_early(self) -> None:
-        """Send the planned heartbeat now; one that is under way stays so."""
+        """Send the next heartbeat now, unless a heartbeat is already waiting for its response."""
         if self.line.then is None:
             self.beat()
 
     def _take(self, status: Status | str) -> None:
+        """Handle a heartbeat's response, or retry or mark the peer down if the heartbeat failed."""
         me = self.me
         if isinstance(status, Status):
             took = me.elapsed - self.line.since
@@ -107,7 +118,11 @@ class Peer:
         me.heartbeat_ended(self, status if isinstance(status, Status) else None)
 
     def _interval_us(self) -> int:
-        """Who has nobody to copy from asks four times as often."""
+        """Return the time until the next heartbeat.
+
+        A secondary without a sync source sends heartbeats four times as often as usual. Such a
+        secondary and an arbiter wait at most half of the election timeout.
+        """
         me, usual = self.me, self.me.settings.heartbeat_interval_us
         half = me.settings.election_timeout_us // 2
         if me.state == ARBITER:

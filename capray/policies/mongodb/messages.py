@@ -1,7 +1,7 @@
-"""What the members of a replica set, and its drivers, say to each other.
+"""The messages between the members of a MongoDB replica set, and between drivers and members.
 
-Decides: the form of each command and of its answer.
-May not know: when any is sent.
+Every request is a `Question` and every response is an `Answer`. Both name their connection and
+carry a sequence number, which connections.py uses to match a response to its request.
 """
 
 from __future__ import annotations
@@ -12,18 +12,21 @@ import msgspec
 
 from capray.replica import ACK, READ, RESPONSE, WRITE, Message, messages_in
 
-Position = tuple[int, int]  # in the oplog: a term, and the cluster time in microseconds
+Position = tuple[int, int]  # an oplog position: a term and a cluster time in microseconds
 NOWHERE: Final = (0, 0)
 FIRST: Final = (1, 0)  # the entry with which the set was initiated
 NOBODY: Final = -1
 PRIMARY, SECONDARY, ARBITER, UNKNOWN = "primary", "secondary", "arbiter", "unknown"
-NOT_PRIMARY = "NotWritablePrimary"  # it did nothing
-STEPPED_DOWN = "PrimarySteppedDown"  # it did, and cannot say whether that will last
+NOT_PRIMARY = "NotWritablePrimary"  # the member rejected the command without executing it
+STEPPED_DOWN = "PrimarySteppedDown"  # the command was executed but may be rolled back
 
 
 class Entry(msgspec.Struct, frozen=True, array_like=True, gc=False):
-    """An entry of the oplog: the document as it is afterwards (None: deleted); without a key, a
-    no-op. `write`: the session and number by which a retry is recognised."""
+    """An oplog entry, which holds the new value of one document, or None if it was deleted.
+
+    An entry without a key is a no-op. `write` holds the client and its transaction number, by which
+    the primary recognizes a retried write.
+    """
 
     at: Position
     key: str | None = None
@@ -32,14 +35,14 @@ class Entry(msgspec.Struct, frozen=True, array_like=True, gc=False):
 
 
 class Question(Message, frozen=True):
-    """`line` names the connection that it came by, `number` is repeated in each answer."""
+    """A request on the connection named `line`. Each response to it repeats its `number`."""
 
     line: str
     number: int
 
 
 class Answer(Message, frozen=True):
-    """An answer, on the connection of its question."""
+    """A response, which carries the connection name and the number of its request."""
 
     line: str
     number: int
@@ -47,14 +50,14 @@ class Answer(Message, frozen=True):
 
 # ---- between members -----------------------------------------------------------------------------
 class Heartbeat(Question, frozen=True):
-    """replSetHeartbeat."""
+    """The command replSetHeartbeat. `leads` says whether the sender is the primary."""
 
     term: int
     leads: bool
 
 
 class Status(Answer, frozen=True):
-    """A heartbeat's answer. An elected member says PRIMARY, also before it takes writes."""
+    """The response to a heartbeat. A new primary reports PRIMARY even during its catch-up."""
 
     term: int
     state: str
@@ -64,7 +67,7 @@ class Status(Answer, frozen=True):
 
 
 class AskVote(Question, frozen=True):
-    """replSetRequestVotes."""
+    """The command replSetRequestVotes, with the candidate's term and last oplog position."""
 
     term: int
     last: Position
@@ -77,13 +80,16 @@ class Vote(Answer, frozen=True):
 
 
 class StepUp(Question, frozen=True):
-    """replSetStepUp without a dry run; nobody waits for its answer."""
+    """The command replSetStepUp, which asks a secondary to call an election without a dry run.
+
+    The sender does not wait for a response.
+    """
 
     term: int
 
 
 class Fetch(Question, frozen=True):
-    """A cursor on the oplog behind `after`, which the source keeps filling (exhaust)."""
+    """A request for the oplog entries after `after`, as an exhaust cursor that streams batches."""
 
     kind = READ
     term: int
@@ -91,7 +97,10 @@ class Fetch(Question, frozen=True):
 
 
 class Batch(Answer, frozen=True):
-    """What came behind `after`, and what the source says of itself with it."""
+    """The oplog entries after position `after`, sent by a sync source.
+
+    The batch also carries the sender's commit point, its primary and its own sync source.
+    """
 
     kind = WRITE
     term: int
@@ -107,14 +116,18 @@ class Batch(Answer, frozen=True):
 
 
 class Diverged(Answer, frozen=True):
-    """The source lacks the reader's last entry. `ends`: its own last one of each term."""
+    """The response of a sync source whose oplog does not contain the reader's last entry.
+
+    `ends` holds the source's last position in each term, from which the reader finds the common
+    point.
+    """
 
     term: int
     ends: tuple[Position, ...]
 
 
 class Progress(msgspec.Struct, frozen=True, array_like=True, gc=False):
-    """How far a member has applied the oplog, and how much of it counts towards a majority."""
+    """The oplog positions up to which a member has applied, written and journaled its entries."""
 
     member: int
     applied: Position = NOWHERE
@@ -123,7 +136,7 @@ class Progress(msgspec.Struct, frozen=True, array_like=True, gc=False):
 
 
 class Report(Question, frozen=True):
-    """replSetUpdatePosition: of the sender, and of all whom it takes for alive."""
+    """The command replSetUpdatePosition, with the progress of the sender and its live peers."""
 
     kind = ACK
     term: int
@@ -131,15 +144,18 @@ class Report(Question, frozen=True):
 
 
 class Noted(Answer, frozen=True):
-    """A report has arrived."""
+    """The acknowledgement of a progress report."""
 
     term: int
 
 
 # ---- between a driver and a member ---------------------------------------------------------------
 class Hello(Question, frozen=True):
-    """Answered at once, then at each change, and after `every_us` without one; the first time
-    after `first_us`."""
+    """A driver's streaming hello command, with which it monitors a member.
+
+    The member responds at once and after every change of its state. Without a change, it responds
+    again after `first_us` and then every `every_us`.
+    """
 
     client = True
     every_us: int
@@ -147,8 +163,11 @@ class Hello(Question, frozen=True):
 
 
 class Greeting(Answer, frozen=True):
-    """PRIMARY only of a member that takes writes; `term` stands for its electionId. `version`
-    counts its changes (topologyVersion)."""
+    """The response to a hello command. `state` is PRIMARY only if the member accepts writes.
+
+    `term` takes the place of MongoDB's electionId. `version` counts the member's changes of state,
+    like topologyVersion.
+    """
 
     kind = RESPONSE
     client = True
@@ -159,7 +178,7 @@ class Greeting(Answer, frozen=True):
 
 
 class Read(Question, frozen=True):
-    """find. `after`: afterClusterTime."""
+    """A find command for one document. `after` is its afterClusterTime, or 0 if it has none."""
 
     kind = READ
     client = True
@@ -170,7 +189,7 @@ class Read(Question, frozen=True):
 
 
 class Write(Question, frozen=True):
-    """A write of one document: `f` is that of a client's request. `after`: $clusterTime."""
+    """A write of one document. `f` names the operation, and `after` is the $clusterTime."""
 
     kind = WRITE
     client = True
@@ -185,7 +204,10 @@ class Write(Question, frozen=True):
 
 
 class Result(Answer, frozen=True):
-    """What came of a command, in a history's terms; `time` is its operationTime."""
+    """The response to a read or a write. `time` is the command's operationTime.
+
+    `outcome` is `ok`, `fail` or `info` (unknown), as in a history.
+    """
 
     kind = RESPONSE
     client = True

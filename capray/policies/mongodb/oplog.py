@@ -1,11 +1,14 @@
-"""A member's oplog, the documents that follow from it, and its journal.
+"""The storage of a MongoDB member: its oplog, the versions of its documents, and its journal.
 
-Decides: what a read sees at each position, what a rollback undoes, when the disk is asked.
-May not know: other members, who waits for what.
-Source: repl/README.md ("Oplog Entry Application", "Rollback: Recover To A Timestamp"); the manual
-8.0, "Rollbacks During Replica Set Failover" and "Journaling".
-Simplified: the oplog is never cut off at its old end. What waits for the journal's next flush
-outlives a killed process, and is lost only with the machine.
+An entry is first written to the oplog, then applied so that reads can see it, and independently
+flushed to the journal on disk. Old versions of each document are kept, so that a read with the
+concern `majority` can read at the commit point and a rollback can restore earlier values.
+
+The oplog is never truncated at its old end. Entries that wait for the next journal flush survive a
+process crash, and are lost only in a host crash.
+
+Sources: "Oplog Entry Application" and "Rollback: Recover To A Timestamp" in repl/README.md;
+"Rollbacks During Replica Set Failover" and "Journaling" in the MongoDB 8.0 manual.
 """
 
 from __future__ import annotations
@@ -24,22 +27,27 @@ AT = attrgetter("at")
 
 
 class Oplog:
-    """`last` is written, `applied` is seen by reads, `durable` is in the journal."""
+    """The oplog and the documents of one MongoDB member.
+
+    `last` is the position of the newest entry, `applied` is the newest position that reads can see,
+    and `durable` is the newest position in the journal on disk.
+    """
 
     def __init__(self, owner: Replica, flushed: Callable[[], None]) -> None:
         self.owner = owner
         self.flushed = flushed
         self.entries = [Entry(FIRST)]
         self.last = self.applied = self.durable = FIRST
-        self.versions: dict[str, list[Entry]] = {}  # of each document, as far as applied
-        self.writes: dict[tuple[int, int], Entry] = {}  # config.transactions: what a retry finds
-        self.rollback_file: list[tuple[str, Any]] = []  # nothing ever reads it
-        self.flushing: Position | None = None  # up to where the disk is writing
+        self.versions: dict[str, list[Entry]] = {}  # the applied entries of each document
+        # The applied retryable writes, which MongoDB keeps in config.transactions.
+        self.writes: dict[tuple[int, int], Entry] = {}
+        self.rollback_file: list[tuple[str, Any]] = []  # rolled-back documents, never restored
+        self.flushing: Position | None = None  # the position that the running flush will reach
         self.flusher = Alarm(owner, self._flush)
-        self.is_wanted = False  # whether somebody waits for the next flush
+        self.is_wanted = False  # whether the next flush should start as soon as possible
 
     def behind(self, position: Position) -> list[Entry]:
-        """The entries after this position."""
+        """Return the oplog entries that come after `position`."""
         return self.entries[bisect_right(self.entries, position, key=AT) :]
 
     def has(self, position: Position) -> bool:
@@ -47,16 +55,20 @@ class Oplog:
         return found
 
     def ends(self) -> tuple[Position, ...]:
-        """The last position of each term."""
+        """Return the position of the last oplog entry of each term."""
         return tuple(dict(entry.at for entry in self.entries).items())
 
     def common_point(self, ends: Sequence[Position]) -> Position:
-        """The last entry that a log with these ends has too: a term has one writer."""
+        """Return the newest position that this oplog shares with another member's oplog.
+
+        `ends` holds the other oplog's last position in each term. That is enough, because only one
+        primary writes in each term.
+        """
         theirs = dict(ends)
         return max((term, min(at, theirs[term])) for term, at in self.ends() if term in theirs)
 
     def read(self, key: str, at: Position) -> Any:
-        """A document as it was at this position."""
+        """Return the value that the document `key` had at oplog position `at`."""
         for entry in reversed(self.versions.get(key, ())):
             if entry.at <= at:
                 return entry.value
@@ -68,7 +80,7 @@ class Oplog:
         self.owner.persist(("write", entries), sync=False)
 
     def apply(self, up_to: Position) -> None:
-        """Let reads see what is written, so far."""
+        """Apply the written entries up to position `up_to`, which makes them visible to reads."""
         for entry in self.behind(self.applied):
             if entry.at > up_to:
                 break
@@ -76,7 +88,10 @@ class Oplog:
                 self.owner.applied(entry.key, entry.value, entry.at, replaced)
 
     def _apply(self, entry: Entry) -> tuple[Any, ...] | None:
-        """Returns the value that it replaced, if any; None of a no-op."""
+        """Apply one entry, and return a tuple of the value that it replaced.
+
+        The tuple is empty for a new document. For a no-op the result is None.
+        """
         self.applied = entry.at
         if entry.key is None:
             return None
@@ -87,14 +102,18 @@ class Oplog:
         return (versions[-2].value,) if len(versions) > 1 else ()
 
     def roll_back(self, common: Position) -> None:
-        """Drop all behind the common point."""
+        """Roll back all entries after position `common`, and record the discarded writes."""
         for entry in self._undo(common):
             self.owner.discarded(str(entry.key), entry.value, entry.at)
         self.owner.persist(("roll back", common), sync=False)
 
     def _undo(self, common: Position) -> list[Entry]:
-        """The documents as they were go into a file, but for deleted ones. Returns the writes that
-        reads had seen, the last one first."""
+        """Remove the entries after `common`, and return the applied writes among them, newest
+        first.
+
+        The last value of each affected document goes into the rollback file, unless the document
+        had been deleted.
+        """
         gone = self.behind(common)
         seen = [one for one in reversed(gone) if one.key is not None and one.at <= self.applied]
         were = {str(one.key): one.value for one in reversed(seen)}
@@ -111,7 +130,9 @@ class Oplog:
 
     # ---- the journal -----------------------------------------------------------------------------
     def flush(self, now: bool) -> None:
-        """Have what is written journalled: as soon as the disk can, or at the flusher's turn."""
+        """Schedule a journal flush: as soon as possible if `now` is true, otherwise within 100
+        ms.
+        """
         self.is_wanted |= now
         if self.flushing is None and (self.is_wanted or not self.flusher.is_set()):
             self.flusher.set(0 if self.is_wanted else JOURNAL_US)
@@ -128,7 +149,7 @@ class Oplog:
         self.flushed()
 
     def recover(self, journal: Sequence[tuple[str, Any]]) -> None:
-        """Replay the journal, and tell the record what came of it."""
+        """Rebuild the oplog from the journal after a restart, and record the recovered writes."""
         for what, body in journal:
             if what == "write":
                 self.entries += body

@@ -1,16 +1,40 @@
-"""A MongoDB replica set, after the server's source of 8.0 and its repl/README.md.
+"""A MongoDB replica set, modelled on the server's source code of version 8.0 and its
+repl/README.md.
 
-Decides: what a member is (primary, secondary, arbiter), its term, and what is committed.
-May not know: what its parts decide.
+The primary accepts all writes and appends them to its oplog. Each secondary pulls the oplog from a
+member that is ahead of it, and reports its progress back. The write concern decides how many
+members must have a write before it is acknowledged. The read concern and the read preference decide
+which data a read can return. Each key is one document, and each node also runs a driver for its
+local client.
 
-    heartbeats.py  who is up           oplog.py     what a member holds
-    election.py    who leads           fetcher.py   how that gets to the others
-    commands.py    reads and writes    driver.py    a client, one beside each member
-    driver_server_selection.py         which member the client sends a request to
+A secondary that has not heard from a primary for 10 s calls an election, and needs the votes of a
+majority. The winner accepts writes only after every member has responded to a new heartbeat or has
+been marked down. So the majority side of a network partition has a writable primary after 10 to 12
+s, or after 20 to 23 s.
 
-A key is a document. Left out: shards, transactions, changes of the configuration, tags, hidden and
-delayed members, flow control, the watchdog of disks, and what a jump of the clock does to timers.
-A member whose disk was emptied copies the whole oplog, and is a secondary meanwhile.
+A primary on the minority side steps down after 10 s, or after up to 20 s if a secondary is on its
+side. Until then its behaviour depends on the concerns:
+
+- With `w: 1` it acknowledges writes that are rolled back after the partition heals.
+- With `w: majority` it acknowledges no writes, so no acknowledged write is lost.
+- With the read concern `local` it returns stale data, and data that is later rolled back.
+- With the read concern `majority` it returns data that may be stale but is never rolled back.
+- With the read concern `linearizable` it completes no reads.
+
+Simplifications:
+
+- Sharding, transactions, reconfiguration, tags, hidden and delayed members, flow control and the
+  storage watchdog are not modelled.
+- A jump of the clock does not affect timers.
+- The oplog is never truncated at its old end. A member whose disk was wiped copies the whole oplog
+  instead of doing an initial sync, and is a secondary meanwhile.
+- Writes that wait for the next journal flush survive a process crash, and are lost only in a host
+  crash.
+- A batch of oplog entries has no size limit, and a rollback takes no time.
+- A secondary does not switch to another sync source just because that source is nearer.
+- A driver's connection pool has no size limit, and all requests of a client form one session.
+- A driver measures a member's round-trip time once per connection. It picks one of the nearest
+  members at random, and not the less busy of two.
 """
 
 from __future__ import annotations
@@ -57,7 +81,7 @@ NOOP_US = 10_000_000  # periodicNoopIntervalSecs
 
 
 class MongoDB(Replica):
-    """One mongod, and the driver of the client beside it."""
+    """One node of a replica set: a mongod process and the driver of the node's local client."""
 
     name = "mongodb"
     claims = (
@@ -69,21 +93,21 @@ class MongoDB(Replica):
     datagrams = False
     Settings = MongoSettings
     MESSAGES = MESSAGES
-    # the parts that a variant may replace
+    # A subclass can replace these parts, as the deliberately broken policies in the tests do.
     ELECTION, COMMANDS = Election, Commands
     settings: MongoSettings
 
     def __init__(self, node: int, nodes: int, settings: MongoSettings, stream: Stream) -> None:
         super().__init__(node, nodes, settings, stream)
         self.state = ARBITER if node in settings.arbiters else SECONDARY
-        self.is_writable = False  # a primary that has caught up
+        self.is_writable = False  # whether it is a primary that has finished its catch-up
         self.term = 1
-        self.primary = NOBODY  # whom it takes for the primary of this term
+        self.primary = NOBODY  # the primary of the current term, as far as this member knows
         self.committed: Position = NOWHERE
         self.cluster_time = 0
         self.default_w = settings.default_w(nodes)
         self.write_majority = settings.write_majority(nodes)
-        self.callers: set[tuple[int, str]] = set()  # the connections that stand
+        self.callers: set[tuple[int, str]] = set()  # the open connections, as (peer, name)
         self.lines = PeerConnections(self)
         self.peers = {peer: Peer(self, peer) for peer in range(nodes) if peer != node}
         self.oplog = Oplog(self, self.progressed)
@@ -134,9 +158,9 @@ class MongoDB(Replica):
     def doing(self) -> Doing:
         return describe_status(self)
 
-    # ---- a process's life ------------------------------------------------------------------------
+    # ---- starting and restarting -----------------------------------------------------------------
     def on_start(self) -> None:
-        """The set has its first primary, and all follow it."""
+        """Start as a member of a running replica set that already has its first primary."""
         self.primary, self.committed = self.settings.first_primary(self.nodes), FIRST
         for peer in self.peers.values():
             peer.start(self.primary)
@@ -155,7 +179,10 @@ class MongoDB(Replica):
         self.driver.start(range(self.nodes))
 
     def on_restart(self, journal: list[Any]) -> None:
-        """It knows its last vote and its oplog; not what is committed, nor who leads."""
+        """Recover the oplog and the last vote from the journal, and start sending heartbeats.
+
+        The restarted member does not yet know the commit point or the primary.
+        """
         self.oplog.recover(journal)
         self.election.voted_in = max((term for what, term in journal if what == "vote"), default=0)
         self.term = max(self.election.voted_in, self.oplog.last[0])
@@ -164,11 +191,11 @@ class MongoDB(Replica):
         for peer in self.peers.values():
             peer.beat()
         self.driver.start(range(self.nodes))
-        if not self.election.voters:  # the only voter waits for nobody
+        if not self.election.voters:  # the only voter elects itself without waiting for a timeout
             self.election.stand(dry_run=False)
 
     def store_vote(self, term: int, then: Callable[[], None]) -> None:
-        """Nobody learns of a vote before the disk has it."""
+        """Write this member's vote in `term` to disk, and call `then` once the vote is durable."""
         self.later(0, self._write_vote, term, then)
 
     def _write_vote(self, term: int, then: Callable[[], None]) -> None:
@@ -177,13 +204,15 @@ class MongoDB(Replica):
 
     # ---- roles -----------------------------------------------------------------------------------
     def become_primary(self) -> None:
-        """It has won, and catches up."""
+        """Become the primary after winning an election, without accepting writes yet."""
         self.state, self.primary = PRIMARY, self.node
         self.role("elected")
         self.election.lead()
 
     def become_writable(self) -> None:
-        """It applies what it has, and writes the first entry of its term."""
+        """End the catch-up: apply the whole oplog, log a no-op in the new term and accept
+        writes.
+        """
         self.fetcher.leave()
         self.election.catch_up.stop()
         self.oplog.apply(self.oplog.last)
@@ -194,25 +223,31 @@ class MongoDB(Replica):
         self.progressed()
 
     def become_secondary(self) -> None:
-        """It steps down. Its connections stay."""
+        """Step down from primary to secondary, and keep all connections open."""
         self.state, self.primary, self.is_writable = SECONDARY, NOBODY, False
         self.role("follower")
         self.election.follow()
         self.commands.changed()
 
     def hear_term(self, term: int) -> None:
-        """A higher term, in whatever message, ends what this member was in its own."""
+        """Adopt a higher term from any message, which ends a candidacy or makes a primary step
+        down.
+        """
         if term > self.term:
             self.term, self.primary = term, NOBODY
             self.election.withdraw()
             if self.state == PRIMARY:
                 self.become_secondary()
 
-    # ---- the oplog, and what of it is committed --------------------------------------------------
+    # ---- the oplog and its commit point ----------------------------------------------------------
     def log(
         self, key: str | None = None, value: Any = None, write: tuple[int, int] | None = None
     ) -> Position:
-        """The primary writes an entry, at a cluster time that never goes back."""
+        """Append an entry to the primary's oplog, apply it and return its position.
+
+        Without `key` the entry is a no-op. Its cluster time is always higher than that of the
+        previous entry, even if the clock was set back.
+        """
         self.cluster_time = max(self.now, self.cluster_time + 1, self.oplog.last[1] + 1)
         self.oplog.write((Entry((self.term, self.cluster_time), key, value, write),))
         self.oplog.apply(self.oplog.last)
@@ -220,7 +255,7 @@ class MongoDB(Replica):
         return self.oplog.last
 
     def _keep_the_log_going(self, seen: Position) -> None:
-        """An idle primary writes a no-op."""
+        """Write a no-op if the primary's oplog still ends at `seen`, and check again in 10 s."""
         if self.is_writable and seen[0] == self.term:
             if self.oplog.last == seen and self.accepts_writes:
                 self.log()
@@ -228,7 +263,11 @@ class MongoDB(Replica):
             self.later(NOOP_US, self._keep_the_log_going, self.oplog.last)
 
     def progress(self) -> Progress:
-        """Up to 7.0 only what is applied counts towards a majority."""
+        """Return the oplog positions that this member reports to the other members.
+
+        Up to MongoDB 7.0 only applied entries count towards a majority. From 8.0 on, entries count
+        as soon as they are written to the oplog.
+        """
         oplog = self.oplog
         if self.state == ARBITER:
             return Progress(self.node)
@@ -236,7 +275,11 @@ class MongoDB(Replica):
         return Progress(self.node, oplog.applied, counts, min(oplog.durable, counts))
 
     def progressed(self) -> None:
-        """This member, or one that it has heard of, has more of the oplog than before."""
+        """React to new replication progress of this member or of another member.
+
+        A primary advances the commit point, and a secondary reports to its sync source. Both send
+        new entries to their readers and respond to the commands that no longer have to wait.
+        """
         if self.is_writable:
             self._count_copies()
         else:
@@ -247,7 +290,11 @@ class MongoDB(Replica):
             self.election.look_for_heir()
 
     def _count_copies(self) -> None:
-        """A primary commits only entries of its own term, and all before them with these."""
+        """Advance the primary's commit point to the newest entry that a write majority has.
+
+        Only an entry of the current term can become the commit point. Entries of earlier terms are
+        committed along with it.
+        """
         told = [self.progress(), *(peer.progress for peer in self.election.voters)]
         by_journal = self.settings.write_concern_majority_journal_default
         positions = sorted(one.durable if by_journal else one.written for one in told)
@@ -255,7 +302,9 @@ class MongoDB(Replica):
             self.committed = max(self.committed, most)
 
     def commit(self, position: Position) -> None:
-        """Another member says that so much of this one's oplog is committed."""
+        """Advance the commit point to `position`, which another member has reported as
+        committed.
+        """
         if position > self.committed:
             self.committed = position
             self.readers.feed()
@@ -270,7 +319,11 @@ class MongoDB(Replica):
             self.peers[src].beat_early()
 
     def heartbeat_ended(self, peer: Peer, status: Status | None) -> None:
-        """A member has answered, or is marked down."""
+        """Update the known primary, commit point and sync source after a heartbeat to `peer`.
+
+        `status` is the peer's response, or None if the heartbeat failed and the peer was marked
+        down.
+        """
         if peer.state == PRIMARY and peer.term == self.term:
             self.primary = peer.node
             self.election.heard_of_primary()
@@ -280,7 +333,8 @@ class MongoDB(Replica):
         if self.is_writable:
             self.progressed()
         elif status is not None and status.committed[0] == self.oplog.last[0]:
-            self.commit(min(status.committed, self.oplog.last))  # one term, so the same branch
+            # Both positions are in the same term, so they are on the same branch of the oplog.
+            self.commit(min(status.committed, self.oplog.last))
         self.fetcher.look_for_source()
         self.election.look_whether_caught_up()
 
@@ -295,7 +349,10 @@ class MongoDB(Replica):
 
     # ---- messages --------------------------------------------------------------------------------
     def answer(self, src: int, asked: Question, kind: type[Answer], *about: Any) -> None:
-        """Answer on the connection that a question came by, if that still stands."""
+        """Send a response of type `kind` on the connection on which the request `asked` arrived.
+
+        A response to another member is dropped if that connection has been closed.
+        """
         if kind.client or (src, asked.line) in self.callers:
             self.send_named(src, asked.line, kind(asked.line, asked.number, *about))
 

@@ -1,8 +1,10 @@
-"""What can be set of the `mongodb` policy: MongoDB's names with _ between their words and without
-`Millis`, `Secs` or `MS`, each with its default.
+"""The settings of the `mongodb` policy and of the MongoDB client library.
 
-Sources: repl_set_config.idl and repl_server_parameters.idl of the server; the drivers'
-specifications (URI options); PyMongo 4.
+A setting has MongoDB's own name, written with underscores and without the suffix `Millis`, `Secs`
+or `MS`. For example, `electionTimeoutMillis` is `election_timeout`.
+
+The defaults come from the server's repl_set_config.idl and repl_server_parameters.idl, from the
+drivers' specification "URI Options" and from PyMongo 4.
 """
 
 from __future__ import annotations
@@ -15,8 +17,8 @@ from msgspec import Meta
 from capray.errors import Check, describe_failed_checks, show_us
 from capray.replica import Settings, majority
 
-Time = Annotated[int, Meta(ge=1_000)]  # microseconds
-Pause = Annotated[int, Meta(ge=0)]  # the same, or none
+Time = Annotated[int, Meta(ge=1_000)]  # a duration in microseconds
+Pause = Annotated[int, Meta(ge=0)]  # a duration in microseconds that may be 0
 MOST_MEMBERS, MOST_VOTERS = 50, 7
 LEAST_STALENESS_US = 90_000_000  # smallestMaxStalenessSeconds in the specification "Max Staleness"
 IDLE_WRITE_PERIOD_US = 10_000_000  # idleWritePeriodMS in the same specification
@@ -24,31 +26,50 @@ Acknowledgers = Literal["default", "majority", 0, 1, 2, 3, 4, 5, 6, 7]
 
 
 class ClientSettings(Settings, frozen=True):
-    """A driver, as its connection string sets it.
+    """The options of a MongoDB driver, which an application sets in its connection string.
 
-    w: who must have a write before it is confirmed: a majority, or so many members; 0: nobody
-        answers; MongoDB: majority from 5.0 on, but 1 before and where arbiters make the majority
-    j: whether they must have it in their journals; MongoDB: no, but for a majority
-    wtimeout: after which a write that is done is answered without them; microseconds; MongoDB: 0,
-        never
-    read_concern: what a read returns: the member's newest (local, available), what cannot be
-        rolled back (majority, snapshot), or the newest of all (linearizable); MongoDB: local
-    read_preference: whom a read is sent to; MongoDB: primary
-    max_staleness: a secondary that seems further behind is not read; microseconds, 90 s or more;
-        MongoDB: 0, any is
-    causal_consistency: whether a read waits until the member has all that this client has seen;
-        MongoDB: only in a session that the application starts
-    retry_writes: whether a write is sent once more after an error; drivers: yes
-    retry_reads: the same for reads; drivers: yes
-    server_selection_timeout: how long a request waits for a member that may take it;
-        microseconds; drivers: 30 s
-    heartbeat_frequency: how often a member tells the driver that it lives; microseconds;
-        drivers: 10 s
-    connect_timeout: how long a dial may take, and a member's word be overdue; microseconds;
-        PyMongo: 20 s (Node: 30 s, the specification: 10 s)
-    socket_timeout: how long an answer may take; microseconds; drivers: 0, for ever
-    local_threshold: members so much slower than the nearest are read, too; microseconds;
-        drivers: 15 ms
+    w: The write concern, which says how many members must have a write before it is acknowledged.
+        It is `majority` or a number, and with 0 the server sends no response. The default is
+        `majority` from MongoDB 5.0 on. It is 1 in earlier versions, and in sets with arbiters whose
+        data-bearing voters are no more than a majority.
+    j: Whether the members that count for the write concern must have the write in their journals on
+        disk. The driver option is `journal`. The default is false, as in MongoDB, but `majority`
+        waits for the journals anyway.
+    wtimeout: The time after which the primary stops waiting for the write concern and returns an
+        error. The write is not undone. The driver option is `wTimeoutMS`. The default is 0, which
+        means no limit, as in MongoDB.
+    read_concern: Which data a read returns. `local` and `available` return the member's newest
+        data, `majority` and `snapshot` return only data that cannot be rolled back, and
+        `linearizable` also confirms that the member is still the primary. The driver option is
+        `readConcernLevel`. The default is `local`, as in MongoDB.
+    read_preference: Which members the driver sends reads to. The driver option is `readPreference`.
+        The default is `primary`, as in MongoDB.
+    max_staleness: The estimated replication lag above which the driver stops reading from a
+        secondary. It must be at least 90 s, and at least 10 s more than `heartbeat_frequency`. The
+        driver option is `maxStalenessSeconds`. The default is 0, which means no limit, as in the
+        drivers.
+    causal_consistency: Whether the client uses a causally consistent session, in which a read waits
+        until the member has everything that the client has already seen. The session option is
+        `causalConsistency`. The default is false, because an application must start such a session
+        explicitly.
+    retry_writes: Whether the driver sends a write once more after a network error or a change of
+        primary. The driver option is `retryWrites`. The default is true, as in the drivers.
+    retry_reads: Whether the driver sends a read once more after a network error or a change of
+        primary. The driver option is `retryReads`. The default is true, as in the drivers.
+    server_selection_timeout: How long a request waits for a suitable member before it fails. The
+        driver option is `serverSelectionTimeoutMS`. The default is 30 s, as in the drivers.
+    heartbeat_frequency: How often a member reports its state to the driver while that state does
+        not change. The driver option is `heartbeatFrequencyMS`. The default is 10 s, as in the
+        drivers.
+    connect_timeout: How long a connection attempt may take, and how long a member's report may be
+        overdue before the driver considers the member unreachable. The driver option is
+        `connectTimeoutMS`. The default is 20 s, as in PyMongo. The Node.js driver uses 30 s and the
+        specification says 10 s.
+    socket_timeout: How long the driver waits for the response to a request. The driver option is
+        `socketTimeoutMS`. The default is 0, which means no limit, as in the drivers.
+    local_threshold: How much longer than the nearest suitable member's round-trip time another
+        member's may be if that member is to receive reads too. The driver option is
+        `localThresholdMS`. The default is 15 ms, as in the drivers.
     """
 
     w: Acknowledgers = "default"
@@ -74,7 +95,7 @@ class ClientSettings(Settings, frozen=True):
         return describe_failed_checks(self.checks(nodes), "setting ")
 
     def checks(self, nodes: int) -> Iterator[Check]:
-        """A setting, its value, whether that is accepted, and what is."""
+        """Yield each check as a setting's name, its value, its validity and the accepted values."""
         stale, at_primary = self.max_staleness_us, self.read_preference == "primary"
         fine = not stale or (stale >= LEAST_STALENESS_US and not at_primary)
         yield "max_staleness_us", stale, fine, "0, or 90s and more where secondaries are read"
@@ -88,30 +109,44 @@ class ClientSettings(Settings, frozen=True):
 
 
 class MongoSettings(ClientSettings, frozen=True):
-    """A replica set, and the drivers beside its members. Its write concern and read concern hold
-    for other clients too, where these name none (setDefaultRWConcern).
+    """The configuration of a MongoDB replica set, and the options of the drivers on its nodes.
 
-    version: 4 confirms by the primary alone; up to 7 a majority has applied what it confirms,
-        from 8 on only written it; by choice 8
-    arbiters: members that vote, and hold no data; by choice none
-    priorities: of the members in their order, the last for all that follow; the highest leads, 0
-        never does; MongoDB: 1
-    election_timeout: without news of a primary for so long a secondary stands, and without news
-        of a majority a primary steps down; microseconds; MongoDB: 10 s
-    heartbeat_interval: from a heartbeat's answer to the next one; microseconds; MongoDB: 2 s
-    heartbeat_timeout: after which a silent member counts as down; microseconds; MongoDB: 10 s
-    catch_up_timeout: how long an elected member may look for newer writes before it takes any;
-        microseconds; MongoDB: none, no limit
-    catch_up_takeover_delay: after which one that has more stands against it; microseconds;
-        MongoDB: 30 s
-    chaining_allowed: whether a secondary may copy from another; MongoDB: yes
-    write_concern_majority_journal_default: whether a majority counts by its journals;
-        MongoDB: yes
-    rollback_time_limit: a member that would have to undo more ends; microseconds; MongoDB: 24 h
-    apply_time: how long a secondary takes to apply a batch; microseconds; by choice 0, as
-        processors take no time
-    step_down_at: when an operator calls rs.stepDown() at the first primary; microseconds; by
-        choice 0, never
+    The write concern and the read concern also apply to remote clients that specify none, as if
+    they had been set with `setDefaultRWConcern`.
+
+    version: The major version of MongoDB. In version 4 the default write concern is 1. Up to
+        version 7 a majority must have applied a `majority` write, and from version 8 on it only
+        needs to have the write in its oplogs. The default is 8, chosen for capray.
+    arbiters: The numbers of the nodes that vote in elections but hold no data. MongoDB calls this
+        `arbiterOnly`. By default there are no arbiters.
+    priorities: The election priority of each member in node order, where the last number also
+        applies to all remaining members. The member with the highest priority becomes the primary,
+        and a member with priority 0 never does. MongoDB calls it `priority`, and its default is 1.
+    election_timeout: How long a secondary waits without hearing from a primary before it calls an
+        election. A primary that cannot reach a majority steps down after the same time. MongoDB
+        calls it `electionTimeoutMillis`, and its default is 10 s.
+    heartbeat_interval: The time from the response to one heartbeat until a member sends the next
+        heartbeat. MongoDB calls it `heartbeatIntervalMillis`, and its default is 2 s.
+    heartbeat_timeout: The time after which a member that does not respond to a heartbeat is marked
+        down. MongoDB calls it `heartbeatTimeoutSecs`, and its default is 10 s.
+    catch_up_timeout: How long a newly elected primary may spend fetching newer writes from other
+        members before it accepts writes. MongoDB calls it `catchUpTimeoutMillis`. The default is
+        none, which means no limit, as in MongoDB.
+    catch_up_takeover_delay: How long a secondary that is ahead of a new primary waits for that
+        primary to catch up before it calls an election. MongoDB calls it
+        `catchUpTakeoverDelayMillis`, and its default is 30 s.
+    chaining_allowed: Whether a secondary may replicate from another secondary. MongoDB calls it
+        `chainingAllowed`, and its default is true.
+    write_concern_majority_journal_default: Whether a member counts towards `majority` only once the
+        write is in its journal on disk. MongoDB calls it `writeConcernMajorityJournalDefault`, and
+        its default is true.
+    rollback_time_limit: The longest span of writes that a member rolls back. A member that would
+        have to roll back more exits. MongoDB calls it `rollbackTimeLimitSecs`, and its default is
+        24 h.
+    apply_time: How long a secondary takes to apply a batch of oplog entries. MongoDB has no such
+        setting. The default is 0, chosen for capray because simulated computation takes no time.
+    step_down_at: The time at which an operator calls `rs.stepDown()` on the first primary. The
+        default is 0, which means never.
     """
 
     version: Literal[4, 5, 6, 7, 8] = 8
@@ -139,30 +174,39 @@ class MongoSettings(ClientSettings, frozen=True):
     }
 
     def holders(self, nodes: int) -> tuple[int, ...]:
-        """The members with data."""
+        """Return the data-bearing members, which are all members except the arbiters."""
         return tuple(node for node in range(nodes) if node not in self.arbiters)
 
     def voters(self, nodes: int) -> tuple[int, ...]:
-        """The arbiters, and the first of the others: seven at most."""
+        """Return the voting members: all arbiters and the first data-bearing members, up to
+        seven.
+        """
         return (*self.holders(nodes)[: MOST_VOTERS - len(self.arbiters)], *self.arbiters)
 
     def priority(self, node: int, nodes: int) -> int:
-        """A member's priority; 0 without data or vote."""
+        """Return a member's election priority, which is 0 for arbiters and non-voting members."""
         may_lead = node in self.voters(nodes) and node not in self.arbiters
         return self.priorities[min(node, len(self.priorities) - 1)] if may_lead else 0
 
     def first_primary(self, nodes: int) -> int:
-        """Who leads when a trial begins."""
+        """Return the primary at the start of a trial: the first member with the highest
+        priority.
+        """
         return max(range(nodes), key=lambda node: self.priority(node, nodes))
 
     def write_majority(self, nodes: int) -> int:
-        """A majority of the votes, or all voters with data where they are fewer."""
+        """Return how many members must have a write to satisfy the write concern `majority`.
+
+        This is a majority of the voters, or the number of data-bearing voters if that is smaller.
+        """
         votes = len(self.voters(nodes))
         return min(majority(votes), votes - len(self.arbiters))
 
     def default_w(self, nodes: int) -> Acknowledgers:
-        """The write concern of a client that names none (repl/README.md, "Implicit Default Write
-        Concern")."""
+        """Return the write concern that applies to a client that specifies none.
+
+        If `w` is not set, the rule is that of "Implicit Default Write Concern" in repl/README.md.
+        """
         if self.w != "default":
             return self.w
         votes = len(self.voters(nodes))

@@ -1,7 +1,4 @@
-"""What a member of a replica set says of itself, for `capray play`.
-
-Decides: the words.  May not know: who reads them.
-"""
+"""The sentence that describes what a MongoDB member is doing, which `capray play` shows."""
 
 from __future__ import annotations
 
@@ -17,7 +14,7 @@ LEADERLESS = "has no leader"
 
 
 def describe_status(me: MongoDB) -> Doing:
-    """The first sentence that fits."""
+    """Describe a member's current role, and name the members that it is waiting for."""
     election = me.election
     if election.is_handing_over:
         return Doing("is stepping down, and rejects writes until a secondary has caught up")
@@ -41,6 +38,8 @@ def describe_status(me: MongoDB) -> Doing:
 
 
 def _leading(me: MongoDB) -> Doing:
+    """Describe a writable primary: the write that it is waiting for, or else its write concern."""
+
     def copies(w: int | str) -> int:
         return me.write_majority if isinstance(w, str) else max(w, 1)
 
