@@ -1,16 +1,23 @@
-"""Redis' clients with Sentinel: redis-py 5 to 8, redis/sentinel.py (master_for, slave_for),
-redis/client.py and redis/lock.py.
+"""A Redis client that finds its server through Sentinel, modelled on redis-py 5 to 8
+(redis/sentinel.py, redis/client.py and redis/lock.py).
 
-Decides: which server a command goes to, and when its connection is given up.
-May not know: who is primary; it asks the Sentinels, one after another, for each new connection.
+For each new connection, the client asks one Sentinel after another for a server. It then keeps that
+connection for as long as the server responds, even if another server has become the primary.
 
-- Commands go to the primary. With `reads = "replica"` reads go to one replica, for as long as that
-  answers: then to the next that Sentinel does not hold for down, or to the primary if none is left.
-- A connection is closed when an answer is overdue (`socket_timeout`), also where its user has given
-  the command up before. A command is not sent again: of a write that was sent nobody knows.
-- A Sentinel that holds the primary for down is passed over. If all do, the command fails.
-- Since version 6 a silent Sentinel is asked again and again before the next one's turn.
-- Simplified: the commands of one client share a connection, for they rarely overlap.
+- Commands go to the primary. With `reads = "replica"`, reads go to one replica for as long as it
+  responds. They then go to the next replica that Sentinel does not consider down, or to the primary
+  if no replica is left.
+- The client closes a connection when a response takes longer than `socket_timeout`, even if the
+  application has already given up on the command. The command is not retried, so the outcome of a
+  write that was sent is unknown.
+- The client skips a Sentinel that considers the primary down. If every Sentinel does, the command
+  fails.
+- From version 6 on, the client retries an unresponsive Sentinel several times before it asks the
+  next Sentinel.
+
+Simplifications:
+
+- All commands of one client to one server share a connection, because they rarely overlap.
 """
 
 from __future__ import annotations
@@ -31,17 +38,22 @@ NO_PRIMARY = "no master found: no Sentinel that answers has one that is up"
 
 
 class SentinelRetrySchedule(NamedTuple):
-    """How a version asks a Sentinel: redis/client.py, Redis.__init__, and redis/_defaults.py."""
+    """How one version of redis-py retries an unresponsive Sentinel.
 
-    repeats: int  # after a first failure
-    first_us: int  # the pause before them: a random share of this, and of twice as much each time
-    most_us: int  # but no more than this
-    dial_us: int  # socket_connect_timeout; 0: as long as socket_timeout
+    The values come from `Redis.__init__` in redis/client.py and from redis/_defaults.py.
+    """
+
+    repeats: int  # the number of retries after the first failure
+    first_us: int  # the base of the random backoff, which doubles with each failure
+    most_us: int  # the longest backoff
+    dial_us: int  # socket_connect_timeout, or 0 to use socket_timeout
 
     def failures(self, stands: bool) -> list[int]:
-        """The failures before each repetition, as its pause counts them: of a dial, or of a command
-        on a connection that `stands`, each repetition of which is a dial with repetitions of its
-        own."""
+        """Return the failure count that determines the backoff before each retry.
+
+        `stands` says whether the connection was already open. In that case the command is retried,
+        and each of its retries is a connection attempt that has retries of its own.
+        """
         dial = list(range(1, self.repeats + 1))
         return [each for command in dial for each in (command, *dial)] if stands else dial
 
@@ -55,13 +67,17 @@ PATIENCE = {
 
 
 class SentinelSettings(RenewedSettings, frozen=True):
-    """Settings of redis-py with Sentinel.
+    """The options of a redis-py client that uses Sentinel.
 
-    reads: who answers reads: master_for or slave_for
-    socket_timeout: for how long an answer is awaited; microseconds; redis-py: no limit, since
-        version 8 5 s; by choice 1 s
-    version: redis-py's. A silent Sentinel costs `socket_timeout` in 5, some 10 s in 6 and 7, and a
-        minute in 8, or 45 s and 10 min where it was connected; by choice 5
+    reads: Whether reads go to the primary or to a replica. redis-py calls these `master_for` and
+        `slave_for`. The default is `primary`.
+    socket_timeout: How long the client waits for a response before it closes the connection.
+        redis-py has the same option, with no limit up to version 7 and 5 s from version 8 on. The
+        default is 1 s, chosen for capray.
+    version: The major version of redis-py, which decides how long an unresponsive Sentinel delays
+        the client. The delay is `socket_timeout` in version 5, about 10 s in versions 6 and 7, and
+        about 1 min in version 8. If the client was already connected to that Sentinel, it is about
+        45 s in versions 6 and 7 and about 10 min in version 8. The default is 5, chosen for capray.
     """
 
     reads: Literal["primary", "replica"] = "primary"
@@ -70,23 +86,21 @@ class SentinelSettings(RenewedSettings, frozen=True):
 
 
 class Pool:
-    """The connection that master_for or slave_for has, and the search for its next server."""
+    """The current server of `master_for` or `slave_for`, and the search for the next server."""
 
     def __init__(self, wanted: str) -> None:
         self.wanted = wanted  # what a Sentinel is asked for: `masters` or `replicas`
         self.server = NOBODY
-        self.others: list[int] = []  # the servers to dial if that one refuses
-        self.question = (
-            wanted  # what is being asked now: a search for replicas may end with masters
-        )
-        self.left = 0  # the Sentinels that this search may still ask, with the present one
-        self.turn = 0  # the present one
-        self.failures: list[int] = []  # before the repetitions that it has left
-        self.asked = 0  # the newest question's number
+        self.others: list[int] = []  # the servers to try next if `server` refuses
+        self.question = wanted  # the current query, which can fall back from replicas to masters
+        self.left = 0  # how many Sentinels are left to ask, including the current Sentinel
+        self.turn = 0  # the index of the Sentinel that is being asked
+        self.failures: list[int] = []  # the failure count before each remaining retry
+        self.asked = 0  # the request id of the latest query
 
 
 class SentinelClient(RenewedLocks):
-    """Finds a server by Sentinel, and stays with it while it answers."""
+    """A redis-py client that asks Sentinel for a server and uses it for as long as it responds."""
 
     name = "redis"
     claims = "asks Sentinel for the primary at each new connection (redis-py)"
@@ -99,9 +113,9 @@ class SentinelClient(RenewedLocks):
         self.first = self.stream.below(len(self.servers))  # the Sentinel that is asked first
         self.pools = {name: Pool(name) for name in ("masters", "replicas")}
         self.replica = self.node  # slave_rr_counter
-        self.linked: set[int] = set()  # the Sentinels that have answered, and still may
-        self.sent: dict[int, tuple[int, int]] = {}  # a command's number -> its server, when
-        # when a server was last heard, or its connection given up
+        self.linked: set[int] = set()  # the Sentinels with a working connection
+        self.sent: dict[int, tuple[int, int]] = {}  # request id -> (server, time sent)
+        # For each server, when it last sent a message or when its connection was last closed.
         self.renewed = dict.fromkeys(self.servers, LONG_AGO_US)
 
     # ---- commands --------------------------------------------------------------------------------
@@ -110,7 +124,7 @@ class SentinelClient(RenewedLocks):
         return self.pools["replicas" if reads else "masters"]
 
     def place(self, request: Request) -> None:
-        """Send a command on its pool's connection, or look for a server first."""
+        """Send a command to its pool's server, or queue it while the pool searches for a server."""
         pool = self._pool(request)
         if pool.server == NOBODY:
             self.unplaced[request.id] = request
@@ -123,7 +137,9 @@ class SentinelClient(RenewedLocks):
         self.later(patience, self._overdue, request.id)
 
     def _patience(self, stands: bool) -> int:
-        """For how long an answer is awaited, or first a connection."""
+        """Return the timeout for a response if the connection is open (`stands`), or for
+        connecting.
+        """
         dial = 0 if stands else self.patience.dial_us
         return dial or int(self.settings.socket_timeout_us)
 
@@ -142,7 +158,11 @@ class SentinelClient(RenewedLocks):
         super().on_answer(server, request, answer)
 
     def on_lost(self, server: int, requests: list[Request]) -> None:
-        """The connection was reset, or refused: then the next of the servers that were named."""
+        """Handle a reset or refused connection by moving on to the next server that Sentinel named.
+
+        Commands that were never sent go to that next server. All other commands fail, except that a
+        lock request is repeated.
+        """
         for pool in self.pools.values():
             if pool.server == server:
                 pool.server = pool.others.pop(0) if pool.others else NOBODY
@@ -161,7 +181,9 @@ class SentinelClient(RenewedLocks):
                 pool.others = []
 
     def _overdue(self, number: int) -> None:
-        """No answer came. If nothing else did since, the connection is closed."""
+        """Time out a command, and close its connection if the server has sent nothing since
+        then.
+        """
         server, at = self.sent.pop(number)
         if self.renewed[server] <= at:
             self._hang_up(server)
@@ -190,12 +212,12 @@ class SentinelClient(RenewedLocks):
 
     # ---- Sentinels -------------------------------------------------------------------------------
     def _search(self, pool: Pool, question: str) -> None:
-        """discover_master, discover_slaves: ask one Sentinel after another."""
+        """Start asking the Sentinels in turn for a server (discover_master, discover_slaves)."""
         pool.question, pool.left, pool.turn = question, len(self.servers), self.first
         self._ask(pool)
 
     def _ask(self, pool: Pool) -> None:
-        """The next Sentinel's turn."""
+        """Send the pool's query to the current Sentinel, with a fresh budget of retries."""
         pool.failures = self.patience.failures(self.servers[pool.turn] in self.linked)
         self._ask_once(pool.wanted)
 
@@ -207,14 +229,19 @@ class SentinelClient(RenewedLocks):
         self.later(patience, self._silent, wanted)
 
     def _silent(self, wanted: str) -> None:
-        """A Sentinel has not answered: its connection is closed."""
+        """Close the connection to a Sentinel that has not responded in time, and retry the
+        query.
+        """
         pool = self.pools[wanted]
         self.forget(pool.asked)
         self._hang_up(self.servers[pool.turn])
         self._ask_again(pool)
 
     def _ask_again(self, pool: Pool) -> None:
-        """Repeat the question after a pause (retry.py, ExponentialWithJitterBackoff), or go on."""
+        """Retry the query after a backoff, or ask the next Sentinel if no retries are left.
+
+        The backoff follows ExponentialWithJitterBackoff, as used by retry.py.
+        """
         self.linked.discard(self.servers[pool.turn])
         if not pool.failures:
             self._pass_over(pool)
@@ -224,7 +251,7 @@ class SentinelClient(RenewedLocks):
         self.later(pause, self._ask_once, pool.wanted)
 
     def _said(self, pool: Pool, outcome: str, servers: list[int], error: str | None) -> None:
-        """A Sentinel has answered with the servers that are up, or its connection broke."""
+        """Handle a Sentinel's list of the servers that are up, or the failure of its connection."""
         self.never(self._silent, pool.wanted)
         if outcome != "ok":
             self._ask_again(pool)
@@ -236,7 +263,11 @@ class SentinelClient(RenewedLocks):
             self._pass_over(pool)
 
     def _choose_server(self, pool: Pool, servers: list[int]) -> None:
-        """rotate_slaves: the one after that of the last connection, and the others behind it."""
+        """Pick the pool's server from a Sentinel's list, and send the queued commands.
+
+        Replicas are used in round-robin order, and the rest of the list is the fallback
+        (rotate_slaves).
+        """
         if pool.question == "masters":
             self.first = pool.turn
         else:
@@ -249,13 +280,17 @@ class SentinelClient(RenewedLocks):
             self.place(request)
 
     def _pass_over(self, pool: Pool) -> None:
-        """Go on to the next Sentinel: this one is silent, or knows no server that is up."""
+        """Ask the next Sentinel, because the current one is unresponsive or knows no usable server.
+
+        After the last Sentinel, a search for a replica falls back to the primary, and a search for
+        the primary fails the queued commands.
+        """
         pool.left -= 1
         pool.turn = (pool.turn + 1) % len(self.servers)
         if pool.left:
             self._ask(pool)
         elif pool.question == "replicas":
-            self._search(pool, "masters")  # "Fallback to the master connection"
+            self._search(pool, "masters")  # redis-py falls back to the primary
         else:
             for request in [one for one in self.unplaced.values() if self._pool(one) is pool]:
                 del self.unplaced[request.id]

@@ -1,1 +1,12 @@
-"""Redis with Sentinel, part by part; `replica` holds the policy."""
+"""The `redis` policy, a model of Redis replication with Sentinel.
+
+Start with replica.py, which describes the protocol and connects these parts:
+
+- replication.py is the Redis server, and replication_ids.py compares replication histories.
+- sentinel.py is the Sentinel, and failover.py is its failover state machine.
+- sentinel_watched_process.py holds what a Sentinel knows about one Redis or one other Sentinel.
+- server_process.py kills and restarts a Redis while the Sentinel on its node keeps running.
+- remote_requests.py serves the commands of remote clients.
+- membership_changes.py adds and removes nodes.
+- connections.py, messages.py and settings.py support the other modules.
+"""

@@ -1,8 +1,8 @@
-"""The connections of a Redis node, each by its name; and one of a Sentinel's to a process that it
-watches: sentinel.c 7.0, instanceLink's `cc` and `pc`.
+"""The names of the connections between Redis nodes, and a Sentinel's outgoing connections.
 
-Decides: which connection a message goes on, when a Sentinel may close one for silence.
-May not know: whether a peer is reachable, what is said there.
+Two nodes have several TCP connections, each named after its purpose and the node that opened it.
+`Link` tracks the state of one connection of a Sentinel. It corresponds to the field `cc` or `pc` of
+instanceLink in sentinel.c of Redis 7.0.
 """
 
 from __future__ import annotations
@@ -12,18 +12,22 @@ from functools import cache
 from capray.replica import LONG_AGO_US, Message, Replica
 
 MIN_RECONNECT_US = 15_000_000  # sentinel_min_link_reconnect_period
-# to a Redis: a Sentinel's commands, its SUBSCRIBE, a replica's stream; and to another Sentinel
+# The purposes of a connection. A Redis receives a Sentinel's commands, a Sentinel's subscription to
+# hellos, and a replica's replication link. The last purpose connects two Sentinels.
 COMMANDS, HELLOS, REPLICATION, SENTINEL = "commands", "hellos", "replication", "sentinel"
 
 
 @cache
 def connection_name(what: str, node: int) -> str:
-    """The name of the connection that a process on `node` has dialled."""
+    """Return the name of the connection that `node` opens for the purpose `what`."""
     return f"{what} of {node}"
 
 
 class Link:
-    """One connection of a Sentinel to `node`. The Redis beside it is always in reach."""
+    """One connection from a Sentinel to a process on `node`.
+
+    A connection to the Redis on the Sentinel's own node opens immediately and bypasses the network.
+    """
 
     __slots__ = ("conn_time", "dialling", "name", "node", "open", "owner")
 
@@ -37,11 +41,11 @@ class Link:
 
     @property
     def closed(self) -> bool:
-        """Whether it must be dialled first."""
+        """Whether the connection is neither open nor being opened."""
         return not (self.open or self.dialling)
 
     def connect(self, now: int) -> None:
-        """connect(2): it is open once the other side has answered."""
+        """Start a connection attempt. A remote connection opens when `connected` is called."""
         self.conn_time = now
         self.open = self.node == self.owner.node
         self.dialling = not self.open
@@ -49,24 +53,24 @@ class Link:
             self.owner.connect_named(self.node, self.name)
 
     def connected(self) -> bool:
-        """The other side has answered.  False where nothing was dialled."""
+        """Mark a connection attempt as successful, and return whether an attempt was pending."""
         was_dialling, self.dialling = self.dialling, False
         self.open = self.open or was_dialling
         return was_dialling
 
     def close(self) -> None:
-        """Close it, or stop dialling."""
+        """Close the connection, or cancel the connection attempt."""
         if not self.closed and self.node != self.owner.node:
             self.owner.close_named(self.node, self.name)
         self.open = self.dialling = False
 
     def send(self, message: Message) -> None:
-        """Send a message; on a closed connection it is lost."""
+        """Send a message if the connection is open, and otherwise drop the message."""
         if self.open and self.node == self.owner.node:
             self.owner.send(self.node, message)
         elif self.open:
             self.owner.send_named(self.node, self.name, message)
 
     def stale(self, now: int) -> bool:
-        """Old enough to be closed for silence."""
+        """Return whether the connection is over 15 s old, so that inactivity may close it."""
         return not self.closed and now - self.conn_time > MIN_RECONNECT_US

@@ -1,21 +1,22 @@
-"""A Sentinel's failover: sentinel.c of Redis 7.0, "FAILOVER" and "Failover state machine
-implementation".
+"""The failover state machine of a Redis Sentinel.
 
-Decides: when an attempt begins, who leads it, which replica is promoted, in what order the others
-follow, when it has ended.
-May not know: links, pings, Redis servers (sentinel.py).
+sentinel.py starts a failover when the primary is objectively down, and then advances it by at most
+one state per timer tick:
 
-One state a tick:
+- WAIT_START: The Sentinel waits for the votes of a majority of all Sentinels, and of at least
+  `quorum`, in this epoch.
+- SELECT: It chooses the replica to promote.
+- SEND_NOONE: It sends REPLICAOF NO ONE to that replica.
+- WAIT_PROMOTION: It waits until INFO shows the replica as a primary.
+- RECONF: It points the other replicas to the new primary, `parallel_syncs` at a time. An
+  unreachable replica also occupies one of these slots.
+- UPDATE_CONFIG: It starts to monitor the new primary.
 
-    WAIT_START      | elected by a majority of all Sentinels, and at least `quorum`, in this epoch
-    SELECT          | the replica is chosen
-    SEND_NOONE      | it is told
-    WAIT_PROMOTION  | INFO shows it as a primary
-    RECONF          | others follow, `parallel_syncs` at a time; one that is cut off holds its slot
-    UPDATE_CONFIG   | the Sentinel watches the new primary
+An election without a winner ends after 10 s. After starting a failover or voting for another
+Sentinel, a Sentinel waits twice `failover_timeout` before it starts a new failover.
 
-An attempt that nobody wins ends after 10 s. Nobody begins another within twice failover-timeout of
-an own one or of a vote for another's.
+Source: the sections "FAILOVER" and "Failover state machine implementation" in sentinel.c of Redis
+7.0.
 """
 
 from __future__ import annotations
@@ -43,15 +44,18 @@ RECONF_TIMEOUT_US = 10_000_000
 
 
 def voted_leader(votes: list[int], own: int, voters: int, quorum: int) -> int:
-    """The Sentinel with a majority of `voters` and `quorum` votes; -1: none. `votes` are the other
-    Sentinels', `own` this one's (-1: none)."""
+    """Return the Sentinel that has a majority of `voters` and at least `quorum` votes, or -1.
+
+    `votes` are the votes of the other Sentinels and `own` is this Sentinel's vote. A vote of -1 is
+    an abstention.
+    """
     cast = [vote for vote in [*votes, own] if vote != NOBODY]
     best = max(sorted(set(cast)), key=cast.count, default=NOBODY)
     return best if best != NOBODY and cast.count(best) >= max(majority(voters), quorum) else NOBODY
 
 
 class Failover:
-    """The failover of a Sentinel's primary."""
+    """One Sentinel's attempt to replace a failed primary with one of its replicas."""
 
     def __init__(self, sentinel: Sentinel) -> None:
         self.sentinel = sentinel
@@ -60,7 +64,7 @@ class Failover:
         self.reset()
 
     def reset(self) -> None:
-        """None is under way, none was tried (a new primary)."""
+        """Forget the current failover and the time of the last attempt, as for a new primary."""
         self.state = NONE
         self.epoch = 0
         self.started_at = LONG_AGO_US
@@ -69,7 +73,11 @@ class Failover:
         self.promoted = NOBODY
 
     def start_if_needed(self, now: int) -> bool:
-        """sentinelStartFailoverIfNeeded(), of a primary that is objectively down."""
+        """Start a failover in a new epoch unless one is running or recent, and return if it
+        started.
+
+        The caller has found the primary objectively down (sentinelStartFailoverIfNeeded).
+        """
         if self.state != NONE or now - self.started_at < 2 * self.settings.failover_timeout_us:
             return False
         sentinel, stream = self.sentinel, self.owner.stream
@@ -96,7 +104,7 @@ class Failover:
         self._go(NONE)
 
     def step(self, now: int) -> None:
-        """sentinelFailoverStateMachine(): at most one state a tick."""
+        """Advance the failover by at most one state (sentinelFailoverStateMachine)."""
         patience = self.settings.failover_timeout_us
         if self.state == WAIT_START and now >= self.wait_until:
             began = max(self.started_at, self.wait_until)
@@ -121,8 +129,11 @@ class Failover:
             self._reconfigure_next(now)
 
     def _leader(self) -> int:
-        """sentinelGetLeader(): this Sentinel votes for who leads among the others' votes, or for
-        itself."""
+        """Cast this Sentinel's vote, and return the winner of the election or -1.
+
+        The Sentinel votes for the candidate with the most votes so far, or for itself if nobody has
+        voted (sentinelGetLeader).
+        """
         sentinel = self.sentinel
         now_at = sentinel.current_epoch
         votes = [each.leader for each in sentinel.sentinels if each.leader_epoch == now_at]
@@ -132,7 +143,11 @@ class Failover:
         return voted_leader(votes, own, len(sentinel.sentinels) + 1, self.settings.quorum)
 
     def best_replica(self, now: int) -> Watched | None:
-        """sentinelSelectSlave(): among those in touch, by priority, then offset, then run id."""
+        """Return the replica to promote, or None if no replica is eligible (sentinelSelectSlave).
+
+        Among the replicas that have responded recently, the lowest priority number wins, then the
+        highest replication offset, then the lowest run ID.
+        """
         sentinel = self.sentinel
         master = sentinel.redis[sentinel.master]
         longest = 10 * self.settings.down_after_us + (
@@ -154,17 +169,21 @@ class Failover:
         return min(fit, key=lambda each: (each.priority, -each.offset, each.runid), default=None)
 
     def promotion_seen(self, now: int) -> None:
-        """INFO shows the promoted replica as a primary: the new configuration has this failover's
-        epoch, and all are told."""
+        """Announce the new primary under this failover's epoch, once INFO confirms the
+        promotion.
+        """
         self.sentinel.config_epoch = self.epoch
         self._go(RECONF)
         self.sentinel.flush()
         self.sentinel.force_hello()
 
     def _reconfigure_next(self, now: int) -> None:
-        """sentinelFailoverReconfNextSlave(): also one that is cut off takes its turn, and its slot.
-        Where INFO does not show for 10 s that it follows, it counts as done, and is told once more
-        if its link is there."""
+        """Point further replicas to the new primary, up to `parallel_syncs` at a time.
+
+        An unreachable replica also occupies a slot. If INFO does not show within 10 s that a
+        replica follows the new primary, the replica counts as done. It then gets the command once
+        more if it is connected (sentinelFailoverReconfNextSlave).
+        """
         sentinel = self.sentinel
         replicas = [
             sentinel.redis[node]
@@ -186,7 +205,10 @@ class Failover:
         self._detect_end(now, replicas)
 
     def _detect_end(self, now: int, replicas: list[Watched]) -> None:
-        """sentinelFailoverDetectEnd(): all that are not down are done, or time is up."""
+        """End the reconfiguration once each replica is done or down, or `failover_timeout` is over.
+
+        This follows sentinelFailoverDetectEnd.
+        """
         if self.sentinel.redis[self.promoted].s_down:
             return
         timeout = now - self.changed_at > self.settings.failover_timeout_us

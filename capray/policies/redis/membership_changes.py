@@ -1,18 +1,15 @@
-"""Servers that are added and taken away: "High availability with Redis Sentinel", "Adding or
-removing Sentinels" and "Removing the old master or unreachable replicas"; sentinel.c 7.0,
-sentinelProcessHelloMessage and sentinelResetMaster.
+"""Adding and removing Redis nodes, which changes how many Sentinels form a majority.
 
-Decides: whom a Sentinel knows, and so how many must vote.
-May not know: failovers, replication.
+A new node runs a replica and a Sentinel, and the other Sentinels learn of it from its first hello.
+Sentinels never forget a removed Sentinel by themselves, so that the majority for a failover does
+not change on its own. The operator has to send SENTINEL RESET to all of them (`reset_sentinels`).
 
-- A newcomer runs a replica and a Sentinel. The others know it from its first hello.
-- Who is taken away is known for ever: "Sentinels never forget already seen Sentinels, even if they
-  are not reachable for a long time, since we don't want to dynamically change the majority needed
-  to authorize a failover".
-- So an administrator sends SENTINEL RESET to all others (`reset_sentinels`). People forget it.
+In this model the Sentinels learn of a new replica together with its Sentinel, and not from the
+primary's next INFO. SENTINEL RESET makes a Sentinel forget only the removed node.
 
-Simplified: a newcomer's replica is known with its Sentinel, not from the primary's next INFO; RESET
-makes a Sentinel forget who was taken away, and leaves what it knows of the others.
+Sources: sentinelProcessHelloMessage and sentinelResetMaster in sentinel.c of Redis 7.0; "Adding or
+removing Sentinels" and "Removing the old master or unreachable replicas" in "High availability with
+Redis Sentinel".
 """
 
 from __future__ import annotations
@@ -29,14 +26,14 @@ STOPPED = "stopped: taken away"
 
 
 class Members:
-    """The servers and Sentinels that one node knows."""
+    """Updates the set of nodes that one node's Sentinel knows, as nodes join and leave."""
 
     def __init__(self, owner: Redis) -> None:
         self.owner = owner
         self.sentinel = owner.sentinel
 
     def begin_with(self, members: tuple[int, ...]) -> None:
-        """The servers that are there as the trial begins."""
+        """Make the Sentinel forget every node that is not among the initial `members`."""
         owner = self.owner
         if len(members) == owner.nodes:
             return
@@ -45,22 +42,31 @@ class Members:
                 self.sentinel.forget(node)
 
     def begin_anew(self) -> None:
-        """A Sentinel without a configuration of its own is told the primary, and meets the
-        others."""
+        """Make a newly installed Sentinel forget every node except the primary.
+
+        The Sentinel learns of the other nodes from their hellos.
+        """
         for node in sorted(self.sentinel.known - {self.sentinel.master}):
             self.sentinel.forget(node)
         self.tell()
 
     def meet(self, node: int) -> None:
-        """A hello comes from a Sentinel: is it a new one (+sentinel)?"""
+        """Start to monitor `node` if its hello is the first from that node (the event
+        +sentinel).
+        """
         if node != self.owner.node and self.sentinel.learn(node):
             self.tell()
 
     def tell(self) -> None:
+        """Write the nodes that this Sentinel counts as members to the trial's record."""
         self.owner.counts(tuple(sorted(self.sentinel.known | {self.owner.node})))
 
     def on_change(self, change: Change) -> None:
-        """An administrator takes a node away; one that is added needs nobody's leave."""
+        """Carry out an operator's membership change.
+
+        Adding a node needs no action here. Any other change stops the old node, and also resets the
+        remaining Sentinels if `reset_sentinels` is set.
+        """
         owner = self.owner
         if change.what != "add":
             owner.send(change.node, Stop())
@@ -71,14 +77,14 @@ class Members:
         owner.changed(change)
 
     def on_stop(self, src: int, message: Stop) -> None:
-        """Both processes here are stopped for good."""
+        """Stop this node's Redis and Sentinel permanently, because the node has been removed."""
         self.owner.exit(STOPPED, removed=True)
 
     def on_forget(self, src: int, message: Forget) -> None:
-        """SENTINEL RESET."""
+        """Handle SENTINEL RESET by forgetting the removed node."""
         self.sentinel.forget(message.node)
         self.tell()
 
     def handlers(self) -> dict[type[Any], Any]:
-        """What to do with each message about members."""
+        """Return the handler for each type of membership message."""
         return {Stop: self.on_stop, Forget: self.on_forget}

@@ -1,9 +1,10 @@
-"""The messages between Redis servers, Sentinels and clients.
+"""The messages between Redis servers and Sentinels.
 
-Sources: Redis 7.0 replication.c (PSYNC, REPLCONF ACK), sentinel.c (PING, INFO, hello,
-is-master-down-by-addr, SLAVEOF); clients' messages are those of any database driver
-(capray/policies/common/sql_driver.py). A Redis node is named by its number; offsets count writes
-(and pings), not bytes.
+A node is identified by its number, and replication offsets count writes and pings instead of bytes.
+The clients on the nodes use the messages of capray/policies/common/sql_driver.py.
+
+Sources: replication.c (PSYNC, REPLCONF ACK) and sentinel.c (PING, INFO, hello,
+is-master-down-by-addr, SLAVEOF) of Redis 7.0.
 """
 
 from __future__ import annotations
@@ -19,31 +20,32 @@ REFUSED = "connection refused: Redis is not running"
 
 
 class Entry(NamedTuple):
-    """A write in the replication stream; without a key, a ping."""
+    """A write in the Redis replication stream, or a ping from the primary if `key` is empty."""
 
-    branch: int  # how many replication ids there have been
+    branch: int  # the number of replication IDs in the primary's lineage
     offset: int
-    primary: int  # which took it
+    primary: int  # the node that accepted the write
     key: str
     value: Any
 
     @property
     def order(self) -> tuple[int, int, int]:
-        """The write's place in the order of the record."""
+        """The sort key (branch, offset, primary) by which the trial's record orders this write."""
         return self[:3]
 
 
 class Psync(Message, frozen=True):
-    """A replica asks to go on from `offset` (what it has) under replication id `replid`; -1: it
-    knows nothing."""
+    """The command PSYNC, by which a replica asks for the replication stream after `offset`.
+
+    `replid` is the replica's replication ID, or -1 if the replica needs a full resynchronization.
+    """
 
     replid: int
     offset: int
 
 
 class Continue(Message, frozen=True):
-    """+CONTINUE: partial resynchronisation, with what the backlog holds after the replica's
-    offset."""
+    """The response +CONTINUE to PSYNC, with the backlog's entries after the replica's offset."""
 
     kind: ClassVar[int] = WRITE
     lineage: Lineage
@@ -55,7 +57,7 @@ class Continue(Message, frozen=True):
 
 
 class FullSync(Message, frozen=True):
-    """+FULLRESYNC and the RDB: the whole data set at `offset`."""
+    """The response +FULLRESYNC to PSYNC, with a snapshot of all keys at `offset`."""
 
     kind: ClassVar[int] = WRITE
     lineage: Lineage
@@ -68,7 +70,7 @@ class FullSync(Message, frozen=True):
 
 
 class Feed(Message, frozen=True):
-    """The replication stream: consecutive entries."""
+    """Consecutive entries of the replication stream, sent from a Redis server to its replica."""
 
     kind: ClassVar[int] = WRITE
     entries: list[Entry]
@@ -79,38 +81,45 @@ class Feed(Message, frozen=True):
 
 
 class ReplAck(Message, frozen=True):
-    """REPLCONF ACK: how far the replica is."""
+    """The command REPLCONF ACK, by which a replica reports its replication offset."""
 
     kind: ClassVar[int] = ACK
     offset: int
 
 
 class Ping(Message, frozen=True):
-    """A Sentinel's PING to a node's Redis or (`sentinel`) to its Sentinel."""
+    """A Sentinel's PING to a node's Redis, or to that node's Sentinel if `sentinel` is true."""
 
     sentinel: bool
 
 
 class Pong(Message, frozen=True):
-    """The answer. `quiet_us`: how long ago anything was last published on this Redis's
-    `__sentinel__:hello` (no part of a real PONG: it stands for the hellos that a subscriber would
-    have seen; the record's bytes do not count it)."""
+    """The response to a Sentinel's PING.
+
+    `quiet_us` is the time since anything was published on this Redis's channel
+    `__sentinel__:hello`. A real PONG has no such field, and it does not count towards the message's
+    size. It replaces the hellos that this model does not relay.
+    """
 
     sentinel: bool
     quiet_us: int = 0
 
 
 class Subscribe(Message, frozen=True):
-    """A Sentinel's SUBSCRIBE __sentinel__:hello, on a connection of its own."""
+    """A Sentinel's command SUBSCRIBE `__sentinel__:hello`, which has its own connection."""
 
 
 class Info(Message, frozen=True):
-    """A Sentinel's INFO to a Redis."""
+    """The command INFO, by which a Sentinel asks a Redis for its role and replication state."""
 
 
 class InfoReply(Message, frozen=True):
-    """The part of INFO that a Sentinel reads: role and primary (-1: it is one), the link to it
-    (`link_down_us` below 0: there never was one), and what selection goes by."""
+    """The fields of a Redis's INFO response that a Sentinel reads.
+
+    `master` is the primary that the server follows, or -1 if it is a primary itself. `link_down_us`
+    is negative if the replication link has never been up. Sentinel uses `priority`, `offset` and
+    `runid` to select the replica to promote.
+    """
 
     size: ClassVar[int] = 3000
     master: int
@@ -122,8 +131,7 @@ class InfoReply(Message, frozen=True):
 
 
 class Configuration(Message, frozen=True):
-    """A Sentinel's configuration: its epoch, the primary that it takes for current, and since which
-    epoch."""
+    """The content of a hello: a Sentinel's current epoch, its primary and that primary's epoch."""
 
     size: ClassVar[int] = 200
     sender: int
@@ -133,18 +141,20 @@ class Configuration(Message, frozen=True):
 
 
 class Publish(Configuration, frozen=True):
-    """A hello published on a Redis's `__sentinel__:hello`."""
+    """A hello that a Sentinel publishes on a Redis's channel `__sentinel__:hello`."""
 
 
 class Hello(Configuration, frozen=True):
-    """The same at a Sentinel: relayed by a Redis to its subscribers, or sent directly."""
+    """A hello that arrives at a Sentinel, either relayed by a Redis or sent by another Sentinel."""
 
     relayed: bool = False
 
 
 class IsMasterDown(Message, frozen=True):
-    """SENTINEL is-master-down-by-addr: is it down for you; and, where `candidate` is a Sentinel,
-    vote for it in `epoch`."""
+    """The command SENTINEL is-master-down-by-addr, which asks whether the primary seems down.
+
+    If `candidate` is not -1, the message also asks for a vote for that Sentinel in `epoch`.
+    """
 
     master: int
     epoch: int
@@ -152,7 +162,7 @@ class IsMasterDown(Message, frozen=True):
 
 
 class IsMasterDownReply(Message, frozen=True):
-    """The answer; `leader` -1: no vote."""
+    """The response to is-master-down-by-addr. `leader` is the sender's vote, or -1 for no vote."""
 
     down: bool
     leader: int
@@ -160,17 +170,17 @@ class IsMasterDownReply(Message, frozen=True):
 
 
 class Stop(Message, frozen=True):
-    """An administrator stops the processes here."""
+    """An operator's order to stop the Redis and the Sentinel on a node that is being removed."""
 
 
 class Forget(Message, frozen=True):
-    """SENTINEL RESET, after `node` was taken away."""
+    """The command SENTINEL RESET, which an operator sends after removing `node`."""
 
     node: int
 
 
 class ReplicaOf(Message, frozen=True):
-    """A Sentinel's SLAVEOF (with CONFIG REWRITE); -1: NO ONE."""
+    """A Sentinel's command REPLICAOF, with CONFIG REWRITE. A `master` of -1 means NO ONE."""
 
     master: int
 

@@ -1,15 +1,19 @@
-"""Clients on other machines, at one Redis server and its Sentinel: Redis 7.0, commands GET,
-SET, INCRBY, EVAL; "Sentinel client spec", "Distributed Locks with Redis".
+"""The commands that a Redis server and its Sentinel serve for remote clients.
 
-Decides: what this server answers by itself.  May not know: which server a client should ask.
-- `primary` is SENTINEL get-master-addr-by-name. `masters` and `replicas` are SENTINEL MASTERS and
-  SENTINEL REPLICAS, without the servers that this Sentinel holds for down.
-- A compare-and-set is a script, which nothing interrupts.
-- SET ... PX is replicated with the instant at which the key ends, by the primary's clock (PXAT;
-  t_string.c, setGenericCommand). A replica holds that against its own (db.c, lookupKey), and
-  deletes the key when the primary does (expireIfNeeded).
-- Simplified: the primary deletes a key at that very instant, not with its next activeExpireCycle; a
-  promoted replica deletes none, and answers by its clock that it is gone.
+The server handles GET, SET, INCRBY, locks and compare-and-set, which is a script and therefore
+atomic. The Sentinel handles three queries. `primary` is SENTINEL get-master-addr-by-name. `masters`
+and `replicas` are SENTINEL MASTERS and SENTINEL REPLICAS, without the servers that the Sentinel
+considers down.
+
+SET with PX is replicated with an absolute expiry time from the primary's clock (PXAT in
+setGenericCommand of t_string.c). A replica compares that time with its own clock when it serves a
+read (lookupKey in db.c), but deletes the key only when the primary does (expireIfNeeded).
+
+In this model the primary deletes a key at the exact instant of expiry, and not in its next
+activeExpireCycle. A promoted replica does not delete expired keys, but hides them from reads.
+
+Sources: Redis 7.0, and "Sentinel client spec" and "Distributed Locks with Redis" in its
+documentation.
 """
 
 from __future__ import annotations
@@ -50,7 +54,7 @@ SENTINEL: dict[str, Callable[[Sentinel], Any]] = {
 
 
 def handle_remote_request(redis: Redis, request: Request) -> None:
-    """Answer a call at once: a server asks nobody."""
+    """Execute a remote client's command on this node's Redis or Sentinel, and respond."""
     stored = redis.server.read(request.key)
     held, f = unexpired_value(stored, redis.now), request.f
     if f in SENTINEL:
@@ -83,7 +87,10 @@ def handle_remote_request(redis: Redis, request: Request) -> None:
 
 
 def expire(redis: Redis, key: str) -> None:
-    """The primary deletes a key whose time is up: later where its clock was set back since."""
+    """Delete `key` on the primary if its TTL has passed.
+
+    If the key expires later, for example because the clock was set back, check again at that time.
+    """
     held = redis.server.read(key)
     if held is None:
         return

@@ -1,32 +1,38 @@
-"""Redis 7.0 with Sentinel: its documentation's "Redis replication" and "High availability with
-Redis Sentinel"; replication.c and sentinel.c.
+"""Redis 7.0 with Sentinel, modelled on replication.c, sentinel.c and the documentation pages "Redis
+replication" and "High availability with Redis Sentinel".
 
-Decides: how a node's parts act together.
-May not know: who is reachable.
+Each node runs a Redis server and a Sentinel. The primary acknowledges a write as soon as it has
+applied it, and replicates it asynchronously. The clients on a node ask the local Sentinel for the
+primary before each command.
 
-    file                                | what it holds
-    replication.py, replication_ids.py  | a Redis: its data and their replication
-    sentinel.py, failover.py            | a Sentinel and its failover
-    sentinel_watched_process.py         | what a Sentinel knows of one process
-    remote_requests.py                  | clients on other machines
-    connections.py                      | connections between nodes, and a Sentinel's links
-    server_process.py                   | a Redis that is absent or killed beside its Sentinel
-    membership_changes.py               | servers that come and go
-    messages.py, settings.py            | messages; settings, with Redis 2.6's values
+A Sentinel considers the primary down if it has not responded for `down_after`. Once `quorum`
+Sentinels agree, a majority of all Sentinels elects one Sentinel to promote a replica and to
+reconfigure the other replicas.
 
-Clients beside a node ask its Sentinel for the primary before each command. Under a cut both sides
-may have a primary: "clients ... in the same partition as the old master, may continue to write data
-to the old master. This data will be lost forever since when the partition will heal, the master
-will be reconfigured as a replica of the new master, discarding its data set" (Sentinel, example 2).
+In a network partition, both sides can have a primary. The old primary keeps acknowledging the
+writes of the clients on its side. After the partition heals, it becomes a replica of the new
+primary and discards those writes (example 2 in the Sentinel documentation). `min_replicas_to_write`
+limits how long an isolated primary accepts writes.
 
-Every node runs a Sentinel, because the clients on a node ask the local Sentinel. A node with Redis
-and no Sentinel cannot be expressed, and neither can a Sentinel that dies while its Redis runs.
+Simplifications:
 
-Simplified, here and as each file says: a Sentinel's REPLICAOF comes with CLIENT KILL ("to make sure
-all the clients are disconnected from the reconfigured instance", Sentinel client spec), which is
-left out. Only a command in flight at that instant would be told otherwise (a reset, not READONLY).
-For the same reason clients need not verify by ROLE whom they were sent to; the measured runs' did
-not.
+- Every node runs a Sentinel. A Redis can be absent or killed while its Sentinel runs
+  (`sentinel_only`, `kill_at`), but a Sentinel cannot be absent or killed while its Redis runs.
+- A Sentinel does not send CLIENT KILL along with REPLICAOF. This affects only a command that is in
+  flight at that instant, which gets READONLY instead of a connection reset.
+- Clients do not verify a server's role with ROLE, and neither did the clients in the runs on real
+  servers.
+- Sentinel's scripts and authentication are not modelled.
+- A Redis relays only the hello messages that carry new information.
+- A Sentinel repeats an unanswered INFO after 1 s and an unanswered is-master-down-by-addr after 0.5
+  s, and not at every tick.
+- Replication offsets count writes and pings, not bytes.
+- A full resynchronization takes no time to load. The keepalive newlines that a waiting replica
+  receives are left out, so `repl_timeout` must be longer than `repl_diskless_sync_delay`.
+- The primary deletes an expired key at the exact instant of expiry. A promoted replica does not
+  delete expired keys, but hides them from reads.
+- The Sentinels learn of a new node's Redis together with its Sentinel, and SENTINEL RESET makes
+  them forget only the removed node.
 """
 
 from __future__ import annotations
@@ -78,7 +84,7 @@ from capray.replica.status_text import node_placeholder
 
 @mypyc_attr(allow_interpreted_subclasses=True)
 class Redis(Replica):
-    """One node: a Redis, a Sentinel, clients."""
+    """One node with a Redis server, a Sentinel and the connection pool of the local clients."""
 
     name = "redis"
     claims = (
@@ -88,7 +94,9 @@ class Redis(Replica):
     has_leader = True
     member_changes = ("add", "remove", "replace", "wipe")
     transport = "tcp"
-    datagrams = None  # released versions took them; a connection's messages come in their order
+    # Redis needs the ordering of TCP. A request for datagrams is accepted with a note, because
+    # released versions of capray accepted it.
+    datagrams = None
     Settings = RedisSettings
     SERVER: ClassVar[type[Server]] = Server
     SENTINEL: ClassVar[type[Sentinel]] = Sentinel
@@ -100,11 +108,12 @@ class Redis(Replica):
         self.sentinel = self.SENTINEL(self, settings)
         timeouts = settings.query_timeout_us, settings.connect_timeout_us
         self.pools = Pool(self, settings.primary, *timeouts)
-        self.subscribers = set(range(nodes))  # the Sentinels that hear what is published here
+        # the Sentinels subscribed to this Redis's hello channel
+        self.subscribers = set(range(nodes))
         self.runid = stream.bits() >> 1
         self.published = (0, 0)  # the newest epochs among the hellos that this Redis relayed
         self.published_at = 0
-        self.catching_up = 0  # a subscriber has come (back): until then every hello is relayed
+        self.catching_up = 0  # until this time every hello is relayed, for a new subscriber's sake
         self.process = ServerProcess(self)
         sentinel, pools = self.sentinel, self.pools
         self.handlers: dict[type[Message], Any] = {
@@ -180,7 +189,7 @@ class Redis(Replica):
             says += ", and has asked it"
         return Doing(says, (master,), alive)
 
-    # ---- a process's life ------------------------------------------------------------------------
+    # ---- starting and restarting -----------------------------------------------------------------
     def on_start(self) -> None:
         self.members.begin_with(self.first_members)
         self.process.boot(None)
@@ -200,6 +209,7 @@ class Redis(Replica):
         self.members.begin_anew()
 
     def persist(self, record: Any, sync: bool = True) -> None:
+        """Append a record to the journal, and keep a copy if this node's Redis will be killed."""
         if self.process.is_target:
             self.process.journal.append(record)
         super().persist(record, sync)
@@ -237,7 +247,7 @@ class Redis(Replica):
             self.sentinel.disconnected(peer, name)
 
     def tell_sentinel(self, node: int, what: str, message: Message) -> None:
-        """Answer a Sentinel on the connection that it has dialled."""
+        """Send a response to the Sentinel on `node`, over its connection for the purpose `what`."""
         if node == self.node:
             self.send(node, message)
         else:
@@ -245,9 +255,11 @@ class Redis(Replica):
 
     # ---- the server's commands -------------------------------------------------------------------
     def tell_client(self, send: Callable[..., None], *answer: Any) -> None:
-        """Answer a client: with `appendonly = always` once all that it may tell of is on disk.
+        """Respond to a client by calling `send(*answer)`.
 
-        server.c, beforeSleep: flushAppendOnlyFile comes before handleClientsWithPendingWrites."""
+        With `appendonly = always`, the response waits until all earlier writes are on disk, because
+        beforeSleep in server.c calls flushAppendOnlyFile before handleClientsWithPendingWrites.
+        """
         if self.settings.appendonly == "always":
             self.when_synced(send, *answer)
         else:
@@ -285,12 +297,15 @@ class Redis(Replica):
         self.tell_sentinel(src, COMMANDS, info)
 
     def _on_subscribe(self, src: int, message: Subscribe) -> None:
-        # by then every Sentinel that can has published
+        # Within two periods, every Sentinel that can reach this Redis has published a hello.
         self.catching_up = self.now + 2 * PUBLISH_PERIOD_US
         self.subscribers.add(src)
 
     def _on_publish(self, src: int, message: Publish) -> None:
-        """PUBLISH on __sentinel__:hello: to all Sentinels, where it may be news."""
+        """Relay a hello on the channel `__sentinel__:hello` to the subscribed Sentinels.
+
+        The hello is relayed only if it has a newer epoch, or if a Sentinel has subscribed recently.
+        """
         self.published_at = self.now
         news = (message.config_epoch, message.epoch)
         if news > self.published or self.now < self.catching_up:

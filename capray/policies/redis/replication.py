@@ -1,25 +1,20 @@
-"""A Redis server's data and its replication: Redis 7.0 replication.c, and "Redis replication" of
-its documentation.
+"""A Redis server: its keys, its persistence and its asynchronous replication.
 
-Decides: what a server holds, which writes it takes, partial or full resynchronisation, what a
-deposed primary discards.
-May not know: Sentinels' views, who is reachable.
+- The primary acknowledges a write as soon as it has applied it, and streams the write to its
+  replicas. Each replica reports its offset once per second. Writes never wait for these reports,
+  but the primary uses them to count the good replicas for `min_replicas_to_write`.
+- A replica that connects sends PSYNC. It can resynchronize partially if the backlog reaches back to
+  its offset, and if its replication ID is the primary's current ID, or the primary's previous ID up
+  to the offset of the promotion. Otherwise it replaces its data with a full copy.
+- A promoted replica starts a new replication ID. Writes that the old primary accepts under the old
+  ID form a separate branch, which a full resynchronization later discards.
 
-- A write is answered when the primary has applied it, and streamed. A replica acknowledges its
-  offset every second. That gates nothing, but with `min_replicas_to_write` a primary counts once a
-  second the replicas that acknowledged within `min_replicas_max_lag`.
-- PSYNC: a replica goes on from its offset where the primary's replication id, or its second id up
-  to the offset of its promotion, is the replica's, and the backlog reaches back so far. Else it
-  takes the whole data set and drops its own.
-- A promoted replica begins a new id. Whoever wrote on under the old one has a branch, which a full
-  resynchronisation discards.
+In this model an offset counts writes and pings instead of bytes, because nothing depends on their
+length. Loading a full copy takes no time, because a trial has only a few keys. The keepalive
+newlines that a waiting replica receives are left out, so `repl_timeout` must be longer than
+`repl_diskless_sync_delay`.
 
-Simplified, and why:
-- An offset counts writes and pings, not bytes: nothing depends on their length.
-- Loading a data set takes no time beyond `repl_diskless_sync_delay`: the data of a trial is a few
-  keys.
-- The newlines that keep a replica from timing out while it waits for it are left out, so that
-  `repl_timeout` has to be longer.
+Sources: replication.c of Redis 7.0 and "Redis replication" in its documentation.
 """
 
 from __future__ import annotations
@@ -52,10 +47,11 @@ from capray.policies.redis.replication_ids import (
 from capray.policies.redis.settings import RedisSettings
 from capray.replica import Message, Replica
 
-CONNECT, HANDSHAKE, ONLINE = range(3)  # a replica's link
+CONNECT, HANDSHAKE, ONLINE = range(3)  # the states of a replica's link to its primary
 CRON_US = 1_000_000
 ENTRY_BYTES = 100
-# redis.conf 7.0: save 3600 1 300 100 60 10000
+# When to save a snapshot, as pairs of elapsed time and number of changes. These are the defaults in
+# redis.conf of Redis 7.0: save 3600 1 300 100 60 10000.
 SAVE_RULES = ((3_600_000_000, 1), (300_000_000, 100), (60_000_000, 10_000))
 READ_ONLY = "READONLY You can't write against a read only replica."
 NO_REPLICAS = "NOREPLICAS Not enough good replicas to write."
@@ -63,7 +59,9 @@ NO_REPLICAS = "NOREPLICAS Not enough good replicas to write."
 
 @mypyc_attr(allow_interpreted_subclasses=True)
 class Server:
-    """One node's Redis."""
+    """The Redis server on one node. It is a primary if `master` is NOBODY, and otherwise a
+    replica.
+    """
 
     def __init__(self, owner: Replica, settings: RedisSettings) -> None:
         self.owner = owner
@@ -71,17 +69,17 @@ class Server:
         self.master = NOBODY if owner.node == settings.primary else settings.primary
         self.lineage: Lineage = ((1, 1),)
         self.base = 0  # the offset before the log's first entry
-        self.at_base: list[Entry] = []  # the rows there were then
+        self.at_base: list[Entry] = []  # the latest write of each key at offset `base`
         self.log: list[Entry] = []
         self.rows: dict[str, Entry] = {}
-        self.link = ONLINE  # a replica's to its primary
-        self.dialling = False  # a replica dials its primary
-        self.heard = 0  # its primary
+        self.link = ONLINE  # the state of this replica's link to its primary
+        self.dialling = False  # whether a connection attempt to the primary is pending
+        self.heard = 0  # when this replica last heard from its primary
         self.link_down_at: int | None = None
-        self.knows_nothing = False  # restarted without an RDB file: PSYNC ? -1
+        self.knows_nothing = False  # whether it restarted without an RDB file (PSYNC ? -1)
         self.replicas: dict[int, Attached] = {}
         self.good_replicas = 0
-        # "one or the other to 0 disables"
+        # According to redis.conf, a value of 0 for either min-replicas option disables the check.
         disabled = settings.min_replicas_max_lag_us < SECOND_US
         self.needed = 0 if disabled else settings.min_replicas_to_write
         self.cron_loops = 0
@@ -91,18 +89,22 @@ class Server:
 
     @property
     def offset(self) -> int:
-        """How far this server is."""
+        """The replication offset, which counts the writes and pings in this server's history."""
         return self.base + len(self.log)
 
     def link_down_us(self) -> int:
-        """master_link_down_since_seconds of INFO, of a link that is down: -1 s since a process
-        began, or was a primary ("Never connected, repl is down since EVER")."""
+        """Return how long this replica's link has been down (master_link_down_since_seconds in
+        INFO).
+
+        The result is -1 s if the link has not been up since the process started or was last a
+        primary.
+        """
         at = self.link_down_at
         return -SECOND_US if at is None else max(1, self.owner.now - at)
 
-    # ---- a process's life ------------------------------------------------------------------------
+    # ---- starting and restarting -----------------------------------------------------------------
     def boot(self) -> None:
-        """The cluster boots, replicas in touch with their primary."""
+        """Start the server at the beginning of a trial, with every replica already in sync."""
         now = self.owner.now
         self.heard = self.saved_at = now
         if self.master == NOBODY:
@@ -115,9 +117,13 @@ class Server:
         self._begin()
 
     def reboot(self, journal: list[Any]) -> None:
-        """The process boots again, with what RDB or append-only file and the rewritten redis.conf
-        hold. An RDB says where in which history it is: a replica goes on from there if it can; the
-        append-only file does not."""
+        """Restart the server from its RDB snapshot, its append-only file and its rewritten
+        redis.conf.
+
+        An RDB snapshot includes the replication ID and offset, so a replica can try a partial
+        resynchronization. An append-only file does not, so a replica that uses it needs a full
+        resynchronization.
+        """
         for what, *held in journal:
             if what == "role":
                 self.master = held[0]
@@ -125,14 +131,15 @@ class Server:
                 self.lineage = tuple(tuple(branch) for branch in held[0])
             elif what == "aof":
                 entry = Entry(*held[0])
-                pings = range(self.offset + 1, entry.offset)  # which no file holds
+                pings = range(self.offset + 1, entry.offset)  # pings use offsets but are not saved
                 self.log += [entry._replace(offset=at, key="", value=None) for at in pings]
                 self._append(entry)
             if what == "rdb":
                 self.base, self.log = held[1], []
                 self.at_base = [Entry(*fields) for fields in held[2]]
                 self.rows = {row.key: row for row in self.at_base}
-        # a restarted server holds what follows, and nothing else
+        # Tell the trial's record that the server now holds only the writes that are announced
+        # below.
         self.owner.applied("", None, (0,))
         for row in self.rows.values():
             self._announce(row, None)
@@ -156,8 +163,11 @@ class Server:
         self._hang_up()
 
     def forget_all(self) -> None:
-        """The disk was emptied: a history that has nothing of the old one. For the record, which
-        orders writes by how many branches were before them, it has one for each 10 s so far."""
+        """Give a server with a wiped disk a lineage that sorts after all earlier lineages.
+
+        The trial's record orders writes by the length of their lineage. So this method adds a
+        placeholder branch for every 10 s of the trial so far.
+        """
         self.lineage = (*self.lineage, *[(0, 1)] * (1 + self.owner.now // (10 * SECOND_US)))
 
     def _begin(self) -> None:
@@ -165,19 +175,20 @@ class Server:
         self.owner.later(1 + self.owner.stream.below(CRON_US), self.on_cron)
 
     def _new_id(self) -> None:
-        """A new replication id from the next offset on; alone where there is no history before
-        it."""
+        """Start a new replication ID at the next offset. A server with no history drops its old
+        ID.
+        """
         fresh = (self.owner.stream.bits() >> 1, self.offset + 1)
         self.lineage = (*self.lineage, fresh) if self.offset or len(self.lineage) > 1 else (fresh,)
 
     # ---- commands --------------------------------------------------------------------------------
     def read(self, key: str) -> Any:
-        """GET."""
+        """Return the value of `key`, or None if the key does not exist (GET)."""
         row = self.rows.get(key)
         return None if row is None else row.value
 
     def write(self, key: str, value: Any) -> str | None:
-        """SET: the error, or None where it was done."""
+        """Set `key` to `value` (SET), and return None on success or else the error message."""
         if not self.is_running:
             return REFUSED
         if self.master != NOBODY:
@@ -188,7 +199,7 @@ class Server:
         return None
 
     def _take(self, key: str, value: Any) -> None:
-        """Apply as primary, and stream."""
+        """Apply a write on the primary and stream it to the replicas. An empty key means a ping."""
         entry = Entry(len(self.lineage), self.offset + 1, self.owner.node, key, value)
         self._apply(entry)
         self._feed([entry])
@@ -204,9 +215,11 @@ class Server:
                 self.owner.persist(("aof", entry), sync=self.settings.appendonly == "always")
 
     def _announce(self, entry: Entry, before: Entry | None) -> None:
-        """Tell the record what a key holds now, and what it held."""
+        """Write to the trial's record that `entry` has replaced the write `before` on this
+        server.
+        """
         value, was = entry.value, None if before is None else before.value
-        if type(value) is not int or type(was) is not int:  # a number is what was written
+        if type(value) is not int or type(was) is not int:  # plain integers have no expiry to strip
             value, was = written_value(value), written_value(was)
         self.owner.applied(entry.key, value, entry.order, () if before is None else (was,))
 
@@ -224,7 +237,7 @@ class Server:
                     self.owner.send_named(node, connection_name(REPLICATION, node), message)
 
     def _stream(self, node: int, message: Message) -> None:
-        """To a replica, on the connection that it has dialled."""
+        """Send a message to the replica on `node` over that replica's replication connection."""
         self.owner.send_named(node, connection_name(REPLICATION, node), message)
 
     def _to_master(self, message: Message) -> None:
@@ -232,8 +245,10 @@ class Server:
 
     # ---- the primary's side ----------------------------------------------------------------------
     def on_psync(self, src: int, message: Psync) -> None:
-        """A replica connects: partial resynchronisation where it can be, else full. One that is not
-        in sync with its own primary serves none ("-NOMASTERLINK")."""
+        """Start a partial resynchronization for a replica if possible, and otherwise a full one.
+
+        A replica whose own link is down rejects the request (-NOMASTERLINK).
+        """
         if self.master != NOBODY and self.link != ONLINE:
             self._detach(src)
             return
@@ -247,22 +262,27 @@ class Server:
         self._count_good()
 
     def _can_continue(self, asked: Psync) -> bool:
+        """Return whether the replica's ID and offset allow a partial resynchronization."""
         if self.knows_nothing and asked.replid != self.lineage[-1][0]:
-            # restarted without an RDB file, it has no second id: `lineage` is for the record
+            # A server that restarted without an RDB file has no previous replication ID. The older
+            # entries of `lineage` exist only to order writes in the trial's record.
             return False
         oldest = max(self.base, self.offset - self.settings.repl_backlog_size // ENTRY_BYTES)
         return oldest <= asked.offset <= max_psync_offset(self.lineage, self.offset, asked.replid)
 
     def _start_pending_fork(self) -> None:
-        """replicationStartPendingFork(): idle times are differences of whole seconds, looked at
-        once a second, so that the delay of 5 s takes 4 to 6."""
+        """Start a full resynchronization once a replica has waited `repl_diskless_sync_delay`.
+
+        As in replicationStartPendingFork, the wait is measured in whole seconds and checked once
+        per second, so a delay of 5 s takes 4 to 6 s.
+        """
         since = [replica.acked_at for replica in self.replicas.values() if not replica.online]
         delay = self.settings.repl_diskless_sync_delay_us // SECOND_US
         if since and self.owner.now // SECOND_US - min(since) // SECOND_US >= delay:
             self._bgsave()
 
     def _bgsave(self) -> None:
-        """The data set goes to all that wait for it."""
+        """Send a snapshot of all keys to every replica that waits for a full resynchronization."""
         for node, replica in self.replicas.items():
             if not replica.online:
                 replica.online, replica.acked, replica.acked_at = True, self.offset, self.owner.now
@@ -270,7 +290,7 @@ class Server:
         self._count_good()
 
     def on_ack(self, src: int, message: ReplAck) -> None:
-        """REPLCONF ACK."""
+        """Record a replica's offset and the time of its acknowledgement (REPLCONF ACK)."""
         replica = self.replicas.get(src)
         if replica is not None:
             replica.acked = message.offset
@@ -282,7 +302,7 @@ class Server:
         )
 
     def _detach(self, node: int) -> None:
-        """Close a replica's connection; it connects again at its next cron."""
+        """Close a replica's connection. The replica reconnects at its next replication cron."""
         self.replicas.pop(node, None)
         self.owner.close_named(node, connection_name(REPLICATION, node))
 
@@ -293,7 +313,9 @@ class Server:
 
     # ---- the replica's side ----------------------------------------------------------------------
     def on_replica_of(self, src: int, message: ReplicaOf) -> None:
-        """REPLICAOF: promotion, or another primary; the same one again changes nothing."""
+        """Become a primary, or follow another primary (REPLICAOF). A repeated command does
+        nothing.
+        """
         if message.master == self.master:
             return
         owner = self.owner
@@ -311,27 +333,27 @@ class Server:
             if linked:
                 self.link_down_at = owner.now
             self._connect()
-        owner.persist(("role", self.master))  # CONFIG REWRITE, in the same transaction
+        owner.persist(("role", self.master))  # Sentinel sends CONFIG REWRITE along with it
 
     def _persist_lineage(self) -> None:
         if self.settings.appendonly != "no":
             self.owner.persist(("lineage", self.lineage), sync=False)
 
     def _hang_up(self) -> None:
-        """Close the connection with the primary, or stop dialling it."""
+        """Close the connection to the primary, or cancel the connection attempt."""
         if self.master != NOBODY:
             self.owner.close_named(self.master, connection_name(REPLICATION, self.owner.node))
         self.link, self.dialling = CONNECT, False
 
     def _connect(self) -> None:
-        """connectWithMaster()."""
+        """Open a new connection to the primary (connectWithMaster)."""
         self._hang_up()
         self.heard = self.owner.now
         self.dialling = True
         self.owner.connect_named(self.master, connection_name(REPLICATION, self.owner.node))
 
     def connected(self) -> None:
-        """The primary has answered the dial."""
+        """Send PSYNC once the connection to the primary has opened."""
         if self.dialling:
             self._handshake()
 
@@ -341,7 +363,7 @@ class Server:
         self._to_master(Psync(*known))
 
     def on_continue(self, src: int, message: Continue) -> None:
-        """+CONTINUE."""
+        """Complete a partial resynchronization by applying the missed entries (+CONTINUE)."""
         if src != self.master or self.link != HANDSHAKE:
             return
         if self.lineage != message.lineage:
@@ -353,7 +375,9 @@ class Server:
         self._acknowledge()
 
     def on_full_sync(self, src: int, message: FullSync) -> None:
-        """+FULLRESYNC: the own branch goes, the primary's data set comes."""
+        """Replace all keys with the primary's snapshot, and discard diverged writes
+        (+FULLRESYNC).
+        """
         if src != self.master or self.link != HANDSHAKE:
             return
         keep = shared_offset(self.lineage, self.offset, message.lineage, message.offset)
@@ -373,7 +397,9 @@ class Server:
         self._acknowledge()
 
     def _discard(self, keep: int) -> None:
-        """Drop what is not in the primary's history: whatever came after offset `keep`."""
+        """Record the writes after offset `keep` as discarded, because the primary does not have
+        them.
+        """
         held = [*self.at_base, *(entry for entry in self.log if entry.key)]
         dropped = {entry.order: entry for entry in held if entry.offset > keep}
         for order, entry in sorted(dropped.items()):
@@ -384,7 +410,7 @@ class Server:
         self.heard = self.owner.now
 
     def on_feed(self, src: int, message: Feed) -> None:
-        """The stream; what this server has is not applied again."""
+        """Apply entries from the primary's replication stream, skipping those already applied."""
         if src == self.master and self.link == ONLINE:
             self.heard = self.owner.now
             self._replay(message.entries)
@@ -402,14 +428,16 @@ class Server:
         self._to_master(ReplAck(self.offset))
 
     def on_reset(self) -> None:
-        """The connection with the primary is gone; the next cron dials it again."""
+        """Mark the link to the primary as down, so that the next replication cron reconnects."""
         if self.link == ONLINE:
             self.link_down_at = self.owner.now
         self.link, self.dialling = CONNECT, False
 
     # ---- once a second ---------------------------------------------------------------------------
     def on_cron(self) -> None:
-        """replicationCron()."""
+        """Run the tasks of each second: replication timeouts, pings and saving
+        (replicationCron).
+        """
         owner, settings = self.owner, self.settings
         owner.later(CRON_US, self.on_cron)
         self.cron_loops += 1
@@ -443,8 +471,11 @@ class Server:
                 self._connect()
 
     def _save(self) -> None:
-        """BGSAVE, a rewritten append-only file, or the file that a full resynchronisation brought
-        (repl-diskless-load: disabled)."""
+        """Write a snapshot of all keys to disk.
+
+        The snapshot stands for a BGSAVE, a rewritten append-only file, or the RDB file of a full
+        resynchronization (with repl-diskless-load disabled).
+        """
         self.owner.persist(("rdb", self.lineage, self.offset, list(self.rows.values())))
         self.dirty = 0
         self.saved_at = self.owner.now

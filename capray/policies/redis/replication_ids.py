@@ -1,7 +1,10 @@
-"""Replication histories of Redis: replication ids and offsets ("Replication ID explained" of its
-documentation), and a primary's view of a replica.
+"""Pure functions on Redis replication IDs and offsets, and a primary's record of a replica.
 
-Decides: what two histories share, what a replica may go on from, who counts as in touch.  Pure.
+A server starts a new replication ID when it becomes a primary. Its lineage lists each ID with the
+first offset that was written under that ID. replication.py compares lineages to decide whether a
+replica can resynchronize partially, and which writes a full resynchronization discards.
+
+Source: "Replication ID explained" in the Redis documentation.
 """
 
 from __future__ import annotations
@@ -16,7 +19,10 @@ SECOND_US = 1_000_000
 
 
 class Attached(msgspec.Struct):
-    """A replica as its primary sees it: how far it is, and when it said so."""
+    """A primary's record of a connected replica: its last acknowledged offset and the time.
+
+    `online` is false while the replica waits for a full resynchronization.
+    """
 
     acked: int
     acked_at: int
@@ -24,8 +30,10 @@ class Attached(msgspec.Struct):
 
 
 def count_good_replicas(replicas: Iterable[Attached], now: int, max_lag_us: int) -> int:
-    """refreshGoodSlavesCount(): how many acknowledged within the lag, both times in whole
-    seconds."""
+    """Count the online replicas whose last acknowledgement is at most `max_lag_us` old.
+
+    All times are rounded down to whole seconds, as in refreshGoodSlavesCount.
+    """
     second, lag = now // SECOND_US, max_lag_us // SECOND_US
     return sum(
         replica.online and second - replica.acked_at // SECOND_US <= lag for replica in replicas
@@ -33,8 +41,10 @@ def count_good_replicas(replicas: Iterable[Attached], now: int, max_lag_us: int)
 
 
 def max_psync_offset(lineage: Lineage, length: int, replid: int) -> int:
-    """The last offset that a replica on `replid` may be at to go on from there: this history's end
-    for its own id (of `length`), the offset of the promotion for the second id; -1 for any other.
+    """Return the highest offset from which a replica with ID `replid` may resync partially.
+
+    For the server's current replication ID this is `length`, the server's own offset. For its
+    previous ID it is the offset at which the server was promoted. For any other ID it is -1.
     """
     if replid == lineage[-1][0]:
         return length
@@ -44,7 +54,10 @@ def max_psync_offset(lineage: Lineage, length: int, replid: int) -> int:
 
 
 def shared_offset(one: Lineage, length: int, other: Lineage, other_length: int) -> int:
-    """The last offset that two histories have in common; `length` is the last offset of each."""
+    """Return the last offset that two replication histories have in common.
+
+    `length` and `other_length` are the last offsets of the two histories.
+    """
     shared = 0
     for i, branch in enumerate(one):
         if i >= len(other) or other[i] != branch:

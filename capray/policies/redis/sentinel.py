@@ -1,28 +1,28 @@
-"""A Sentinel: sentinel.c of Redis 7.0, and "High availability with Redis Sentinel" of its
-documentation.
+"""A Redis Sentinel, which monitors the servers, votes in failovers and tells clients the primary.
 
-Decides: when the primary is down (SDOWN, ODOWN), whom to vote for, who is primary for this node's
-clients, whom to reconfigure.
-May not know: who is reachable; it pings.
+The Sentinel's timer ticks every 52 to 100 ms, because it draws a new `hz` from 10 to 19 each time.
 
-- Every 52 to 100 ms (1000 / hz, hz 10 to 19 drawn anew each time) it looks after each process: PING
-  each second; INFO each 10 s, and each second to replicas while the primary is down or their link
-  to it is; a hello each 2 s, to each Sentinel and to each Redis, which relays it.
-- SDOWN: no answer for down-after. ODOWN: `quorum` Sentinels say so when asked (SENTINEL
-  is-master-down-by-addr, each second). Then the failover of failover.py.
-- A hello with a higher configuration epoch changes the primary ("+switch-master").
-- A replica that reports to be a primary is told to follow ("+convert-to-slave") when it has been so
-  for 8 s of stability at an INFO: 10 s after it is seen again. One that follows another primary
-  ("+fix-slave-config") after failover-timeout.
-- TILT: where the timer sees the clock jump, or itself held for 2 s, it acts on nothing for 30 s.
+- It pings each process every second. It sends INFO to each Redis every 10 s, and to a replica every
+  second while the primary or that replica's link is down. Every 2 s it sends a hello to each
+  Sentinel and to each Redis, which relays the hello to its subscribers.
+- A process that has not responded for `down_after` is subjectively down (SDOWN). The Sentinel then
+  asks the others every second whether they see the primary down too. If `quorum` Sentinels agree,
+  the primary is objectively down (ODOWN), and failover.py takes over.
+- A hello with a higher configuration epoch changes the primary (+switch-master).
+- A replica that reports itself as a primary is told to follow the real primary (+convert-to-slave)
+  at the first INFO after it has been stable for 8 s. That is about 10 s after it becomes reachable
+  again. A replica that follows the wrong primary is corrected after `failover_timeout`
+  (+fix-slave-config).
+- If the clock goes back, or more than 2 s pass between two ticks, the Sentinel enters TILT mode and
+  takes no action for 30 s.
 
-Simplified, and why:
-- No scripts, no authentication.
-- A Redis relays only hellos that bring news: others change nothing at a Sentinel, and would be most
-  of all messages.
-- What is not answered is asked again after 1 s (INFO) or half a second (is-master-down-by-addr),
-  and not while its link is being dialled: sentinel.c asks at each tick, and all of that arrives
-  together.
+The model leaves out scripts and authentication, and saves messages in two ways. A Redis relays only
+the hellos that carry new information, because the others change nothing and would be most of the
+traffic. An unanswered INFO is repeated after 1 s and an unanswered is-master-down-by-addr after 0.5
+s, and neither is queued during a connection attempt. The real Sentinel repeats them at every tick,
+but all those copies arrive together.
+
+Sources: sentinel.c of Redis 7.0 and "High availability with Redis Sentinel" in its documentation.
 """
 
 from __future__ import annotations
@@ -71,8 +71,7 @@ STABLE_US = 4 * PUBLISH_PERIOD_US
 
 @mypyc_attr(allow_interpreted_subclasses=True)
 class Sentinel:
-    """One node's Sentinel: the processes that it watches, what it has promised, and what it
-    does."""
+    """The Sentinel on one node, with its view of each process, its epochs and its vote."""
 
     FAILOVER: ClassVar[type[Failover]] = Failover
 
@@ -84,14 +83,16 @@ class Sentinel:
         self.redis = [Watched(node, False, owner) for node in range(owner.nodes)]
         others = [node for node in range(owner.nodes) if node != owner.node]
         self.sentinel_of = {node: Watched(node, True, owner) for node in others}
-        self.known = set(others)  # the nodes whose processes it watches, but its own
-        self.sentinels = list(self.sentinel_of.values())  # there
-        # the order of its table of replicas, which is a hash table with a random seed
+        self.known = set(others)  # the other nodes that this Sentinel knows
+        self.sentinels = list(self.sentinel_of.values())  # the Sentinels on the known nodes
+        # The order in which the Sentinel visits the replicas. It is random, because the real
+        # Sentinel keeps them in a hash table with a random seed.
         self.order = list(range(owner.nodes))
         for i in range(owner.nodes - 1, 0, -1):
             j = owner.stream.below(i + 1)
             self.order[i], self.order[j] = self.order[j], self.order[i]
-        # sentinel.conf keeps these, and its primary
+        # The epochs, the vote and the primary are saved in sentinel.conf, so they survive a
+        # restart.
         self.current_epoch = 0
         self.config_epoch = 0
         self.leader = NOBODY  # this Sentinel's vote
@@ -99,15 +100,17 @@ class Sentinel:
         self.o_down = False
         self.failover = self.FAILOVER(self)
         self.tilt_since = LONG_AGO_US
-        self.others_heard = False  # some other Sentinel's word may still count
+        self.others_heard = False  # whether another Sentinel's last response may still be valid
         self.previous = 0
 
-    # ---- a process's life ------------------------------------------------------------------------
+    # ---- starting and restarting -----------------------------------------------------------------
     def boot(self) -> None:
-        """All start at this instant, as by a script: pings are due at the first tick, in step until
-        the random ticks spread them. Replicas and Sentinels are known, links are old. Nobody knows
-        in which part of the hellos' 2 s and of INFO's 10 s a cut comes: each Sentinel has phases of
-        its own."""
+        """Start the Sentinel at the beginning of a trial, already connected to every process.
+
+        All Sentinels send their first pings at their first tick, as if a script had started them
+        together. Each Sentinel gets a random phase for its hellos and its INFO commands, because a
+        real fault can begin at any point of those periods.
+        """
         now = self.owner.now
         published = now - self.owner.stream.below(PUBLISH_PERIOD_US)
         informed = now - self.owner.stream.below(INFO_PERIOD_US)
@@ -124,7 +127,7 @@ class Sentinel:
         self._arm()
 
     def reboot(self, journal: list[Any]) -> None:
-        """sentinel.conf holds epochs, vote and primary."""
+        """Restart the Sentinel with the epochs, the vote and the primary saved in sentinel.conf."""
         for record in journal:
             if record[0] == "sentinel":
                 self.current_epoch, self.config_epoch, self.master, *vote = record[1:]
@@ -137,9 +140,11 @@ class Sentinel:
     def _arm(self) -> None:
         self.owner.later(1_000_000 // (10 + self.owner.stream.below(10)), self.on_timer)
 
-    # ---- who is there ----------------------------------------------------------------------------
+    # ---- known nodes -----------------------------------------------------------------------------
     def learn(self, node: int) -> bool:
-        """Watch this node's processes too. Returns whether it is new."""
+        """Start to monitor the Redis and the Sentinel on `node`, and return whether they are
+        new.
+        """
         if node in self.known:
             return False
         self.known.add(node)
@@ -149,24 +154,27 @@ class Sentinel:
         return True
 
     def forget(self, node: int) -> None:
-        """Watch them no longer."""
+        """Stop monitoring the Redis and the Sentinel on `node`."""
         self.known.discard(node)
         self.sentinels = [self.sentinel_of[one] for one in sorted(self.known)]
 
     def watches(self, node: int) -> bool:
-        """Whether this Sentinel knows the Redis there."""
+        """Return whether this Sentinel monitors a Redis server on `node`."""
         is_known = node in self.known or node == self.owner.node
         return is_known and node not in self.settings.sentinel_only
 
-    # ---- what it has promised, and tells ---------------------------------------------------------
+    # ---- configuration and votes -----------------------------------------------------------------
     def flush(self) -> None:
-        """Write sentinel.conf; what follows waits for it."""
+        """Save the epochs, the primary and the vote to disk, before any later message is sent."""
         epochs, vote = (self.current_epoch, self.config_epoch), (self.leader, self.leader_epoch)
         self.owner.persist(("sentinel", *epochs, self.current_master, *vote))
 
     @property
     def current_master(self) -> int:
-        """SENTINEL get-master-addr-by-name: the new one as soon as its promotion was seen."""
+        """The primary that this Sentinel names to clients (SENTINEL get-master-addr-by-name).
+
+        During a failover this is the promoted replica, as soon as INFO has confirmed the promotion.
+        """
         return self.failover.promoted if self.failover.state >= RECONF else self.master
 
     def _all_due(self) -> None:
@@ -174,28 +182,35 @@ class Sentinel:
             each.due = LONG_AGO_US
 
     def force_hello(self) -> None:
-        """The configuration has changed: tell everybody at the next tick."""
+        """Send a hello to every process at the next tick, because the configuration has changed."""
         for each in [*self.redis, *self.sentinels]:
             each.last_publish = LONG_AGO_US
         self._all_due()
 
     def vote(self, epoch: int, candidate: int) -> tuple[int, int]:
-        """sentinelVoteLeader(): first come, first served, once an epoch; on disk before it is
-        told."""
+        """Vote for the first candidate that asks in `epoch`, and return the latest vote and its
+        epoch.
+
+        The vote is saved to disk before it is sent (sentinelVoteLeader).
+        """
         if epoch > self.current_epoch:
             self.current_epoch = epoch
             self.flush()
         if self.leader_epoch < epoch and self.current_epoch <= epoch:
             self.leader, self.leader_epoch = candidate, self.current_epoch
             self.flush()
-            if candidate != self.owner.node:  # an own attempt waits, a little out of step
+            # A vote for another Sentinel postpones this Sentinel's own failover, with a random
+            # offset.
+            if candidate != self.owner.node:
                 delay = self.owner.stream.below(MAX_DESYNC_US)
                 self.failover.started_at = self.owner.now + delay
         return self.leader, self.leader_epoch
 
     # ---- the timer -------------------------------------------------------------------------------
     def on_timer(self) -> None:
-        """sentinelTimer()."""
+        """Run one tick: check for TILT mode, and handle each process that is due
+        (sentinelTimer).
+        """
         now = self.owner.now
         self._arm()
         if not 0 <= now - self.previous <= TILT_TRIGGER_US:
@@ -218,6 +233,9 @@ class Sentinel:
             self.switch_master(self.failover.promoted)
 
     def _look_after_master(self, now: int, acts: bool) -> None:
+        """Monitor the primary and, unless TILT mode clears `acts`, check ODOWN and run the
+        failover.
+        """
         master = self.redis[self.master]
         if now >= master.due:
             self._look_after(master, now, acts)
@@ -234,7 +252,10 @@ class Sentinel:
             self._forget_old_answers(now)
 
     def _look_after(self, each: Watched, now: int, acts: bool) -> None:
-        """sentinelHandleRedisInstance(): link, commands, subjective state."""
+        """Reconnect to one process, send its periodic commands and check whether it is down.
+
+        `acts` is false in TILT mode, which skips the checks (sentinelHandleRedisInstance).
+        """
         settings, info_us = self.settings, 0 if each.sentinel else self._info_period(each)
         closed = each.disconnected
         if closed:
@@ -248,7 +269,7 @@ class Sentinel:
 
     @property
     def urgent(self) -> bool:
-        """The primary is down, or a failover is under way."""
+        """Whether the primary is objectively down or a failover is running."""
         return self.o_down or self.failover.state != NONE
 
     def _info_period(self, each: Watched) -> int:
@@ -276,7 +297,11 @@ class Sentinel:
         self.o_down = self.redis[self.master].s_down and agree >= self.settings.quorum
 
     def ask_others(self, now: int, forced: bool = False) -> None:
-        """sentinelAskMasterStateToOtherSentinels()."""
+        """Ask the other Sentinels whether the primary is down, and for their votes in a failover.
+
+        A Sentinel that was asked or has responded recently is skipped unless `forced` is true
+        (sentinelAskMasterStateToOtherSentinels).
+        """
         candidate = self.owner.node if self.failover.state != NONE else NOBODY
         self._forget_old_answers(now)
         for each in self.sentinels:
@@ -289,8 +314,11 @@ class Sentinel:
             each.post(IsMasterDown(self.master, self.current_epoch, candidate))
 
     def _forget_old_answers(self, now: int) -> None:
-        """ "If the master state from other sentinel is too old, we clear it": also where this
-        Sentinel hears the primary, and asks nobody."""
+        """Discard the other Sentinels' reports and votes that are more than 5 s old.
+
+        As in sentinel.c, this also happens while the primary is reachable and nobody is being
+        asked.
+        """
         self.others_heard = False
         for each in self.sentinels:
             if now - each.answered_at > 5 * ASK_PERIOD_US:
@@ -300,7 +328,7 @@ class Sentinel:
                 self.others_heard = True
 
     def on_is_master_down(self, src: int, message: IsMasterDown) -> None:
-        """Another Sentinel asks, and may want a vote."""
+        """Tell another Sentinel whether the primary seems down, and vote if it asks for a vote."""
         known = message.master == self.master
         tilt = self.owner.now - self.tilt_since <= TILT_PERIOD_US
         down = known and not tilt and self.redis[self.master].s_down
@@ -311,7 +339,7 @@ class Sentinel:
         self.owner.send_named(src, connection_name(SENTINEL, src), reply)
 
     def on_is_master_down_reply(self, src: int, message: IsMasterDownReply) -> None:
-        """Another Sentinel's view of the primary, and its vote."""
+        """Record whether another Sentinel considers the primary down, and whom it voted for."""
         each = self.sentinel_of[src]
         each.answered_at = self.owner.now
         each.says_down = message.down
@@ -321,7 +349,7 @@ class Sentinel:
 
     # ---- hellos ----------------------------------------------------------------------------------
     def on_hello(self, src: int, message: Hello) -> None:
-        """sentinelProcessHelloMessage(): the highest configuration epoch wins."""
+        """Adopt a hello's epoch and primary if they are newer (sentinelProcessHelloMessage)."""
         if message.sender == self.owner.node or (
             message.relayed and not self.redis[src].hears(self.owner.now)
         ):
@@ -337,8 +365,10 @@ class Sentinel:
                 self.flush()
 
     def switch_master(self, master: int) -> None:
-        """+switch-master: everything about the old one is forgotten, the old one is a replica from
-        now on."""
+        """Make `master` the monitored primary, and reset the state of every Redis (+switch-master).
+
+        From now on the Sentinel treats the old primary as a replica.
+        """
         now = self.owner.now
         self.master = master
         self.o_down = False
@@ -350,14 +380,18 @@ class Sentinel:
             each.says_down, each.leader = False, NOBODY
         self.flush()
 
-    # ---- answers ---------------------------------------------------------------------------------
+    # ---- responses -------------------------------------------------------------------------------
     def on_pong(self, src: int, message: Pong) -> None:
-        """A process answers."""
+        """Record that a Redis or another Sentinel has responded to a ping."""
         each = self.sentinel_of[src] if message.sentinel else self.redis[src]
         each.pong(self.owner.now, message.quiet_us)
 
     def on_info(self, src: int, message: InfoReply) -> None:
-        """sentinelRefreshInstanceInfo()."""
+        """Update the state of a Redis from its INFO response (sentinelRefreshInstanceInfo).
+
+        The response can confirm a promotion or a reconfiguration. A server that wrongly acts as a
+        primary, or follows the wrong primary, is told to follow the right primary.
+        """
         now, each = self.owner.now, self.redis[src]
         each.info_at, each.due = now, LONG_AGO_US
         if (message.master == NOBODY) != (each.master == NOBODY):
@@ -366,7 +400,7 @@ class Sentinel:
             each.master, each.master_since = message.master, now
         each.link_up, each.link_down_us = message.link_up, message.link_down_us
         each.runid = message.runid
-        # slave_priority and slave_repl_offset: a primary's own are not read
+        # Only a replica reports slave_priority and slave_repl_offset.
         if message.master != NOBODY:
             each.priority, each.offset = message.priority, message.offset
         if src == self.master or now - self.tilt_since <= TILT_PERIOD_US:
@@ -396,6 +430,7 @@ class Sentinel:
             each.reconf = DONE
 
     def _looks_sane(self, now: int) -> bool:
+        """Return whether the primary is up and has recently reported that it is a primary."""
         master = self.redis[self.master]
         return (
             master.master == NOBODY
@@ -405,15 +440,16 @@ class Sentinel:
         )
 
     def _no_down_for(self, each: Watched, us: int) -> bool:
+        """Return whether more than `us` has passed since the process was last marked down."""
         return self.owner.now - each.s_down_since > us
 
     # ---- links -----------------------------------------------------------------------------------
     def connected(self, peer: int, name: str) -> None:
-        """A link to a node is open."""
+        """Handle the opening of the connection `name` to the Redis or the Sentinel on `peer`."""
         for each in (self.redis[peer], self.sentinel_of[peer]):
             each.connected(name, self.owner.now)
 
     def disconnected(self, peer: int, name: str) -> None:
-        """A connection was reset, or its dial refused."""
+        """Handle the reset or refusal of the connection `name` to a process on `peer`."""
         for each in (self.redis[peer], self.sentinel_of[peer]):
             each.disconnected_from(name)

@@ -1,14 +1,13 @@
-"""A process as the Sentinel that watches it knows it, and the links to it: sentinel.c 7.0,
-sentinelRedisInstance and instanceLink.
+"""A Sentinel's state for one monitored process, which is a Redis server or another Sentinel.
 
-Decides: when the process is pinged, when it is subjectively down, when a link is closed and dialled
-again.
-May not know: elections.
+`Watched` manages the connections to the process, tracks its pings, and decides when it is
+subjectively down. It corresponds to sentinelRedisInstance and instanceLink in sentinel.c of Redis
+7.0. A Sentinel has a command connection to every process, and also a Pub/Sub connection to every
+Redis.
 
-A Redis has two links, for commands and for Pub/Sub; a Sentinel has the first only.
-Simplified: how long nothing came on a Pub/Sub link is read off the pongs (a Redis says when
-anything was last published there), for a Redis relays here only hellos that bring news
-(sentinel.py).
+In this model a Redis relays only the hellos that carry new information (see sentinel.py), so a
+healthy Pub/Sub connection can be quiet. Each PONG therefore says when the last hello was published,
+and the Sentinel uses that time to decide whether the Pub/Sub connection is idle.
 """
 
 from __future__ import annotations
@@ -24,33 +23,36 @@ PING_PERIOD_US = 1_000_000
 INFO_PERIOD_US = 10_000_000
 PUBLISH_PERIOD_US = 2_000_000
 SUBSCRIBER_SILENCE_US = 3 * PUBLISH_PERIOD_US
-NOT_TOLD, SENT, IN_PROGRESS, DONE = range(4)  # a replica's reconfiguration in a failover
+NOT_TOLD, SENT, IN_PROGRESS, DONE = range(4)  # the stages of reconfiguring a replica
 
 
 class Watched(msgspec.Struct, eq=False):
-    """A Redis or (`sentinel`) a Sentinel on `node`. Times are microseconds of this node's clock."""
+    """What a Sentinel knows about the Redis on `node`, or about its Sentinel if `sentinel` is set.
+
+    All times are in microseconds on the clock of the monitoring Sentinel's node.
+    """
 
     node: int
     sentinel: bool
     owner: Replica
-    unlinked: bool = False  # its links are closed at first
+    unlinked: bool = False  # whether the connections start closed
     commands: Link = msgspec.UNSET  # type: ignore[assignment]
     subscription: Link | None = None
     published_at: int = (
-        LONG_AGO_US  # the newest message on the subscription, or when it was dialled
+        LONG_AGO_US  # the time of the subscription's last message or connection attempt
     )
-    act_ping: int = 0  # when the first ping without an answer was sent; 0: none
+    act_ping: int = 0  # when the oldest unanswered ping was sent, or 0 if there is none
     last_ping: int = 0
     last_pong: int = 0
     last_avail: int = 0
     last_publish: int = LONG_AGO_US
     last_reconn: int = LONG_AGO_US
     buffer: list[Message] = []  # commands that wait for the connection
-    due: int = LONG_AGO_US  # nothing is to be done before
+    due: int = LONG_AGO_US  # the timer skips this process until this time
     s_down: bool = False
     s_down_since: int = LONG_AGO_US
-    # a Redis
-    master: int = NOBODY  # what it reported: the primary that it follows
+    # The following fields apply to a Redis server.
+    master: int = NOBODY  # the primary that it reported following, or NOBODY for a primary
     role_since: int = 0
     master_since: int = 0
     info_at: int = LONG_AGO_US
@@ -63,8 +65,8 @@ class Watched(msgspec.Struct, eq=False):
     promoted: bool = False
     reconf: int = NOT_TOLD
     reconf_at: int = 0
-    late: bool = False  # it was told for too long: it counts as done
-    # a Sentinel
+    late: bool = False  # whether its reconfiguration timed out, which counts as done
+    # The following fields apply to another Sentinel.
     says_down: bool = False
     answered_at: int = LONG_AGO_US
     asked_at: int = LONG_AGO_US
@@ -78,8 +80,10 @@ class Watched(msgspec.Struct, eq=False):
             self.subscription = Link(self.owner, self.node, HELLOS, is_open)
 
     def reset(self, now: int, master: int) -> None:
-        """A new instance with new links (sentinelResetMasterAndChangeAddress): taken for what the
-        configuration says until INFO tells."""
+        """Close the connections and forget all state (sentinelResetMasterAndChangeAddress).
+
+        Until its next INFO response, the process is assumed to follow `master`.
+        """
         self.commands.close()
         if self.subscription is not None:
             self.subscription.close()
@@ -92,36 +96,38 @@ class Watched(msgspec.Struct, eq=False):
     # ---- the links -------------------------------------------------------------------------------
     @property
     def disconnected(self) -> bool:
-        """Some link is closed: nothing is sent until both are dialled."""
+        """Whether any connection to the process is closed and is not being reopened."""
         one, other = self.commands, self.subscription
         return not ((one.open or one.dialling) and (other is None or other.open or other.dialling))
 
     @property
     def dialling(self) -> bool:
-        """Some link waits for an answer to a try."""
+        """Whether a connection attempt to the process is pending."""
         return self.commands.dialling or (
             self.subscription is not None and self.subscription.dialling
         )
 
     def send(self, message: Message) -> None:
-        """A command; while the link is being dialled it waits."""
+        """Send a command, or queue it if the command connection is still being opened."""
         self.commands.send(message)
         if self.commands.dialling:
             self.buffer.append(message)
 
     def post(self, message: Message) -> None:
-        """A command that is sent again and again: not kept while the link is being dialled."""
+        """Send a periodic command, or drop it if the command connection is not open."""
         self.commands.send(message)
 
     def ping(self, now: int) -> None:
-        """PING; one that is never answered counts from the first."""
+        """Send a PING, and remember the time of the oldest unanswered PING."""
         self.post(Ping(self.sentinel))
         self.last_ping = now
         if not self.act_ping:
             self.act_ping = now
 
     def pong(self, now: int, quiet_us: int) -> None:
-        """Take in a PONG; nothing was published on the channel for `quiet_us`."""
+        """Record a PONG. `quiet_us` is the time since the last hello was published on that
+        Redis.
+        """
         self.last_pong = self.last_avail = now
         self.act_ping = 0
         if self.subscription is not None and self.subscription.open:
@@ -130,7 +136,7 @@ class Watched(msgspec.Struct, eq=False):
             self.due = LONG_AGO_US
 
     def reconnect(self, now: int) -> None:
-        """sentinelReconnectInstance(): closed links are dialled, at most once a second."""
+        """Reopen the closed connections, at most once per second (sentinelReconnectInstance)."""
         if now - self.last_reconn >= PING_PERIOD_US and self.disconnected:
             self.last_reconn = now
             if self.commands.closed:
@@ -143,7 +149,9 @@ class Watched(msgspec.Struct, eq=False):
                     self._subscribe()
 
     def connected(self, name: str, now: int) -> None:
-        """The other side has answered the dial of one of the links."""
+        """Send the queued commands or subscribe to hellos, now that the connection `name` is
+        open.
+        """
         if name == self.commands.name and self.commands.connected():
             self._flush(now)
         elif self.subscription is not None and name == self.subscription.name:
@@ -152,8 +160,9 @@ class Watched(msgspec.Struct, eq=False):
             self.due = LONG_AGO_US
 
     def hears(self, now: int) -> bool:
-        """Something comes on its channel; whether it gets here: only where the subscription is
-        open."""
+        """Return whether the subscription can receive a relayed hello, and if so record the
+        time.
+        """
         if self.subscription is None or not self.subscription.open:
             return False
         self.published_at = now
@@ -164,8 +173,9 @@ class Watched(msgspec.Struct, eq=False):
             self.subscription.send(Subscribe())
 
     def _flush(self, now: int) -> None:
-        """The command link is open: what was buffered goes out, a ping first, with the newest hello
-        and INFO."""
+        """Send a ping and the queued commands on a new connection, and make a hello and INFO
+        due.
+        """
         self.due = LONG_AGO_US
         self.last_publish = self.info_asked = LONG_AGO_US
         self.ping(now)
@@ -174,7 +184,7 @@ class Watched(msgspec.Struct, eq=False):
             self.commands.send(message)
 
     def disconnected_from(self, name: str) -> None:
-        """One of the links was reset, or its dial refused."""
+        """Mark the connection `name` as closed after it was reset or refused."""
         if name == self.commands.name:
             self._close_commands()
         elif self.subscription is not None and name == self.subscription.name:
@@ -188,8 +198,12 @@ class Watched(msgspec.Struct, eq=False):
 
     # ---- checks ----------------------------------------------------------------------------------
     def check_links(self, now: int, down_after_us: int) -> None:
-        """Close the command link where a ping has had no answer for half of down-after, the
-        subscription where nothing came for 6 s; new links are spared."""
+        """Close the connections that seem dead, so that they are opened again.
+
+        The command connection is closed if a ping has been unanswered for half of `down_after_us`.
+        The subscription is closed after 6 s without a message. Connections younger than 15 s stay
+        open.
+        """
         half = down_after_us // 2
         unanswered = self.act_ping and now - self.act_ping > half and now - self.last_pong > half
         if unanswered and self.commands.stale(now):
@@ -201,13 +215,19 @@ class Watched(msgspec.Struct, eq=False):
             self.due = LONG_AGO_US
 
     def silence(self, now: int) -> int:
-        """For how long it has not answered a ping, or not been connected."""
+        """Return how long a ping has been unanswered, or how long the process has been
+        unreachable.
+        """
         if self.act_ping:
             return now - self.act_ping
         return now - self.last_avail if self.disconnected else 0
 
     def check_down(self, now: int, settings: RedisSettings, is_master: bool) -> None:
-        """SDOWN, by silence, or of a primary that reports to be a replica for long."""
+        """Update whether the process is subjectively down (SDOWN).
+
+        A process is down if it has been unresponsive for `down_after`. The primary is also down if
+        it has reported itself as a replica for `down_after` plus two INFO periods.
+        """
         patience = settings.down_after_us
         turned = is_master and self.master != NOBODY
         down = self.silence(now) > patience or (
@@ -218,8 +238,11 @@ class Watched(msgspec.Struct, eq=False):
         self.s_down = down
 
     def next_due(self, now: int, settings: RedisSettings, info_period_us: int) -> int:
-        """The next instant at which anything is to be done or to be noticed, if nothing arrives
-        before."""
+        """Return the next time at which the Sentinel's timer has work to do for this process.
+
+        The timer skips the process until then to save CPU time. An arriving message can make it due
+        earlier.
+        """
         if self.disconnected:
             return max(now, self.last_reconn + PING_PERIOD_US) if self.s_down else now
         if self.s_down and not self.act_ping:
@@ -243,7 +266,10 @@ class Watched(msgspec.Struct, eq=False):
 
 
 def _sooner(due: int, one: int, other: int) -> int:
-    """When `one`, which is before `due`, and `other` have both come; `due` if that is sooner."""
+    """Return the later of the times `one` and `other`, but at most `due`.
+
+    The caller guarantees that `one` is before `due`.
+    """
     if other >= due:
         return due
     return one if one > other else other

@@ -1,8 +1,9 @@
-"""Settings of the `redis` policy: redis.conf and sentinel.conf by their names.
+"""The settings of the `redis` policy, named after the options in redis.conf and sentinel.conf.
 
-Defaults are those of Redis 7.0's redis.conf, sentinel.conf and sentinel.c. Redis 2.6, which Jepsen
-cut in 2013: `down_after` 5 s, `quorum` 3, `failover_delay` 5 s, `failover_delay_jitter` 10 s
-(sentinel.c 2.6: SENTINEL_FAILOVER_FIXED_DELAY, SENTINEL_FAILOVER_MAX_RANDOM_DELAY).
+The defaults are those of redis.conf, sentinel.conf and sentinel.c in Redis 7.0. To model Redis 2.6
+as Jepsen tested it in 2013, set `down_after` to 5 s, `quorum` to 3, `failover_delay` to 5 s and
+`failover_delay_jitter` to 10 s. The last two are SENTINEL_FAILOVER_FIXED_DELAY and
+SENTINEL_FAILOVER_MAX_RANDOM_DELAY in sentinel.c of version 2.6.
 """
 
 from __future__ import annotations
@@ -16,53 +17,72 @@ from capray.errors import Check, describe_failed_checks
 from capray.replica import Settings
 
 Count = Annotated[int, Meta(ge=1)]
-Time = Annotated[int, Meta(ge=1)]  # microseconds
-Pause = Annotated[int, Meta(ge=0)]  # the same, or none
+Time = Annotated[int, Meta(ge=1)]  # a duration in microseconds
+Pause = Annotated[int, Meta(ge=0)]  # a duration in microseconds that may be 0
 
 
 class RedisSettings(Settings, frozen=True):
-    """One primary, replicas and Sentinels on all nodes, clients on all nodes.
+    """The configuration of one Redis primary, its replicas, their Sentinels and the local clients.
 
-    primary: the node that is primary at first; an index from 0; by choice: node 0
-    down_after: silence after which a Sentinel takes a process for down; microseconds; sentinel.conf
-        7.0: 30 s; Jepsen (2.6): 5 s
-    quorum: Sentinels that must agree that the primary is down; a number; sentinel.conf 7.0: 2;
-        Jepsen: 3
-    failover_timeout: after which a failover's step is given up; twice it, the pause before the
-        next; microseconds; sentinel.conf 7.0: 180 s
-    parallel_syncs: replicas told of a new primary at the same time; a number; sentinel.conf 7.0: 1
-    failover_delay: a fixed wait before a failover; microseconds; sentinel.c 7.0: none; 2.6: 5 s
-    failover_delay_jitter: and a random one, uniform up to this; microseconds; sentinel.c 7.0: none;
-        2.6: 10 s
-    replica_priorities: replica-priority of each node, 0: never promoted, empty: 100 for all;
-        numbers; redis.conf 7.0: 100
-    min_replicas_to_write: a primary refuses writes with fewer replicas in touch; a number, 0: off;
-        redis.conf 7.0: 0
-    min_replicas_max_lag: a replica is in touch that acknowledged within it, in whole seconds (0: no
-        minimum); microseconds; redis.conf 7.0: 10 s
-    repl_timeout: silence after which a replication link is closed, by either side; microseconds;
-        redis.conf 7.0: 60 s
-    repl_ping_replica_period: a primary pings its replicas this often; microseconds; redis.conf 7.0:
-        10 s
-    repl_backlog_size: stream kept for partial resynchronisation; bytes, 100 for each write;
-        redis.conf 7.0: 1 MB
-    repl_diskless_sync_delay: a full resynchronisation waits so long for more replicas to come, in
-        whole seconds; microseconds; redis.conf 7.0: 5 s
-    appendonly: append-only file, and when it is synced; redis.conf 7.0: no (snapshots only)
-    query_timeout: a client gives up a command that was sent; microseconds; 1 s as the measured
-        run's (docs/measured-servers.md)
-    connect_timeout: a client gives up a command that it could not send; microseconds; 0.9 s: within
-        the clients' 1 s deadline
-    reset_sentinels: SENTINEL RESET is sent to all after a server was taken away, as Sentinel's
-        documentation asks; false: by choice, as it is forgotten
-    sentinel_only: the nodes that run a Sentinel and no Redis server; node numbers from 0; by
-        default none
-    kill_at: the time at which one Redis server is killed while the Sentinel on its node keeps
-        running; microseconds; by default 0, which means never
-    kill_for: how long the killed Redis server stays down before it restarts from its files;
-        microseconds; by default 0, which means until its whole node restarts
-    kill_node: the node whose Redis server `kill_at` kills; a node number from 0; by default the
-        first primary
+    primary: The number of the node that is the primary at the start. The default is node 0, chosen
+        for capray.
+    down_after: How long a process must be unresponsive before a Sentinel considers it down.
+        Sentinel calls it `down-after-milliseconds`. The default is 30 s, as in sentinel.conf of
+        Redis 7.0. Jepsen used 5 s with Redis 2.6.
+    quorum: The number of Sentinels that must agree that the primary is down. A failover also needs
+        the votes of a majority of all Sentinels. It is the last argument of `sentinel monitor`. The
+        default is 2, as in sentinel.conf of Redis 7.0. Jepsen used 3.
+    failover_timeout: The time after which a Sentinel gives up a step of a failover. The Sentinel
+        waits twice this time before it tries another failover. Sentinel calls it
+        `failover-timeout`. The default is 180 s, as in sentinel.conf of Redis 7.0.
+    parallel_syncs: The number of replicas that are reconfigured to follow a new primary at the same
+        time. Sentinel calls it `parallel-syncs`. The default is 1, as in sentinel.conf of Redis
+        7.0.
+    failover_delay: A fixed time that a Sentinel waits before it carries out a failover. The default
+        is 0, as in sentinel.c of Redis 7.0. Redis 2.6 waited 5 s.
+    failover_delay_jitter: The upper limit of a uniformly random wait that is added to
+        `failover_delay`. The default is 0, as in sentinel.c of Redis 7.0. Redis 2.6 used 10 s.
+    replica_priorities: The promotion priority of each node. Sentinel prefers lower numbers, and
+        never promotes a replica with priority 0. Redis calls it `replica-priority`. By default
+        every node has 100, as in redis.conf of Redis 7.0.
+    min_replicas_to_write: The number of replicas that must be connected, with a lag within
+        `min_replicas_max_lag`, for the primary to accept writes. Redis calls it
+        `min-replicas-to-write`. The default is 0, which disables the check, as in redis.conf of
+        Redis 7.0.
+    min_replicas_max_lag: How recently a replica must have sent an acknowledgement to count for
+        `min_replicas_to_write`. It is rounded down to whole seconds, and 0 disables the check.
+        Redis calls it `min-replicas-max-lag`. The default is 10 s, as in redis.conf of Redis 7.0.
+    repl_timeout: The time without traffic after which the primary or the replica closes a
+        replication link. Redis calls it `repl-timeout`. The default is 60 s, as in redis.conf of
+        Redis 7.0.
+    repl_ping_replica_period: How often the primary pings its replicas. Redis calls it
+        `repl-ping-replica-period`. The default is 10 s, as in redis.conf of Redis 7.0.
+    repl_backlog_size: The number of bytes of the replication stream that are kept for partial
+        resynchronization. Each write counts as 100 bytes. Redis calls it `repl-backlog-size`. The
+        default is 1 MB, as in redis.conf of Redis 7.0.
+    repl_diskless_sync_delay: How long the primary waits for more replicas before it starts a full
+        resynchronization. It is rounded down to whole seconds. Redis calls it
+        `repl-diskless-sync-delay`. The default is 5 s, as in redis.conf of Redis 7.0.
+    appendonly: Whether Redis writes an append-only file, and whether it syncs that file every
+        second or before every response. It combines the Redis options `appendonly` and
+        `appendfsync`. The default is `no`, which leaves only RDB snapshots, as in redis.conf of
+        Redis 7.0.
+    query_timeout: How long a client on a node waits for the response to a command that it has sent.
+        The default is 1 s, as in the runs on real servers in docs/measured-servers.md.
+    connect_timeout: How long a client on a node waits for a connection before its command fails.
+        The default is 900 ms, chosen for capray to be shorter than the clients' deadline of 1 s.
+    reset_sentinels: Whether the operator sends `SENTINEL RESET` to all Sentinels after removing a
+        node, as the Sentinel documentation recommends. Otherwise the removed Sentinel still counts
+        when a majority is computed. The default is false, chosen for capray because the step is
+        easy to forget.
+    sentinel_only: The numbers of the nodes that run a Sentinel and no Redis server. By default
+        there are no such nodes.
+    kill_at: The time at which one Redis server is killed while the Sentinel on its node keeps
+        running. The default is 0, which means never.
+    kill_for: How long the killed Redis server stays down before it restarts from its files. The
+        default is 0, which means that it stays down until its whole node restarts.
+    kill_node: The number of the node whose Redis server `kill_at` kills. The default is the first
+        primary.
     """
 
     usual: ClassVar = {
