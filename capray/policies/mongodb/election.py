@@ -232,7 +232,9 @@ class Election:
         self.look_whether_caught_up()
 
     def look_whether_caught_up(self) -> None:
-        """End a new primary's catch-up once all heartbeats have ended and no member up is ahead."""
+        """End a new primary's catch-up if each member is marked down or has shown it is not
+        ahead.
+        """
         me = self.me
         if me.state != PRIMARY or me.is_writable:
             return

@@ -6,7 +6,9 @@ an unreachable member only after the timeout.
 
 MongoDB has two notions of a working member. A member is *up* if it responded to this member's last
 heartbeat. A member is *alive* if any news of it has arrived within `election_timeout`, including
-progress reports that another member forwarded. Elections and the choice of a sync source use both.
+progress reports that another member forwarded. Elections and the choice of a sync source
+consider the members that are up. A primary checks whether to step down when a member stops being
+alive.
 
 Sources: topology_coordinator.cpp of MongoDB 8.0 (prepareHeartbeatRequestV1,
 processHeartbeatResponse, checkMemberTimeouts) and member_data.cpp.
