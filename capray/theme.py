@@ -236,6 +236,24 @@ def _plain_database_name(policy: str, settings: Mapping[str, Any], nodes: int) -
     )
 
 
+def format_count(count: int, noun: str) -> str:
+    """Return a count followed by a noun whose plural is regular.
+
+    >>> format_count(1, "node"), format_count(1200, "acknowledged write")
+    ('1 node', '1,200 acknowledged writes')
+    """
+    return f"{count:,} {noun}{'' if count == 1 else 's'}"
+
+
+def with_article(phrase: str) -> str:
+    """Put `a` or `an` before a phrase, which may begin with a duration.
+
+    >>> with_article("60 s pause"), with_article("8.5 s pause"), with_article("110 s pause")
+    ('a 60 s pause', 'an 8.5 s pause', 'a 110 s pause')
+    """
+    return f"{'an' if re.match(r'[aeio8]|1[18](?![0-9])', phrase) else 'a'} {phrase}"
+
+
 def join_names(names: Sequence[str], last: str = "and") -> str:
     """`A`, `A and B`, `A, B and C`."""
     return f" {last} ".join([", ".join(names[:-1]), names[-1]] if names[1:] else names)

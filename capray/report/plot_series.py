@@ -22,6 +22,7 @@ from capray.sweep.user_measures import GRID, is_user_measure
 
 Row = dict[str, Any]
 OF_RESULT = "of result"  # where two results are laid over one another: the column with a row's own
+WORKLOAD = "workload in words"  # The column that describes a point's workload for captions.
 BROKE = "what broke"  # the column with a point's faults beside its cut, in words
 MINUTE_US = 60_000_000  # the length of the cut that is shown first: by then all have a new leader
 SHOWN_US = 20_000_000  # where there is no such cut, the nearest to this one

@@ -1,11 +1,10 @@
-"""What each store did at one length of the cut: the numbers behind the page's first figure, its
-sentences and its table.
+"""Summarize each configuration of a sweep at one cluster size and one partition duration.
 
-Decides: which columns of the table a store's answers are read from, and in which order stores
-stand. May not know: how a figure is drawn, how a sentence is worded.
+The dot figure, the headline and the terminal table all take their numbers from here. This module
+chooses the result columns, groups the configurations by what they gave up, and orders them.
 
-Reads are out of date by the store's own order of writes. A history alone takes a side for fresh
-that writes in vain; it is asked only where nothing better was measured.
+Stale reads are judged by the database's own order of writes. The history alone is used only if that
+order is unknown, because it cannot prove the reads of a side stale while that side's writes fail.
 """
 
 from __future__ import annotations
@@ -17,6 +16,7 @@ from typing import Any, NamedTuple
 from capray.errors import duration_us
 from capray.report.plot_series import (
     BROKE,
+    WORKLOAD,
     Estimate,
     Row,
     estimate,
@@ -25,18 +25,20 @@ from capray.report.plot_series import (
     pick_size_and_duration,
 )
 from capray.report.prose.policy_explanations import PartitionFacts, explain_behaviour
+from capray.scenario.faults import placed_by_leader
+from capray.scenario.partition_shapes import resolve
 from capray.sweep.partition_side_sizes import side_sizes
 
 ALL = 0.95  # a side of which so many were answered counts as answered
 SEEN = 0.01  # a smaller difference between two measures of staleness is none
 MEMBERS = re.compile(r"availability_during_((?:n\d+)+)$")  # a side named by its machines
-GROUPS = LOST, TWO, ONE, BOTH = (  # what stands above the stores, in the figure and in a terminal
-    "Said ok, and threw the write away",
-    "Answered, but with something out of date",
-    "One truth, but some got no answer",
-    "One truth, and everybody answered",
+GROUPS = LOST, TWO, ONE, BOTH = (  # The headings in the dot figure and in the terminal.
+    "Lost acknowledged writes",
+    "Served stale or inconsistent reads",
+    "Stayed consistent, but not fully available",
+    "Stayed available and consistent",
 )
-NONE_DID, THEOREM = "no database.", "That is the CAP theorem."
+NONE_DID, THEOREM = "no configuration.", "The CAP theorem predicts this."
 
 
 class OutcomeShares(NamedTuple):
@@ -64,12 +66,12 @@ class SideSummary(NamedTuple):
 
 
 class DatabaseSummary(NamedTuple):
-    """One store while the network was cut: means over seeds.
+    """One configuration during the partition. The numbers are means over its trials.
 
-    `sides`: the smallest first, a single one where nothing was parted. `old`: the share of its
-    reads that were out of date, `lost`: of the writes that it confirmed, those that were lost.
-    `truth`: could one copy have given all answers, in every trial? None: not known. `why`: it did
-    so. `broke`: its faults beside the cut, in words that follow "with"."""
+    `sides` begins with the smallest side, and has a single entry if there was no partition. `old`
+    is the fraction of reads that were stale, and `lost` is the fraction of acknowledged writes that
+    were lost. `truth` says whether every trial was linearizable, and is None if that is unknown.
+    `why` explains the behaviour, and `broke` describes the faults other than the partition."""
 
     label: str
     name: str
@@ -82,6 +84,14 @@ class DatabaseSummary(NamedTuple):
     truth: bool | None
     why: str = ""
     broke: str = ""
+    lost_writes: float = 0.0  # The acknowledged writes that a whole trial lost.
+    lost_time_us: float | None = None  # The time that those writes span. Older results lack it.
+    trials: int = 0
+    checked: int = 0  # The trials that have a verdict on linearizability.
+    linearizable: int = 0  # The trials that were linearizable.
+    consumer_lag_us: float = 0.0
+    leader_in_minority: bool | None = None  # None if there is no leader or no partition.
+    workload: str = ""
 
     @property
     def stale(self) -> float:
@@ -97,13 +107,13 @@ class DatabaseSummary(NamedTuple):
     def group(self) -> str:
         """The heading that it stands below: the first of GROUPS that fits."""
         if self.truth is False:
-            return LOST if self.lost else TWO
+            return LOST if self.lost or self.lost_writes else TWO
         return BOTH if self.answers_all else ONE
 
     @property
     def wrongs(self) -> list[tuple[float, str, str]]:
-        """What was wrong with its answers, the worst first: a share, of what, and how."""
-        both = (self.lost, "of confirmed writes", "lost"), (self.stale, "of reads", "out of date")
+        """The anomalies as fractions, the worst first, such as `(0.4, "of reads", "stale")`."""
+        both = (self.lost, "of acknowledged writes", "lost"), (self.stale, "of reads", "stale")
         return [one for one in both if one[0]]
 
 
@@ -115,6 +125,13 @@ class PartitionSummary(NamedTuple):
     length: str
     forced: bool
     stores: tuple[DatabaseSummary, ...]
+    other_sizes: tuple[int, ...] = ()  # The other cluster sizes that the sweep has.
+
+    @property
+    def workload(self) -> str:
+        """The workload, or an empty string if it is unknown or differs between configurations."""
+        workloads = {store.workload for store in self.stores}
+        return workloads.pop() if len(workloads) == 1 else ""
 
     @property
     def sides(self) -> tuple[int, ...]:
@@ -126,12 +143,16 @@ class PartitionSummary(NamedTuple):
     def broke(self) -> str:
         """What broke beside the cut, in words that follow "with"; empty where nothing did."""
         own = {store.broke for store in self.stores}
-        return own.pop() if len(own) == 1 else f"faults of their own among {self.nodes} machines"
+        return own.pop() if len(own) == 1 else f"faults of their own among {self.nodes} nodes"
 
     @property
     def shows_theorem(self) -> bool:
-        """Whether several stores were parted for longer than a client waits, and none did both."""
-        tested = self.forced and len(self.stores) > 1 and self.sides != (self.nodes,)
+        """Whether the results show the CAP trade-off.
+
+        The partition must have outlasted the clients' timeout. Some configurations must have given
+        up consistency and others availability, so variations of one choice are not enough."""
+        both_choices = len({store.truth is False for store in self.stores}) == 2
+        tested = self.forced and both_choices and self.sides != (self.nodes,)
         return tested and not any(store.group == BOTH for store in self.stores)
 
 
@@ -153,12 +174,14 @@ def summarize_partition(
         length if lasted else "",
         lasted > deadline_us,
         tuple(sorted(stores, key=_place)),
+        tuple(sorted({row["nodes"] for row in rows} - {nodes})),
     )
 
 
 def _place(store: DatabaseSummary) -> tuple[int, float, float, str]:
-    """Who lost most first, then who was most out of date, then who answered most."""
-    return GROUPS.index(store.group), -(store.lost or store.stale), -store.answered, store.label
+    """Order by group, then by lost writes or stale reads, and then by availability."""
+    anomalies = store.lost_writes or store.stale
+    return GROUPS.index(store.group), -anomalies, -store.answered, store.label
 
 
 def summarize_each_size(
@@ -204,14 +227,15 @@ def default_size_and_duration(manifest: Mapping[str, Any], rows: Iterable[Row]) 
 def _store(rows: Sequence[Row], name: str) -> DatabaseSummary:
     """`rows`: its trials at one size and one length."""
     old = _known(rows, "stale_share_ordered_during", "stale_share_during")
-    verdicts = {row.get("linearizable") for row in rows} - {None}
+    verdicts = [row["linearizable"] for row in rows if row.get("linearizable")]
     before = _mean(rows, "availability_before")
     old_before = _mean(rows, "stale_share_ordered_before", "stale_share_before") or 0.0
     lost = _lost_of_confirmed(rows)
     whole = 1.0 if before is None else before
-    # a log has no verdict, and may yet have lost records or been read late
-    wrong = "invalid" in verdicts or lost or (old and old.mean) or _mean(rows, "lost_writes")
-    truth = False if wrong else True if verdicts == {"valid"} else None
+    lost_writes = _mean(rows, "lost_writes", "lost_writes_during") or 0.0
+    # A log has no verdict, but it can still have lost records or stale reads.
+    wrong = "invalid" in verdicts or lost or (old and old.mean) or lost_writes
+    truth = False if wrong else True if set(verdicts) == {"valid"} else None
     sides = tuple(_side(rows, side, machines, old) for side, machines in _sides(rows))
     return DatabaseSummary(
         label=str(rows[0]["label"]),
@@ -225,7 +249,24 @@ def _store(rows: Sequence[Row], name: str) -> DatabaseSummary:
         truth=truth,
         why=_why(rows, sides, truth, lost) if len(sides) > 1 else "",
         broke=str(rows[0].get(BROKE, "")),
+        lost_writes=lost_writes,
+        lost_time_us=_mean(rows, "lost_write_time_us"),
+        trials=len(rows),
+        checked=verdicts.count("valid") + verdicts.count("invalid"),
+        linearizable=verdicts.count("valid"),
+        consumer_lag_us=_mean(rows, "reader_lag_us") or 0.0,
+        leader_in_minority=_is_leader_in_minority(rows) if len(sides) > 1 else None,
+        workload=str(rows[0].get(WORKLOAD, "")),
     )
+
+
+def _is_leader_in_minority(rows: Sequence[Row]) -> bool | None:
+    """Return whether the partition's topology puts the leader in a minority, or None if the policy
+    has no leader."""
+    shape, nodes = str(rows[0]["shape"]), int(rows[0]["nodes"])
+    if placed_by_leader(shape):
+        return any(0 in side and 2 * len(side) < nodes for side in resolve(shape, nodes, 0).groups)
+    return None if _mean(rows, "no_leader_us") is None else False
 
 
 def _why(rows: Sequence[Row], sides: Sequence[SideSummary], truth: bool | None, lost: float) -> str:

@@ -50,14 +50,14 @@ def test_run_prints_one_json_object_with_the_digest_and_the_measurement(monkeypa
     assert call(monkeypatch, capsys, *RUN, "--json")[1] == out
 
 
-def test_run_answers_a_person_in_twelve_lines_and_all_of_it_with_all(monkeypatch, capsys):
+def test_run_answers_a_person_on_one_screen_and_all_of_it_with_all(monkeypatch, capsys):
     status, out, _ = call(monkeypatch, capsys, *RUN)
     lines = out.splitlines()
-    assert status == 0 and len(lines) <= 12 and max(map(len, lines)) <= 80
-    assert "1 of 3 machines was cut off for 2 s" in out.replace("\n", " ")
+    assert status == 0 and len(lines) <= 24 and max(map(len, lines)) <= 80
+    assert "during a 2 s network partition" in out.replace("\n", " ")
     measured = json.loads(call(monkeypatch, capsys, *RUN, "--json")[1])["measurement"]
-    row = next(line for line in lines if line.startswith("while cut"))
-    assert row.split()[2] == percent(measured["availability_during"])
+    row = next(line for line in lines if line.startswith("During the partition"))
+    assert row.split()[3] == percent(measured["availability_during"])
     every = call(monkeypatch, capsys, *RUN, "--all")[1]
     assert "from 1s to 3s; messages touched: " in every and "minority side" in every
     assert all(f" {name} " in every for name, value in measured.items() if value is not None)

@@ -1,7 +1,8 @@
-"""What `capray run` prints of a trial: the answer, a table with its numbers, how to see more.
+"""The summary that `capray run` prints for one trial under load.
 
-Decides: which rows and columns stand there, and that all fits into LINES lines of WIDTH columns.
-May not know: how anything is counted (capray.report.request_tallies), what a sentence says.
+It consists of a headline, the setup, a table of request outcomes by phase and side, and the metrics
+that an operator looks for first. It fits on one screen of LINES lines and WIDTH columns. The counts
+come from capray.report.request_tallies, and the sentences from `trial_text`.
 """
 
 from __future__ import annotations
@@ -11,23 +12,28 @@ from typing import Any
 
 from rich.text import Text
 
+from capray.commands.terminal.trial_text import (
+    describe_trial_outcome,
+    label_rows,
+    list_key_metrics,
+    list_setup,
+)
 from capray.commands.terminal.wrap_and_progress import wrap_line
 from capray.record.record import Record
-from capray.report.prose.outage import describe_outage
-from capray.report.prose.trial import TrialSummary, describe_trial
+from capray.report.prose.trial import TrialSummary
 from capray.report.request_tallies import OutcomeRow
+from capray.scenario.scenario import Scenario
 from capray.theme import TERMINAL, allocate_dots, format_duration, percent, terminal_symbol
 
-LINES, WIDTH = 12, 80
-DOTS = (10, 5, 0)  # for writes, and for reads: the first for which there is room
-SLOWER = 2  # times as long as before is worth a word
-MUCH_SLOWER = 10  # the same of the slowest requests
-LONG_US = 1_000_000  # without service
-SEEN = 0.01  # a smaller share of old answers, before anything broke, is not told
-AT_ONCE_US = 50  # a shorter wait is none
-NO_PAGE = "Add --out DIR for a page, --all for every number."
+LINES, WIDTH = 30, 80
+DOTS = (10, 5, 0)  # The dots for each kind of request. The first number that fits is used.
+SLOWER = 2  # The median latency is worth showing if it grew by this factor.
+MUCH_SLOWER = 10  # The p99 latency is worth showing if it grew by this factor.
+SEEN = 0.01  # A smaller fraction of stale reads before the first fault is not shown.
+AT_ONCE_US = 50  # A shorter latency would be rounded to zero.
+NO_PAGE = "Add --all for every metric, or --out DIR for an HTML report."
 KINDS = ("write", "read")
-WITHOUT = str.maketrans({"–": "-"})  # in a terminal that has only ASCII
+WITHOUT = str.maketrans({"–": "-"})  # For a terminal that has only ASCII.
 
 
 def format_trial_table(
@@ -39,44 +45,64 @@ def format_trial_table(
     width: int = WIDTH,
     ascii: bool = False,
     page: str = NO_PAGE,
+    scenario: Scenario | None = None,
 ) -> list[Text]:
-    """The lines. `name`: the database's; `notes`: what must be known of the trial's faults; `page`:
-    where more of it is. A narrow terminal has the same rows, in more lines."""
-    words = f"{name}. {describe_trial(trial)}"
-    rows = _rows(trial)
-    ends = notes or list(filter(None, [_remark(trial, rows, record, measurement)]))
-    said = sum(len(wrap_line(one, WIDTH)) for one in (words, *ends))
-    rows = _fitting(trial, rows, LINES - said - 4)  # an empty line, head, legend, the page
-    lines = [*(Text(line, TERMINAL["answer"]) for line in wrap_line(words, width)), Text()]
+    """Return the lines of the summary. A narrow terminal gets the same content in more lines.
+
+    `name` is the configuration's display name, `notes` are caveats about the trial's faults, and
+    `page` is the last line. Without `scenario`, the settings and the workload are left out."""
+    outcome = describe_trial_outcome(trial, name, record)
+    above = [Text(line, TERMINAL["answer"]) for line in wrap_line(outcome, width)]
+    above += [Text(), *_format_pairs(list_setup(record, scenario), width), Text()]
+    below = _format_pairs(list_key_metrics(trial, record, measurement), width)
+    below += [Text(line) for note in notes for line in wrap_line(note, width)]
+    below += [Text()] if below else []
+    below.append(Text(page, TERMINAL["faint"]))
+    room = LINES - len(above) - len(below) - 4  # The heading has two lines, and so has the legend.
+    rows = _choose_rows(label_rows(trial, record, scenario), trial, room)
+    table: list[Text] = []
     if rows:
         for count in DOTS:
-            table = _table(rows, trial.rows.sides, ascii, count)
-            if len(table[0]) <= width:
+            table = _format_table(rows, ascii, count)
+            if max(map(len, table)) <= width:
                 break
-        lines += [*table, Text(_legend(rows, ascii) if count else "", TERMINAL["faint"])]
-    lines += [Text(line) for one in ends for line in wrap_line(one, width)]
-    lines.append(Text(page, TERMINAL["faint"]))
+        legend = _legend(rows, ascii) if count else ""
+        if len(legend) > width:
+            legend = legend.replace("   ", "\n")
+        table += [*(Text(line, TERMINAL["faint"]) for line in legend.splitlines()), Text()]
+    lines = [*above, *table, *below]
     return [_in_ascii(line) for line in lines] if ascii else lines
+
+
+def _format_pairs(pairs: Sequence[tuple[str, str]], width: int) -> list[Text]:
+    """Format labels and their texts as two columns."""
+    indent = max((len(label) for label, _ in pairs), default=0) + 2
+    return [
+        Text(f"{'' if number else label:{indent}}{line}")
+        for label, text in pairs
+        for number, line in enumerate(wrap_line(text, max(20, width - indent)))
+    ]
 
 
 def _in_ascii(line: Text) -> Text:
     plain = Text(line.plain.translate(WITHOUT), line.style)
-    plain.spans = line.spans  # every sign has one in its place
+    plain.spans = line.spans  # The translation keeps every character's position.
     return plain
 
 
-# ---- rows ----------------------------------------------------------------------------------------
-def _rows(trial: TrialSummary) -> list[OutcomeRow]:
-    """The rows of the table. *Before* stands there only where it was not well, or where waits are
-    shown and grew."""
-    before, *others = [trial.rows.before, trial.rows.main, *trial.rows.sides, trial.rows.after]
-    there = [row for row in others if row.asked]
+def _choose_rows(rows: Sequence[OutcomeRow], trial: TrialSummary, room: int) -> list[OutcomeRow]:
+    """Choose the rows to show. The first row, the time before the faults, is shown only if it had
+    problems too, or if the table shows latencies that grew. The sides are left out if there are
+    more than `room` rows."""
+    before, *others = rows
+    shown = [row for row in others if row.asked]
+    if len(shown) >= room and len(trial.rows.sides) > 2:
+        shown = [row for row in (others[0], others[-1]) if row.asked]
     if not before.asked:
-        return there
-    wrong = any(row.wrong for row in [before, *there])
-    few = (before.old or 0) < SEEN and not before.lost and not before.unread
-    well = before.share == 1 and few
-    return there if well and (wrong or not _slower(there, before)) else [before, *there]
+        return shown
+    wrong = any(row.wrong for row in [before, *shown])
+    healthy = before.share == 1 and (before.old or 0) < SEEN and not (before.lost or before.unread)
+    return shown if healthy and (wrong or not _slower(shown, before)) else [before, *shown]
 
 
 def _slower(rows: Sequence[OutcomeRow], before: OutcomeRow) -> bool:
@@ -87,64 +113,55 @@ def _slower(rows: Sequence[OutcomeRow], before: OutcomeRow) -> bool:
     )
 
 
-def _fitting(trial: TrialSummary, rows: list[OutcomeRow], room: int) -> list[OutcomeRow]:
-    """The rows for which there is room: the sides go first, then what was before."""
-    if len(rows) > room:
-        rows = [row for row in rows if row not in trial.rows.sides]
-    return rows if len(rows) <= room else rows[1:]
-
-
-# ---- the table -----------------------------------------------------------------------------------
-def _table(
-    rows: Sequence[OutcomeRow], sides: Sequence[OutcomeRow], ascii: bool, count: int
-) -> list[Text]:
-    """Answered; writes and reads as `count` dots; then what was wrong, or how long an answer
-    took."""
-    labels = [f"  {row.label}" if row in sides else row.label for row in rows]
-    wide = max(map(len, labels))
-    head = Text(f"{'':{wide}}  answered", TERMINAL["faint"])
-    out = [Text(f"{label:{wide}}{percent(row.share):>10}") for label, row in zip(labels, rows)]
+def _format_table(rows: Sequence[OutcomeRow], ascii: bool, count: int) -> list[Text]:
+    """Format the availability, `count` dots for writes and for reads, and the last columns."""
+    wide = max(len(row.label) for row in rows)
+    head = Text(f"{'':{wide}}  Availability", TERMINAL["faint"])
+    lines = [Text(f"{row.label:{wide}}{percent(row.share):>14}") for row in rows]
     for kind in KINDS:
         if count and any(row.by_kind[kind][0] for row in rows):
-            head.append(f"  {kind + 's':{count}}")
-            for line, row in zip(out, rows):
+            head.append(f"  {kind.capitalize() + 's':{count}}")
+            for line, row in zip(lines, rows):
                 line.append("  ").append_text(_dots(row, kind, ascii, count))
                 line.pad_right(len(head) - len(line))
-    for title, cells in _columns(rows).items():
-        wide = max(map(len, (title, *cells))) + 2
-        head.append(f"{title:>{wide}}")
-        for line, cell in zip(out, cells):
+    top = Text(" " * len(head), TERMINAL["faint"])
+    for title, cells in _last_columns(rows).items():
+        above, below = title.split()
+        wide = max(map(len, (above, below, *cells))) + 2
+        top.append(above.rjust(wide))
+        head.append(below.rjust(wide))
+        for line, cell in zip(lines, cells):
             wrong = title in WRONG and cell not in ("0", "0%", "–")
-            line.append(f"{cell:>{wide}}", TERMINAL["stale"] if wrong else None)
-    return [head, *out]
+            line.append(cell.rjust(wide), TERMINAL["stale"] if wrong else None)
+    return [top, head, *lines]
 
 
 WRONG = {
-    "out of date": lambda row: percent(row.old),
-    "lost": lambda row: f"{row.lost:,}",
-    "updates lost": lambda row: f"{row.unread:,}",
+    "Stale reads": lambda row: percent(row.old),
+    "Lost writes": lambda row: f"{row.lost:,}",
+    "Lost updates": lambda row: f"{row.unread:,}",
 }
 
 
-def _columns(rows: Sequence[OutcomeRow]) -> dict[str, list[str]]:
-    """The last columns, with a cell for each row."""
-    there = {
-        "out of date": any(row.stale for row in rows),
-        "lost": any(row.lost for row in rows),
-        "updates lost": any(row.unread for row in rows),
+def _last_columns(rows: Sequence[OutcomeRow]) -> dict[str, list[str]]:
+    """Return a column for each kind of anomaly that occurred, or else the latencies."""
+    occurred = {
+        "Stale reads": any(row.stale for row in rows),
+        "Lost writes": any(row.lost for row in rows),
+        "Lost updates": any(row.unread for row in rows),
     }
-    if any(there.values()):
-        return {title: [WRONG[title](row) for row in rows] for title, some in there.items() if some}
+    if any(occurred.values()):
+        return {title: list(map(WRONG[title], rows)) for title in WRONG if occurred[title]}
     return {
-        title: [_wait(row.waits_us[number]) for row in rows]
-        for number, title in enumerate(("typical wait", "slowest 1%"))
+        title: [_format_latency(row.waits_us[number]) for row in rows]
+        for number, title in enumerate(("Median latency", "p99 latency"))
     }
 
 
-def _wait(us: int | None) -> str:
+def _format_latency(us: int | None) -> str:
     if us is None:
         return "–"
-    return format_duration(us) if us >= AT_ONCE_US else "at once"
+    return format_duration(us) if us >= AT_ONCE_US else "<0.1 ms"
 
 
 def _dots(row: OutcomeRow, kind: str, ascii: bool, count: int) -> Text:
@@ -158,59 +175,14 @@ def _dots(row: OutcomeRow, kind: str, ascii: bool, count: int) -> Text:
 
 
 def _legend(rows: Sequence[OutcomeRow], ascii: bool) -> str:
-    """What the marks mean that stand in the table; nothing where all are alike."""
-    old = any(row.stale for row in rows)
-    lost = any(row.lost or row.unread for row in rows)
-    unanswered = any(row.share != 1 for row in rows)
-    if not (old or lost or unanswered):
+    """Explain the marks that occur in the table. No legend is needed if every request succeeded."""
+    anomalies = ["stale"] if any(row.stale for row in rows) else []
+    anomalies += ["later lost"] if any(row.lost or row.unread for row in rows) else []
+    meanings = {"answered": "succeeded"}
+    if anomalies:
+        meanings["stale"] = f"succeeded, but {' or '.join(anomalies)}"
+    if any(row.share != 1 for row in rows):
+        meanings["missing"] = "rejected or timed out"
+    if len(meanings) == 1:
         return ""
-    wrong = " or ".join(["out of date"] * old + ["lost"] * lost)
-    said = [f"{terminal_symbol('answered', ascii)} answered"]
-    said += [f"{terminal_symbol('stale', ascii)} {wrong}"] if wrong else []
-    said += [f"{terminal_symbol('missing', ascii)} no answer"] if unanswered else []
-    return "  " + "  ".join(said)
-
-
-# ---- one remark ----------------------------------------------------------------------------------
-def _of_logs(record: Record, measurement: Mapping[str, Any]) -> str:
-    """How long no write to a log lasted, and how late readers were; "" where neither was long."""
-    gap_us, late_us = (measurement.get(name) or 0 for name in ("lasting_gap_us", "reader_lag_us"))
-    to = " to one partition" if len({operation.key for operation in record.history}) > 1 else ""
-    said = [f"for {format_duration(gap_us)} no write{to} lasted"] * (gap_us >= LONG_US)
-    said += [f"a reader was up to {format_duration(late_us)} late"] * (late_us >= LONG_US)
-    return f"{', and '.join(said)}.".capitalize() if said else ""
-
-
-def _remark(
-    trial: TrialSummary, rows: Sequence[OutcomeRow], record: Record, measurement: Mapping[str, Any]
-) -> str:
-    """The first that fits: how long nothing was written to a log that lasted, how long nobody was
-    served, how updates were lost, where a request took much longer, when all copies were alike
-    again."""
-    if said := _of_logs(record, measurement):
-        return said
-    # without an answer for long, since nobody asked: that is no outage
-    long = [one for one in trial.requests if (one.wait_us or 0) >= LONG_US or one.mark == "missing"]
-    waited = {one.kind for one in long}
-    gaps = {kind: measurement.get(f"gap_{kind}_us") or 0 for kind in KINDS if kind in waited}
-    kind = next((kind for kind, gap in gaps.items() if gap >= LONG_US), "")
-    if kind:
-        return describe_outage(record, kind, gaps[kind])
-    unread = sum(request.unread for request in trial.requests)
-    if unread:
-        return f"Of all updates {unread:,} were written over by clients that had not read them."
-    wrong = any(row.wrong for row in rows)
-    before = trial.rows.before.waits_us[0]
-    slowest = max(rows, key=lambda row: row.waits_us[0] or 0, default=None)
-    if slowest and before and not wrong and (slowest.waits_us[0] or 0) > SLOWER * before:
-        where = f"At {slowest.label}" if slowest in trial.rows.sides else slowest.label.capitalize()
-        return f"{where} a request took {format_duration(slowest.waits_us[0] or 0)} instead of {format_duration(before)}."
-    alike_us = measurement.get("convergence_us")
-    if wrong and alike_us is not None:
-        several, cut = len(record.faults) > 1, trial.fault and trial.fault.groups
-        ended = "that" if several else "the cut" if cut else "it"
-        after = format_duration(alike_us) if alike_us >= AT_ONCE_US else "right"
-        return f"All copies were alike {after} after {ended}."
-    if wrong and measurement.get("convergence_censored"):
-        return "At the end the copies still differed."
-    return ""
+    return "   ".join(f"{terminal_symbol(mark, ascii)} {text}" for mark, text in meanings.items())

@@ -1,109 +1,188 @@
-"""What `capray sweep` ends with: the answer, and the rows of the main figure under its headings.
+"""The summary that `capray sweep` prints: a headline, a caption, a table and its footnotes.
 
-Decides: the columns, and what gives way in a narrow terminal.
-May not know: how anything is counted or grouped (capray.report.summary_by_database), what a
-sentence says.
+The table has the same rows and headings as the report's dot figure. Both take their numbers from
+capray.report.summary_by_database, and their sentences from capray.report.prose.headline.
 """
 
 from __future__ import annotations
 
 import sys
 from collections.abc import Iterator, Sequence
+from typing import NamedTuple
 
 from rich.console import Console
 from rich.text import Text
 
 from capray.commands.terminal.wrap_and_progress import columns, wrap_line
-from capray.report.prose.headline import headline
-from capray.report.summary_by_database import (
-    BOTH,
-    GROUPS,
-    NONE_DID,
-    THEOREM,
-    DatabaseSummary,
-    PartitionSummary,
+from capray.report.prose.headline import (
+    describe_other_sizes,
+    describe_setup,
+    format_mean_count,
+    headline,
 )
-from capray.theme import TERMINAL, can_encode, percent, terminal_symbol
+from capray.report.summary_by_database import GROUPS, DatabaseSummary, PartitionSummary
+from capray.theme import TERMINAL, format_count, format_duration, percent
 
-SIDE = 5  # columns of a side's share
-MOST = 12  # rows below one heading
+SIDE = 5  # The width of a percentage, with the space before it.
+MOST = 12  # The maximum number of rows below one heading.
+UNKNOWN = "n/a"
+
+
+class SweepColumn(NamedTuple):
+    """A column of the table, with a cell for each configuration's label.
+
+    The heading has two lines. `above` also covers the columns to its left that leave it empty."""
+
+    above: str
+    below: str
+    cells: dict[str, str]
+    is_anomaly: bool = False
 
 
 def print_answer(cut: PartitionSummary, sizes: Sequence[PartitionSummary] = ()) -> None:
-    """`sizes`: the same cut in clusters of each size."""
+    """Print the summary of a sweep. `sizes` holds the same partition at each cluster size."""
     console = Console(file=sys.stdout, highlight=False, soft_wrap=True, markup=False)
-    between = " " + terminal_symbol(
-        "cut", ascii=not can_encode(console.encoding, terminal_symbol("cut"))
-    )
-    for line in format_sweep_table(cut, sizes, columns(), between):
+    for line in format_sweep_table(cut, sizes, columns(), " |"):
         console.print(line)
 
 
 def format_sweep_table(
     cut: PartitionSummary, sizes: Sequence[PartitionSummary], width: int, between: str
 ) -> Iterator[Text]:
-    """The lines. `between`: what stands between two sides."""
+    """Yield the lines of the summary. `between` separates the sides of a partition within one cell,
+    which is needed if the configurations were partitioned differently."""
+
+    def paragraph(text: str, style: str = "") -> Iterator[Text]:
+        for sentence in text.splitlines():
+            yield from (Text(line, style) for line in wrap_line(sentence, width))
+
     bold, proof = headline(cut, sizes)
-    yield from (Text(line, TERMINAL["answer"]) for line in wrap_line(bold, width))
+    yield from paragraph(bold, TERMINAL["answer"])
     if len(cut.stores) == 1:
-        yield from (Text(line) for said in proof.splitlines() for line in wrap_line(said, width))
-        return
+        yield from paragraph(proof)
     yield Text()
-    yield from _table(cut, width, between)
-    if cut.shows_theorem:
-        yield Text(f"{BOTH}: {NONE_DID}", TERMINAL["answer"])
-        yield Text(THEOREM, TERMINAL["cut"])
+    yield from paragraph(describe_setup(cut).replace(" Workload:", "\nWorkload:"))
+    if len(cut.stores) > 1:
+        table = [*_availability_columns(cut, between), *_consistency_columns(cut.stores)]
+        yield Text()
+        yield from _format_rows(cut, table, width)
+        yield Text()
+        yield from paragraph("\n".join(_footnotes(cut)), TERMINAL["faint"])
+    if len(cut.stores) > 1 or len(sizes) <= len(cut.other_sizes):
+        yield from paragraph(describe_other_sizes(cut))
 
 
-def _table(cut: PartitionSummary, width: int, between: str) -> Iterator[Text]:
-    """A line a database; a name for which there is no room stands above its numbers."""
-    shares = {one.label: _shares(one, between) for one in cut.stores}
-    numbers = max(map(len, shares.values()))
-    named = max(len(one.name) for one in cut.stores) + 2
-    for brief in (False, True):
-        wrong = {one.label: _wrong(one, brief) for one in cut.stores}
-        room = width - numbers - max(map(len, wrong.values()))
-        if named <= room:
-            break
-    named = max(2, min(named, room))
-    first, *others = _heads(cut)
-    yield Text(between.join([first.rjust(named + SIDE), *others]), TERMINAL["faint"])
-    for heading in GROUPS:
-        own = [one for one in cut.stores if one.group == heading]
-        if own:
-            yield Text(heading, TERMINAL["answer"])
-        for one in own[:MOST]:
-            name = f"  {one.name}"
+def _availability_columns(cut: PartitionSummary, between: str) -> list[SweepColumn]:
+    """Return a column for each side, or a single column if the configurations' sides differ."""
+    shares = {
+        store.label: [_format_share(side.answered) for side in store.sides] for store in cut.stores
+    }
+    if len(cut.sides) < 2:
+        cells = {label: f"{between} ".join(own) for label, own in shares.items()}
+        return [SweepColumn("Availability", "overall" if cut.sides else "by side", cells)]
+    names = [format_count(nodes, "node") for nodes in cut.sides]
+    if len(names) == 2 and cut.sides[0] < cut.sides[1]:
+        names = ["minority", "majority"]
+    return [
+        SweepColumn(
+            "Availability" if index == len(names) - 1 else "",
+            name,
+            {label: own[index] for label, own in shares.items()},
+        )
+        for index, name in enumerate(names)
+    ]
+
+
+def _consistency_columns(stores: Sequence[DatabaseSummary]) -> list[SweepColumn]:
+    stale = {each.label: _format_share(each.old.mean if each.old else None) for each in stores}
+    table = [SweepColumn("Stale", "reads", stale, is_anomaly=True)]
+    if any(store.lost_writes for store in stores):
+        counts = {store.label: format_mean_count(store.lost_writes) for store in stores}
+        if any(store.lost_time_us for store in stores):
+            times = {store.label: _format_lost_time(store) for store in stores}
+            table.append(SweepColumn("", "count", counts, is_anomaly=True))
+            table.append(SweepColumn("Lost writes", "time", times, is_anomaly=True))
+        else:  # Results of earlier releases have only the count.
+            table.append(SweepColumn("Lost", "writes", counts, is_anomaly=True))
+    verdicts = {
+        store.label: f"{store.linearizable}/{store.checked}" if store.checked else UNKNOWN
+        for store in stores
+    }
+    return [*table, SweepColumn("Linear-", "izable", verdicts)]
+
+
+def _format_share(share: float | None) -> str:
+    return UNKNOWN if share is None else percent(share)
+
+
+def _format_lost_time(store: DatabaseSummary) -> str:
+    if store.lost_time_us:
+        return format_duration(store.lost_time_us)
+    return UNKNOWN if store.lost_writes else "0 s"
+
+
+def _column_widths(table: Sequence[SweepColumn]) -> list[int]:
+    """Return widths that fit the cells and the headings. The first column's heading may extend to
+    the left, because the names have no heading."""
+    widths: list[int] = []
+    spanned = 0  # The width of the preceding columns that share this column's upper heading.
+    for column in table:
+        width = max(SIDE, 1 + max(map(len, column.cells.values())))
+        if widths:
+            width = max(width, len(column.below) + 1, len(column.above) + 2 - spanned)
+        spanned = 0 if column.above else spanned + width
+        widths.append(width)
+    return widths
+
+
+def _format_rows(cut: PartitionSummary, table: Sequence[SweepColumn], width: int) -> Iterator[Text]:
+    """Yield the table. A name that leaves no room for its numbers gets a line of its own."""
+    widths = _column_widths(table)
+    overhang = max(len(table[0].above), len(table[0].below)) - widths[0]
+    longest = max(len(store.name) for store in cut.stores) + 2
+    named = max(2, overhang, min(longest, width - sum(widths)))
+    above = below = ""
+    for index, column in enumerate(table):
+        end = named + sum(widths[: index + 1])
+        above += column.above.rjust(end - len(above)) if column.above else ""
+        below += column.below.rjust(end - len(below))
+    yield from (Text(line, TERMINAL["faint"]) for line in (above, below))
+    for heading_text in GROUPS:
+        stores = [store for store in cut.stores if store.group == heading_text]
+        if stores:
+            yield Text(heading_text, TERMINAL["answer"])
+        for store in stores[:MOST]:
+            name = f"  {store.name}"
             if len(name) > named:
                 yield from map(Text, wrap_line(name, width))
                 name = ""
-            line = Text(f"{name:{named}}{shares[one.label]:{numbers if wrong[one.label] else 0}}")
-            yield line.append(wrong[one.label], TERMINAL["stale"])
-        if len(own) > MOST:
-            yield Text(f"  and {len(own) - MOST:,} more", TERMINAL["faint"])
+            line = Text(name.ljust(named))
+            for column, column_width in zip(table, widths):
+                cell = column.cells[store.label]
+                stands_out = column.is_anomaly and cell not in ("0", "0%", "0 s", UNKNOWN)
+                line.append(cell.rjust(column_width), TERMINAL["stale"] if stands_out else None)
+            yield line
+        if len(stores) > MOST:
+            yield Text(f"  and {len(stores) - MOST:,} more", TERMINAL["faint"])
 
 
-def _heads(cut: PartitionSummary) -> list[str]:
-    """What stands above each side."""
-    if len(cut.sides) == 1:
-        return ["answered"]
-    if not cut.sides:
-        return ["answered on each side, the smallest first"]
-    first, *others = (f" {count} machine{'s' * (count > 1)}" for count in cut.sides)
-    if len(others) > 1:
-        return [f"answered at {cut.sides[0]}", *(f"{count:>{SIDE}}" for count in cut.sides[1:])]
-    return [f"answered at{first}", *others]
-
-
-def _shares(store: DatabaseSummary, between: str) -> str:
-    return between.join(f"{percent(side.answered):>{SIDE}}" for side in store.sides)
-
-
-def _wrong(store: DatabaseSummary, brief: bool) -> str:
-    """The last column: the worst that it did. `brief`: the heading says the rest."""
-    if not store.wrongs:
-        return "  two truths" * (store.truth is False)
-    share, what, how = store.wrongs[0]
-    if brief:
-        return f" {percent(share):>3} " + ("lost" if store.lost else what)
-    return f" {percent(share):>4} {what} {how}"
+def _footnotes(cut: PartitionSummary) -> Iterator[str]:
+    fewest, most = (pick(store.trials for store in cut.stores) for pick in (min, max))
+    trials = format_count(most, "trial") if fewest == most else f"{fewest} to {most} trials"
+    period = ", over the requests issued during the partition" if cut.length else ""
+    yield f"{'Means' if most > 1 else 'Results'} of {trials}{period}."
+    yield "Availability: requests that were neither rejected nor timed out."
+    if any(store.lost_writes for store in cut.stores):
+        has_time = any(store.lost_time_us for store in cut.stores)
+        time = ", and the time that they span (RPO)" if has_time else ""
+        yield (
+            f"Lost writes: acknowledged writes that are missing at the end of a trial{time}. "
+            "A write that a newer write replaced is not lost."
+        )
+    unchecked = " (n/a: not checked)" if not all(store.checked for store in cut.stores) else ""
+    yield f"Linearizable: the number of trials that passed the check{unchecked}."
+    # Results of earlier releases have no lost_time_us, and count empty polls as stale reads.
+    lagging = [s for s in cut.stores if s.consumer_lag_us and s.lost_time_us is not None]
+    if lagging:
+        lag = format_duration(max(store.consumer_lag_us for store in lagging))
+        yield f"An empty poll of a log is not a stale read. Consumer lag reached {lag}."

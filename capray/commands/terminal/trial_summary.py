@@ -1,8 +1,7 @@
-"""A trial as `capray run` prints it: twelve lines, or with --all every measure.
+"""Print a trial for `capray run`: a summary on one screen, or every metric with `--all`.
 
-Decides: what belongs to which, and how measures are written. Which of them have a line of their own
-stands beside each measure (capray.measures.definition).
-May not know: how measures are computed.
+`single_trial_table` formats the summary. With `--all`, the label of each metric comes from its
+definition (capray.measures.definition), and a last table lists every result column by name.
 """
 
 from __future__ import annotations
@@ -15,6 +14,7 @@ from typing import TYPE_CHECKING, Any
 import msgspec
 
 from capray.commands.terminal.single_trial_table import NO_PAGE, format_trial_table
+from capray.commands.terminal.trial_text import describe_trial_outcome, list_setup, rejected_share
 from capray.commands.terminal.wrap_and_progress import columns
 from capray.errors import show_us
 from capray.measures.definition import Definition
@@ -28,10 +28,10 @@ from capray.rendering.fault_caveats import (
     fault_notes,
     note_of,
 )
-from capray.report.prose.trial import describe_trial, summarize_trial
+from capray.report.prose.trial import summarize_trial
 from capray.report.prose.trial_faults import FaultDetails
 from capray.scenario.scenario import Scenario
-from capray.theme import can_encode, database_name, terminal_symbol
+from capray.theme import can_encode, database_name, policy_name, terminal_symbol
 
 if TYPE_CHECKING:
     from rich.console import Console
@@ -39,11 +39,16 @@ if TYPE_CHECKING:
 Measurement = Mapping[str, Any]
 LATENCIES = {
     "reads, median": ("p50", "read"),
-    "99 %": ("p99", "read"),
+    "p99": ("p99", "read"),
     "writes, median": ("p50", "write"),
-    "99 % ": ("p99", "write"),
+    "p99 ": ("p99", "write"),
 }
 PHASES = ("", "before", "during", "after")
+STALE_COLUMNS = (
+    "The columns stale_share_ordered and stale_reads_ordered judge reads by the database's own "
+    "order of writes. The columns stale_share and stale_reads are lower bounds, because they count "
+    "only the reads that the clients' history alone proves stale."
+)
 MOST_TOLD = 1_000_000  # requests: of more a trial is not told in words
 VERDICTS_FIRST = (
     "Transactions",
@@ -62,7 +67,7 @@ def print_trial_summary(
     out: Path | None = None,
 ) -> None:
     """Print a trial (`policy nodes seed engine digest measurement`): what broke and what people
-    met, in LINES lines; or, with `every`, also its faults, those of the scenario that never began
+    met, on one screen; or, with `every`, also its faults, those of the scenario that never began
     too, and all of its measures. `out`: the directory that has its page."""
     from rich.console import Console
 
@@ -73,16 +78,22 @@ def print_trial_summary(
     trial = summarize_trial(
         record, FaultDetails() if scenario is None else extract_fault_details(scenario, record)
     )
-    settings = {} if scenario is None else msgspec.structs.asdict(scenario.policy_settings)
-    policy = record.policy.rpartition(":")[2]  # of one's own it is the class
-    name = database_name(policy, settings, record.nodes)
+    name = _display_name(record, scenario)
     notes = [] if scenario is None else fault_notes(scenario, record)
     ascii = not can_encode(console.encoding, terminal_symbol("stale"))
     measurement = answer["measurement"]
     notes += summarize_transactions(measurement)
     page = NO_PAGE if out is None else f"Open it: {out / 'report.html'}"
-    for line in format_trial_table(trial, name, record, measurement, notes, columns(), ascii, page):
+    layout = columns(), ascii, page
+    for line in format_trial_table(trial, name, record, measurement, notes, *layout, scenario):
         console.print(line)
+
+
+def _display_name(record: Record, scenario: Scenario | None) -> str:
+    policy = record.policy.rpartition(":")[2]  # A custom policy is named after its class.
+    if scenario is None:
+        return policy_name(policy, record.nodes)
+    return database_name(policy, msgspec.structs.asdict(scenario.policy_settings), record.nodes)
 
 
 def _whole(
@@ -98,12 +109,15 @@ def _whole(
         *(describe_untriggered_faults(scenario, record) if scenario else ()),
     ):
         console.print("  " + line)
+    if workload := dict(list_setup(record, scenario)).get("Workload"):
+        console.print(f"  workload: {workload}")
     if len(record.history) <= MOST_TOLD:
         asked = FaultDetails() if scenario is None else extract_fault_details(scenario, record)
-        console.print(describe_trial(summarize_trial(record, asked)), style="bold")
+        trial, name = summarize_trial(record, asked), _display_name(record, scenario)
+        console.print(describe_trial_outcome(trial, name, record), style="bold", markup=False)
     measurement: Measurement = answer["measurement"]
     _by_heading(console, measurement, record)
-    table = Table("measure", "value")
+    table = Table("result column", "value")
     for name, value in measurement.items():
         if value is not None:
             table.add_row(name, format_measure_value(name, value))
@@ -129,6 +143,8 @@ def _by_heading(console: Console, measurement: Measurement, record: Record) -> N
             table.add_row(Text(said), *cells)
         console.print(table)
         console.print()
+    if measurement.get("stale_share") is not None:
+        console.print(STALE_COLUMNS + "\n")
 
 
 def describe_fault_windows(record: Record) -> list[str]:
@@ -152,6 +168,10 @@ def by_phase(measurement: Measurement, phases: Sequence[str]) -> Iterator[tuple[
         names = [name.replace("*", f"_{phase}" if phase else "") for phase in phases]
         majority = names[0].replace("_largest", "_majority")
         twice = name.endswith("_largest") and measurement.get(majority) is not None
+        if name == "unanswered_share*" and measurement.get("operations"):
+            suffixes = [f"_{phase}" if phase else "" for phase in phases]
+            shares = [rejected_share(measurement, suffix) for suffix in suffixes]
+            yield "rejected", [format_measure_value("", share) for share in shares]
         if "*" in name and not twice and any(measurement.get(one) is not None for one in names):
             yield said, [format_measure_value(one, measurement.get(one)) for one in names]
 

@@ -42,9 +42,9 @@ from capray.measures.service.availability import Row
 
 DEFINITIONS = definitions_from_docstring(
     __doc__,
-    Definition("divergence_area", "V", how="count", line="divergence, share x seconds"),
+    Definition("divergence_area", "V", how="count", line="divergence (fraction x seconds)"),
     Definition("divergence_final", "V"),
-    Definition("convergence", "V", how="us", line="replicas agree, after heal"),
+    Definition("convergence", "V", how="us", line="convergence after healing"),
 )
 # replication within it is no divergence; above the round trip of the presets, and TCP's least
 # retransmission time-out

@@ -63,7 +63,7 @@ DEFINITIONS = definitions_from_docstring(
         since="2026-12-20",
         always=tuple(metric_column_name("stale_share_ordered", phase) for phase in PHASES),
         lines={
-            "stale reads": "stale_share_ordered*",
+            "stale reads, by write order": "stale_share_ordered*",
             "  majority side": "stale_share_ordered*_majority",
             "  minority side": "stale_share_ordered*_minority",
             "  largest side": "stale_share_ordered*_largest",
@@ -71,7 +71,10 @@ DEFINITIONS = definitions_from_docstring(
     ),
     Definition("stale_reads_ordered", "V", how="count"),
     Definition(
-        "staleness_max_ordered", "V", how="us", lines={"  the oldest": "staleness_max_ordered*_us"}
+        "staleness_max_ordered",
+        "V",
+        how="us",
+        lines={"  maximum staleness": "staleness_max_ordered*_us"},
     ),
     Definition("stale_by", "V", how="word", since="2026-12-20"),
 )

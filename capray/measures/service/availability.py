@@ -16,7 +16,8 @@ cap_available: whether nodes that had not failed answered all they received duri
 availability_worst_node: lowest availability of a node, while it had not failed
 latency: p50 and p99 from when a request was due to its answer, of ok ones [open loop: Schroeder et
     al. 2006]
-unanswered_share: requests never answered (given up, not refused) / requests due
+unanswered_share: requests that timed out or whose outcome is unknown / requests due. Rejected
+    requests are not included
 operations: requests due
 boot: from the first request to the first ok, at most to the first fault; reads and writes apart.
     What was due then counts nowhere else here
@@ -48,7 +49,7 @@ DEFINITIONS = definitions_from_docstring(
         "availability",
         "H",
         lines={
-            "answered in time": "availability*",
+            "availability": "availability*",
             "  reads": "availability*_read",
             "  writes": "availability*_write",
             "  majority side": "availability*_majority",
@@ -56,26 +57,24 @@ DEFINITIONS = definitions_from_docstring(
             "  largest side": "availability*_largest",
         },
     ),
-    Definition("cap_available", "H", line="every node that was up answered"),
-    Definition(
-        "availability_worst_node", "H", lines={"  worst-served node": "availability_worst_node*"}
-    ),
+    Definition("cap_available", "H", line="every live node was available (CAP)"),
+    Definition("availability_worst_node", "H", lines={"  worst node": "availability_worst_node*"}),
     Definition(
         "latency",
         "H",
         how="us",
         lines={
             "latency, median": "latency_p50*_us",
-            "  99th percentile": "latency_p99*_us",
+            "latency, p99": "latency_p99*_us",
         },
     ),
-    Definition("unanswered_share", "H"),
+    Definition("unanswered_share", "H", lines={"timed out": "unanswered_share*"}),
     Definition("operations", "H", how="count", lines={"operations": "operations*"}),
-    Definition("boot", "H", how="us", line="first {kind} served, after the start"),
-    Definition("failover", "H", how="us", line="first {kind} after the cut"),
-    Definition("gap", "H", how="us", line="longest time without a {kind}, largest side"),
-    Definition("recovery_first", "H", how="us", line="every node {kind}s, after heal"),
-    Definition("recovery_last", "H", how="us", line="last failure, after heal"),
+    Definition("boot", "H", how="us", line="time to the first {kind} after boot"),
+    Definition("failover", "H", how="us", line="{kind} failover time"),
+    Definition("gap", "H", how="us", line="longest {kind} outage, largest side"),
+    Definition("recovery_first", "H", how="us", line="recovery of {kind}s on every node"),
+    Definition("recovery_last", "H", how="us", line="last failure after healing"),
 )
 SERVED = ("availability", "unanswered_share", "latency_p50_us", "latency_p99_us", "operations")
 

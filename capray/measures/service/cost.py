@@ -24,10 +24,10 @@ DEFINITIONS = definitions_from_docstring(
         how="count",
         lines={
             "messages": "messages",
-            "messages an operation": "messages_per_op",
+            "messages per operation": "messages_per_op",
         },
     ),
-    Definition("bytes_per_op", "C", how="count", line="bytes an operation"),
+    Definition("bytes_per_op", "C", how="count", line="bytes per operation"),
     Definition("fault_touched_nothing", "C"),
 )
 

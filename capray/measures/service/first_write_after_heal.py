@@ -12,7 +12,7 @@ from capray.measures.service.availability import Row
 
 DEFINITIONS = definitions_from_docstring(
     __doc__,
-    Definition("first_write", "H", how="us", line="first write, after heal"),
+    Definition("first_write", "H", how="us", line="first write after healing"),
     since="2026-12-20",
 )
 

@@ -36,7 +36,7 @@ from capray.record.record import Record
 
 DEFINITIONS = definitions_from_docstring(
     __doc__,
-    Definition("leader_changes", "C", how="count", line="changes of leader"),
+    Definition("leader_changes", "C", how="count", line="leader changes"),
     Definition("no_leader", "C", how="us", line="time without a leader"),
     since="2026-12-18",
 )

@@ -32,10 +32,10 @@ from capray.record.record import Record
 
 DEFINITIONS = definitions_from_docstring(
     __doc__,
-    Definition("spare_members", "C", how="count", line="failures it could still take"),
+    Definition("spare_members", "C", how="count", line="further failures tolerated"),
     Definition("no_quorum", "C", how="us", line="time without a quorum"),
-    Definition("newcomer", "C", how="us", line="until a newcomer counted"),
-    Definition("moved_bytes", "C", how="count", line="bytes moved to newcomers"),
+    Definition("newcomer", "C", how="us", line="time until a joining node counted"),
+    Definition("moved_bytes", "C", how="count", line="bytes streamed to joining nodes"),
     Definition(
         "forgotten_writes", "C", how="count", line="acknowledged writes that a member forgot"
     ),

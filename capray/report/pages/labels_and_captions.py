@@ -11,7 +11,7 @@ from typing import Any, NamedTuple
 
 from capray.measures.definition import Definition
 from capray.measures.measure import DEFINITIONS, definition_of
-from capray.report.plot_series import BROKE, OF_RESULT
+from capray.report.plot_series import BROKE, OF_RESULT, WORKLOAD
 from capray.sweep.user_measures import is_user_measure
 
 __all__ = ["DEFINITIONS", "Definition", "definition_of"]
@@ -62,7 +62,7 @@ def select_measure_columns(rows: Sequence[Mapping[str, Any]]) -> list[MeasureCol
             "us" if name.endswith("_us") else "count",
         )
         for name in columns
-        if name not in (OF_RESULT, BROKE) and is_user_measure(name)
+        if name not in (OF_RESULT, BROKE, WORKLOAD) and is_user_measure(name)
     ]
     lines = [*SUMMARY, *own]
     known = {one.column for one in lines if any(row.get(one.column) is not None for row in rows)}

@@ -49,6 +49,7 @@ from capray.report.pages.trial_table import (
 )
 from capray.report.plot_series import (
     BROKE,
+    WORKLOAD,
     Row,
     deadline_of,
     labels,
@@ -58,6 +59,7 @@ from capray.report.plot_series import (
 )
 from capray.report.prose.sweep_faults import describe_sweep_faults
 from capray.report.prose.trial_faults import FaultDetails
+from capray.report.prose.workload import describe_sweep_workloads
 from capray.report.summary_by_database import (
     PartitionSummary,
     default_size_and_duration,
@@ -273,8 +275,9 @@ def summarize_default_and_sizes(
 
 def add_display_names(rows: Sequence[Row], manifest: Mapping[str, Any]) -> list[Row]:
     """The rows with what their stores are called in clusters of their size, where that tells them
-    apart; and with what broke beside the cut."""
+    apart; and with their workload and their faults other than the partition."""
     names, broke = {}, describe_sweep_faults(manifest)
+    workloads = describe_sweep_workloads(manifest)
     for nodes in {row.get("nodes") or 0 for row in rows}:
         by_label = _names(manifest, nodes)
         called = list(by_label.values())
@@ -283,7 +286,11 @@ def add_display_names(rows: Sequence[Row], manifest: Mapping[str, Any]) -> list[
     def named(row: Row) -> Row:
         label, nodes = str(row.get("label")), row.get("nodes") or 0
         place = label, nodes, str(row.get("duration"))
-        words = {"name": names[nodes].get(label), BROKE: broke.get(place)}
+        words = {
+            "name": names[nodes].get(label),
+            BROKE: broke.get(place),
+            WORKLOAD: workloads.get(place),
+        }
         more = {column: said for column, said in words.items() if said}
         return row | more if more else row
 

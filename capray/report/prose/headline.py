@@ -1,9 +1,7 @@
-"""The answer of a sweep in one bold sentence, and the one or two that prove it.
+"""The result of a sweep in one sentence, with its evidence and its caption.
 
-Decides: the words, and which stores prove them.
-May not know: columns of the table, how anything is drawn.
-
-People read three words: answered, out of date, no answer; and for the whole, one truth.
+The terminal, the report and the dot figure all open with these sentences. This module chooses the
+words and the configurations to cite. The numbers come from capray.report.summary_by_database.
 """
 
 from __future__ import annotations
@@ -13,131 +11,202 @@ from collections.abc import Sequence
 
 from capray.report.prose.sweep_faults import describe_partition
 from capray.report.summary_by_database import ALL, BOTH, DatabaseSummary, PartitionSummary
-from capray.theme import join_names, percent
+from capray.theme import format_count, format_duration, join_names, percent, with_article
 
-NONE = 0.02  # a side of which so few were answered counts as not answered
+NONE = 0.02  # A side with at most this availability counts as unavailable.
 UNITS = {"us": "microsecond", "ms": "millisecond", "s": "second", "min": "minute", "h": "hour"}
 MINUTE = ("60s", "1min")
+_DURATION = re.compile(r"([\d.]+)(us|ms|s|min|h)")
 
 
 def headline(cut: PartitionSummary, sizes: Sequence[PartitionSummary] = ()) -> tuple[str, str]:
-    """The answer in one bold sentence, and what proves it, a line for each database. `sizes`: the
-    same cut in clusters of each size; of a single database the others stand below the sentence."""
+    """Return the result in one sentence, and the evidence with one line for each configuration.
+
+    `sizes` holds the same partition at each cluster size. If the sweep has only one configuration,
+    the evidence is its result at the other sizes."""
     bold, proof = _headline(cut)
     if len(cut.stores) == 1:
         proof = "\n".join(
-            f"On {other.nodes} machines: {_fared(one)}."
+            f"On {format_count(other.nodes, 'node')}: {_describe_outcome(store)}."
             for other in sizes
-            for one in other.stores
-            if other.nodes != cut.nodes and one.label == cut.stores[0].label
+            for store in other.stores
+            if other.nodes != cut.nodes and store.label == cut.stores[0].label
         )
-    return _spelled(bold), _spelled(proof)
+    return _spell_out_bounds(bold), _spell_out_bounds(proof)
 
 
 def describe_conditions(cut: PartitionSummary) -> str:
-    """What follows "with": `2 of 5 machines cut off for a minute`."""
+    """Return the faults as a phrase that follows "with": `2 of 5 nodes partitioned for 60 s`."""
     if not cut.length:
-        return cut.broke or f"{cut.nodes} machine{'s' * (cut.nodes > 1)} and nothing cut"
+        return cut.broke or f"{format_count(cut.nodes, 'node')} and no faults"
     whole = all(len(store.sides) == 1 for store in cut.stores)
     what = describe_partition(() if whole else cut.sides or (cut.nodes,), cut.nodes)
-    return f"{what} for {spell_out_duration(cut.length)}" + f", and {cut.broke}" * bool(cut.broke)
+    partition = f"{what} for {format_partition_duration(cut.length)}"
+    return f"{partition}, and {cut.broke}" if cut.broke else partition
+
+
+def describe_setup(cut: PartitionSummary) -> str:
+    """Return the caption: the cluster, the sides of the partition, and the workload."""
+    # Only simulated trials have a known workload. Imported histories come from real servers.
+    simulated = any(store.workload for store in cut.stores)
+    cluster = format_count(cut.nodes, "simulated node" if simulated else "node")
+    if len(cut.sides) > 1:
+        cluster += f", split {'|'.join(map(str, cut.sides))}"
+    sentences = [f"{cluster}."]
+    if {store.leader_in_minority for store in cut.stores} - {None} == {True}:
+        sentences.append("If there is a leader, it is in the minority.")
+    if cut.workload:
+        sentences.append(f"Workload: {cut.workload}.")
+    elif simulated:
+        sentences.append("The configurations have different workloads.")
+    return " ".join(sentences)
+
+
+def describe_other_sizes(cut: PartitionSummary) -> str:
+    """Return a sentence that names the sweep's other cluster sizes, or an empty string."""
+    if not cut.other_sizes:
+        return ""
+    return f"The sweep also has results for {join_names([str(n) for n in cut.other_sizes])} nodes."
 
 
 def _headline(cut: PartitionSummary) -> tuple[str, str]:
-    stores, how = cut.stores, describe_conditions(cut)
+    stores = cut.stores
     if len(stores) == 1:
-        return f"{stores[0].name}, with {how}: {_fared(stores[0])}.", ""
-    when = f"With {how}, "
+        outcome = _describe_outcome(stores[0])
+        return f"{stores[0].name}, with {describe_conditions(cut)}: {outcome}.", ""
     if not cut.length:
-        return _uncut(when, stores)
-    did_both = [one for one in stores if one.group == BOTH]
+        return _headline_without_partition(f"With {describe_conditions(cut)}, ", stores)
+    during = _describe_partition_period(cut)
+    did_both = [store for store in stores if store.group == BOTH]
     if did_both:
-        return _some_did(when, did_both, stores)
-    bold = f"{when}no database both answered everybody and told one truth."
-    two = [one for one in stores if one.truth is False]
-    one_truth = [one for one in stores if one.truth is not False]
-    if not two:
-        least, most = (percent(1 - pick(one.answered for one in stores)) for pick in (max, min))
-        left = least if least == most else f"{least} to {most}"
-        return bold, f"All told one truth, and left {left} of the requests without an answer."
-    first = max(two, key=lambda one: one.answered)
-    proof = [first]
-    if one_truth:
-        same = [one for one in one_truth if one.policy == first.policy] or one_truth
-        proof.append(max(same, key=lambda one: one.answered))
-    lines = [f"{one.name}: {_fared(one)}." for one in proof]
-    loser = max(two, key=lambda one: one.lost)
-    if loser.lost and loser is not first:
-        lines.insert(0, f"{loser.name}: {_wrongs(loser)[0]}.")
-    return bold, "\n".join(["None told one truth."] * (not one_truth) + lines)
+        return _headline_where_some_did_both(during, did_both, stores)
+    theorem = ", as the CAP theorem predicts" if cut.shows_theorem else ""
+    bold = f"No configuration stayed both available and linearizable {during}{theorem}."
+    return bold, _cite_evidence(stores)
 
 
-def _some_did(
-    when: str, did_both: Sequence[DatabaseSummary], stores: Sequence[DatabaseSummary]
+def _describe_partition_period(cut: PartitionSummary) -> str:
+    """Return a phrase such as `during a 60 s network partition`."""
+    partial = all(len(store.sides) == 1 for store in cut.stores)
+    noun = "partial network partition" if partial else "network partition"
+    length = format_partition_duration(cut.length)
+    if _DURATION.fullmatch(cut.length):
+        during = f"during {with_article(f'{length} {noun}')}"
+    else:
+        during = f"during {noun}s with {length}"
+    return f"{during}, with {cut.broke}" if cut.broke else during
+
+
+def _cite_evidence(stores: Sequence[DatabaseSummary]) -> str:
+    """Cite the most available inconsistent configuration, a consistent configuration (of the same
+    policy if possible), and the configuration that lost the most writes."""
+    inconsistent = [store for store in stores if store.truth is False]
+    consistent = [store for store in stores if store.truth is not False]
+    if not inconsistent:
+        least, most = (percent(1 - pick(each.answered for each in stores)) for pick in (max, min))
+        failed = least if least == most else f"{least} to {most}"
+        return f"No anomaly was found, but {failed} of requests were rejected or timed out."
+    first = max(inconsistent, key=lambda store: store.answered)
+    cited = [first]
+    if consistent:
+        same = [store for store in consistent if store.policy == first.policy] or consistent
+        cited.append(max(same, key=lambda store: store.answered))
+    lines = [f"{store.name}: {_describe_outcome(store)}." for store in cited]
+    loser = max(inconsistent, key=lambda store: store.lost_writes)
+    if loser.lost_writes and loser is not first:
+        lines.insert(0, f"{loser.name}: {_list_anomalies(loser)[0]}.")
+    if not consistent:
+        lines.insert(0, "No configuration was linearizable.")
+    return "\n".join(lines)
+
+
+def _headline_where_some_did_both(
+    during: str, did_both: Sequence[DatabaseSummary], stores: Sequence[DatabaseSummary]
 ) -> tuple[str, str]:
-    """The theorem allows it only where the cut kept no client from the copies that it needs."""
+    """The CAP theorem allows this only if every client could reach the replicas that it needed."""
     count = len(did_both)
-    many = "every database" if count == len(stores) else f"{count} of {len(stores)} databases"
-    whose = "its" if count == 1 else "their"
-    why = f"the cut kept none of {whose} clients from the copies that they need"
-    names = join_names([one.name for one in did_both])
-    seen = "" if all(one.truth for one in did_both) else ", as far as was seen"
-    return f"{when}{many} answered everybody and told one truth{seen}.", f"{names}: {why}."
+    many = f"{count} of {len(stores)} configurations"
+    many = "Every configuration" if count == len(stores) else many
+    names = join_names([store.name for store in did_both])
+    seen = "" if all(store.truth for store in did_both) else ", as far as could be checked"
+    why = "the partition did not separate the clients from the replicas that they needed"
+    return f"{many} stayed both available and linearizable {during}{seen}.", f"{names}: {why}."
 
 
-def _uncut(when: str, stores: Sequence[DatabaseSummary]) -> tuple[str, str]:
-    least = min(one.answered for one in stores)
-    two = [one for one in stores if one.truth is False]
-    many = "everybody" if least >= 0.995 else f"at least {percent(least)} of all requests"
-    said = f"{when}every database answered {many}"
-    if not two:
-        told = " and told one truth" if all(one.truth for one in stores) else ""
-        return f"{said}{told}.", ""
-    return f"{said}.", f"Not all told one truth.\n{two[0].name}: {_wrongs(two[0])[0]}."
+def _headline_without_partition(when: str, stores: Sequence[DatabaseSummary]) -> tuple[str, str]:
+    least = min(store.answered for store in stores)
+    inconsistent = [store for store in stores if store.truth is False]
+    available = "available" if least >= 0.995 else f"at least {percent(least)} available"
+    sentence = f"{when}every configuration was {available}"
+    if not inconsistent:
+        checked = " and linearizable" if all(store.truth for store in stores) else ""
+        return f"{sentence}{checked}.", ""
+    first = inconsistent[0]
+    example = f"{first.name}: {_list_anomalies(first)[0]}."
+    return f"{sentence}.", f"Not every configuration was linearizable.\n{example}"
 
 
-def _fared(store: DatabaseSummary) -> str:
-    """`93% of requests from both sides got an answer, but 46% of reads were out of date`."""
+def _describe_outcome(store: DatabaseSummary) -> str:
+    """Return a clause such as `93% of requests succeeded, but 46% of reads were stale`."""
+    succeeded = f"{percent(store.answered)} of requests succeeded"
     if store.truth is False:
-        where = {1: "", 2: " from both sides"}.get(len(store.sides), " from all sides")
+        if store.lost_writes:  # Data loss comes first, because it is the worst outcome.
+            return f"{', '.join(_list_anomalies(store))}, and {succeeded}"
         link = "but" if store.answered >= ALL else "and"
-        answered = f"{percent(store.answered)} of requests{where} got an answer"
-        if store.lost:  # the loss comes first
-            return f"{', '.join(_wrongs(store))}, and {answered}"
-        return f"{answered}, {link} {_wrongs(store)[0]}"
-    truth = "nothing was out of date" if store.truth else "nothing was seen to be out of date"
+        return f"{succeeded}, {link} {_list_anomalies(store)[0]}"
+    verdict = "every trial was linearizable" if store.truth else "no anomaly was found"
     if store.answers_all:
-        return f"everybody got an answer, and {truth}"
-    return f"{truth}, but {_left_out(store)} got an answer"
+        return f"{succeeded}, and {verdict}"
+    return f"{verdict}, but {_describe_unavailability(store)}"
 
 
-def _wrongs(store: DatabaseSummary) -> list[str]:
-    """What was wrong with its answers, the worst first."""
-    said = [f"{percent(share)} {what} were {how}" for share, what, how in store.wrongs]
-    return said or ["some answers contradicted one another"]
+def _list_anomalies(store: DatabaseSummary) -> list[str]:
+    """Return a clause for each kind of anomaly, the worst first."""
+    clauses = []
+    if store.lost_writes:
+        count = format_mean_count(store.lost_writes)
+        writes = "write was" if count == "1" else "writes were"
+        time = f" ({format_duration(store.lost_time_us)} of writes)" if store.lost_time_us else ""
+        clauses.append(f"{count} acknowledged {writes} lost{time}")
+    if store.stale:
+        clauses.append(f"{percent(store.stale)} of reads were stale")
+    return clauses or ["some trials were not linearizable"]
 
 
-def _left_out(store: DatabaseSummary) -> str:
-    """`nobody on the side with 2 machines`, or how many it answered."""
+def _describe_unavailability(store: DatabaseSummary) -> str:
+    """Name the side that was unavailable, or else give the overall availability."""
     if store.answered <= NONE:
-        return "nobody"
-    sizes = [side.machines for side in store.sides]
-    for side in store.sides if len(sizes) == 2 else ():
-        if side.answered is not None and side.answered <= NONE:
-            if sizes[0] == sizes[1]:
-                return "nobody on one side"
-            return f"nobody on the side with {side.machines} machine{'s' * (side.machines > 1)}"
-    return f"only {percent(store.answered)} of requests"
+        return "the whole cluster was unavailable"
+    if len(store.sides) == 2:
+        equal = store.sides[0].machines == store.sides[1].machines
+        for name, side in zip(("the minority", "the majority"), store.sides):
+            if side.answered is not None and side.answered <= NONE:
+                return f"{'one side' if equal else name} was unavailable"
+    return f"only {percent(store.answered)} of requests succeeded"
 
 
-# ---- numbers and names in a sentence -------------------------------------------------------------
-def _spelled(said: str) -> str:
-    return re.sub(r">(?=\d+%)", "more than ", re.sub(r"<(?=\d+%)", "less than ", said))
+def _spell_out_bounds(text: str) -> str:
+    return re.sub(r">(?=\d+%)", "more than ", re.sub(r"<(?=\d+%|1 ack)", "less than ", text))
+
+
+def format_mean_count(mean: float) -> str:
+    """Round a mean count. Only an exact zero becomes `0`, so that a rare loss stays visible.
+
+    >>> format_mean_count(1145.7), format_mean_count(0.33), format_mean_count(0)
+    ('1,146', '<1', '0')
+    """
+    return "<1" if 0 < mean < 1 else f"{mean:,.0f}"
+
+
+def format_partition_duration(length: str) -> str:
+    """Return `60s` as `60 s`, and the name of a distribution as `durations drawn from NAME`."""
+    match = _DURATION.fullmatch(length)
+    return " ".join(match.groups()) if match else f"durations drawn from {length}"
 
 
 def spell_out_duration(length: str) -> str:
-    """`20s`: 20 seconds. A length that was drawn from the field goes by its name."""
-    match = re.fullmatch(r"([\d.]+)(us|ms|s|min|h)", length)
+    """Return `20s` as `20 seconds`, and the name of a distribution as `times drawn from NAME`."""
+    match = _DURATION.fullmatch(length)
     if match is None:
         return f"times drawn from {length}"
     if length in MINUTE:

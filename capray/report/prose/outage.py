@@ -1,10 +1,7 @@
-"""Who could not write, or read, and for how long: a trial's longest outage in a sentence.
+"""Describe the longest outage of a trial: its length, where it was, and whether a failover ended it.
 
-Decides: whether that is said of everybody, or of some machines; whether a new leader ended it.
-May not know: where the sentence stands.
-
-The time is the measure `gap`, which looks at the largest side alone. So it is said of everybody
-only where no other machine answered such a request meanwhile.
+The length is the metric `gap`, which looks only at the largest side. The outage is attributed to the
+whole cluster only if no other node served such a request in the meantime.
 """
 
 from __future__ import annotations
@@ -19,8 +16,8 @@ from capray.theme import format_duration
 
 
 def describe_outage(record: Record, kind: str, gap_us: int) -> str:
-    """`For 32 s the side with 3 machines could not write, until another machine led.` `gap_us`: the
-    trial's `gap` of that kind of request."""
+    """Return a phrase such as `32 s on the majority side, ended by a failover`. `gap_us` is the
+    trial's `gap` for this kind of request."""
     calendar, ops = FaultTimeline(record.faults, record.nodes), with_columns(record.history)
     side, begins = calendar.serving_side(), calendar.begins or 0
     there, answered = np.isin(ops.node, list(side)), ops.of[kind] & ops.ok
@@ -29,20 +26,19 @@ def describe_outage(record: Record, kind: str, gap_us: int) -> str:
     since = int(times[np.diff(times).argmax()])
     until = since + gap_us
     meanwhile = answered & ~there & (ops.invoke >= since) & (ops.complete < until)
-    who = f"{_named(record, side)} could not" if meanwhile.any() else "nobody could"
-    ended = until in ends and _led_anew(record, (since + until) // 2, until)
-    return f"For {format_duration(gap_us)} {who} {kind}{', until another machine led' * ended}."
+    where = _named(record, side) if meanwhile.any() else "every node"
+    failover = until in ends and _led_anew(record, (since + until) // 2, until)
+    return f"{format_duration(gap_us)} on {where}" + (", ended by a failover" if failover else "")
 
 
 def _named(record: Record, side: frozenset[int]) -> str:
-    """The machines that `gap` looks at."""
+    """Name the nodes that `gap` looks at."""
     sizes = [len(group) for group in min(record.faults, key=lambda fault: fault.at).groups]
-    many = "s" * (len(side) > 1)
     if sizes.count(len(side)) == 1:
-        return f"the side with {len(side)} machine{many}"
+        return "the majority side" if 2 * len(side) > record.nodes else "the largest side"
     if sizes:
-        return f"machine{many} {', '.join(map(str, sorted(side)))}"
-    return f"the {len(side)} others" if many else "the other machine"
+        return f"{'nodes' if len(side) > 1 else 'node'} {','.join(map(str, sorted(side)))}"
+    return "the unaffected nodes" if len(side) > 1 else "the unaffected node"
 
 
 def _led_anew(record: Record, since: int, until: int) -> bool:

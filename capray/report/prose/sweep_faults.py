@@ -1,4 +1,4 @@
-"""What a sweep breaks beside its cut, in words that follow "with": `2 of 5 machines without power
+"""What a sweep breaks beside its cut, in words that follow "with": `2 of 5 nodes without power
 for 20 s`.
 
 Decides: those words. They are read from what was asked, since a row does not hold its faults.
@@ -44,7 +44,7 @@ def describe_faults(faults: Sequence[FaultWindow], nodes: int) -> str:
     """Faults of one kind by whom they strike, others by their number."""
     first, cuts = faults[0], any(fault.kind == "partition" for fault in faults)
     if len({fault.kind for fault in faults}) > 1 or (cuts and len(faults) > 1):
-        return f"{len(faults):,} faults among {nodes} machines"
+        return f"{len(faults):,} faults among {nodes} nodes"
     lengths = {None if fault.until is None else fault.until - fault.at for fault in faults}
     length = lengths.pop() if len(lengths) == 1 else None
     lasting = f" for {format_duration(length)}" if length else ""
@@ -60,17 +60,17 @@ def describe_faults(faults: Sequence[FaultWindow], nodes: int) -> str:
 def _who(faults: Sequence[FaultWindow], nodes: int) -> str:
     struck = {node for fault in faults for node in fault.nodes}
     if not struck:
-        return f"some of {nodes} machines"
+        return f"some of {nodes} nodes"
     if min(struck) < 0:  # whoever leads then
         others = f" and {len(struck) - 1} more" * (len(struck) > 1)
-        return f"the leader{others} of {nodes} machines"
-    return f"all {nodes} machines" if len(struck) == nodes else f"{len(struck)} of {nodes} machines"
+        return f"the leader{others} of {nodes} nodes"
+    return f"all {nodes} nodes" if len(struck) == nodes else f"{len(struck)} of {nodes} nodes"
 
 
 def describe_partition(sides: Sequence[int], nodes: int) -> str:
-    """A cut: `2 of 5 machines cut off`. `sides`: as `side_sizes` has them."""
+    """A cut: `2 of 5 nodes partitioned`. `sides`: as `side_sizes` has them."""
     if len(sides) == 2:
-        return f"{sides[0]} of {nodes} machines cut off"
+        return f"{sides[0]} of {nodes} nodes partitioned"
     if not sides:
-        return f"some links between {nodes} machines cut"
-    return f"the network of {nodes} machines cut" + f" in {len(sides)} parts" * (len(sides) > 2)
+        return f"a partial partition of {nodes} nodes"
+    return f"{nodes} nodes partitioned" + (f" into {len(sides)} sides" if len(sides) > 2 else "")

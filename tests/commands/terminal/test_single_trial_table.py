@@ -1,4 +1,4 @@
-"""The twelve lines that `capray run` prints, for faults of every kind."""
+"""The summary that `capray run` prints, for faults of every kind."""
 
 from __future__ import annotations
 
@@ -16,6 +16,7 @@ from capray.simulation.trial import simulate
 
 WINDOW = {"at": "5s", "for": "5s"}
 BLIND = {"rate": 4, "keys": 1, "read_share": 0, "update_share": 1, "updates": "blind"}
+ONE_NODE_AFFECTED = ["During the fault", "  affected (1 node)", "  others (4 nodes)", "After"]
 CUT = {"shape": "0,1|2,3,4", **WINDOW}
 
 
@@ -37,47 +38,55 @@ def printed(
 @pytest.mark.parametrize(
     ("given", "said", "rows"),
     [
-        ({}, "etcd. 5 machines, nothing broke: everybody", ["all 15 s"]),
+        ({}, "etcd stayed consistent in a trial without faults, and 100%", ["Whole trial"]),
         (
             {"policy": "cassandra", "faults": [CUT]},
-            "Cassandra ONE, RF=3. 2 of 5 machines were cut off for 5 s: ",
-            ["while cut", "  2 machines", "  3 machines", "after it"],
+            "Cassandra ONE, RF=3 returned stale data in ",
+            ["During the partition", "  minority (2 nodes)", "  majority (3", "After it healed"],
         ),
         (
             {"faults": [{"kind": "crash-process", "nodes": ["leader"], **WINDOW}]},
-            "1 of 5 machines, the leader, crashed for 5 s: the 4 others answered",
-            ["while down", "  the crashed one", "  the 4 others", "after it"],
+            " (the leader), from 5 s to 10 s",
+            ONE_NODE_AFFECTED,
         ),
         (
             {"faults": [{"kind": "link", "nodes": [4], "delay": "70ms", **WINDOW}]},
-            "The links of 1 of 5 machines took 70 ms longer for 5 s: everybody",
-            ["before", "while slow", "  the slow one", "  the 4 others", "after it"],
+            "link degradation on node 4 (took 70 ms longer)",
+            ["Before the fault", *ONE_NODE_AFFECTED],
         ),
         (
             {"faults": [{"kind": "skew", "nodes": [1], "offset": "-3s", **WINDOW}]},
-            "The clock of 1 of 5 machines was 3 s slow for 5 s: everybody",
-            ["while wrong", "  the wrong one", "  the 4 others", "after it"],
+            "clock skew on node 1 (3 s slow)",
+            ONE_NODE_AFFECTED,
         ),
         (
             {"faults": [{"kind": "remove", "nodes": [4], "at": "5s"}]},
-            "1 of 5 machines was removed: ",
-            ["after it"],
+            "after a node removal",
+            ["After the fault"],
         ),
         (
             {"faults": [{"kind": "pause", "nodes": [4], **WINDOW}, {**CUT, "at": "8s"}]},
-            "2 things broke within 8 s: ",
-            ["before", "while broken", "after that"],
+            "during 2 faults",
+            ["Before the faults", "During the faults", "After the faults"],
         ),
         (
             {"faults": [CUT], "clients": [{"name": "web"}, {"name": "jobs", "beside": 0}]},
-            "2 of 5 machines were cut off for 5 s: ",
-            ["while cut", "  web", "  jobs", "after it"],
+            "8 requests/s per client",
+            ["During the partition", "  web", "  jobs", "After it healed"],
         ),
-        ({"clients": [{"count": 6}], "workload": BLIND}, " updates were lost to others.", ["all "]),
-        ({"faults": [CUT], "workload": {"rate": 0}}, "for 5 s: nobody asked anything.", []),
+        (
+            {"clients": [{"count": 6}], "workload": BLIND},
+            " updates to concurrent writers",
+            ["Whole"],
+        ),
+        (
+            {"faults": [CUT], "workload": {"rate": 0}},
+            "received no requests during a 5 s network partition.",
+            [],
+        ),
     ],
 )
-def test_a_trial_is_told_in_twelve_lines(
+def test_the_summary_of_a_trial_fits_on_one_screen(
     monkeypatch: pytest.MonkeyPatch, given: dict[str, Any], said: str, rows: list[str]
 ) -> None:
     text = printed(monkeypatch, **given)
@@ -99,7 +108,7 @@ def test_a_terminal_without_other_letters_is_told_the_same(monkeypatch: pytest.M
 def test_a_time_in_which_nobody_asked_is_no_outage(monkeypatch: pytest.MonkeyPatch) -> None:
     pause = {"kind": "pause", "nodes": [4], "at": "5s", "for": "5ms"}
     text = printed(monkeypatch, faults=[pause], workload={"rate": 0.2}, duration="60s")
-    assert "everybody got an answer" in text and "nobody could" not in text
+    assert "100% of requests succeeded" in " ".join(text.split()) and "outage" not in text
 
 
 def test_a_fault_that_never_began_is_noted(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -115,23 +124,23 @@ LEADER_CUT = {"shape": "leader-minority", "at": "3s", "for": "6s"}
 @pytest.mark.parametrize(
     ("given", "said"),
     [
-        ({"policy": "rdbms"}, "the side with 3 machines could not write."),
+        ({"policy": "rdbms"}, "on the majority side"),
         (
             {"policy": "redis", "settings": {"down_after": "2s"}},
-            "the side with 3 machines could not write, until another machine led.",
+            "on the majority side, ended by a failover",
         ),
         (
             {"policy": "rdbms", "nodes": 5, "faults": [{"shape": "0|1,2|3,4", **WINDOW}]},
-            "machines 1, 2, 3, 4 could not write.",
+            "on nodes 1,2,3,4",
         ),
-        ({"policy": "etcd"}, "nobody could write, until another machine led."),
+        ({"policy": "etcd"}, "on every node, ended by a failover"),
     ],
 )
 def test_an_outage_is_said_of_those_who_had_it(
     monkeypatch: pytest.MonkeyPatch, given: dict[str, Any], said: str
 ) -> None:
     text = printed(monkeypatch, **{"faults": [LEADER_CUT], **given})
-    assert f" s {said}" in text
+    assert re.search(rf"^Write outage +[\d.]+ s {said}$", text, re.MULTILINE)
 
 
 @pytest.mark.parametrize("policy", ["redis", "etcd"])
@@ -142,3 +151,16 @@ def test_a_narrow_terminal_has_the_same_rows(monkeypatch: pytest.MonkeyPatch, po
     narrow = printed(monkeypatch, width=60, **given)
     assert max(map(len, narrow.splitlines())) <= 60 < max(map(len, usual.splitlines()))
     assert re.findall(r"[\d.,]+", narrow) == re.findall(r"[\d.,]+", usual)
+
+
+def test_rejected_requests_are_counted_apart_from_timeouts(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Redis rejects most failing requests at once, and etcd lets them time out."""
+
+    def failures(policy: str) -> tuple[int, ...]:
+        text = printed(monkeypatch, policy=policy, faults=[LEADER_CUT], duration="10s")
+        return tuple(map(int, re.findall(r"(\d+) rejected and (\d+) timed out", text)[0]))
+
+    rejected, timed_out = failures("redis")
+    assert rejected > 5 * timed_out
+    rejected, timed_out = failures("etcd")
+    assert timed_out > 5 * rejected

@@ -16,6 +16,7 @@ from capray.report.figures.static.headline_dots import (
     draw_headline_dots,
     draw_narrow,
 )
+from capray.report.pages.sweep_page import summarize_default_and_sizes
 from capray.report.plot_series import normalize_rows, pick_size_and_duration
 from capray.report.prose.headline import headline, spell_out_duration
 from capray.report.prose.policy_explanations import LINES
@@ -30,6 +31,8 @@ from capray.report.summary_by_database import (
     durations_by_size,
     summarize_partition,
 )
+from capray.sweep.grid import Grid, Sweep, Variant
+from capray.sweep.run import manifest_of
 from capray.theme import LIGHT
 
 S = 1_000_000
@@ -86,8 +89,11 @@ SERVER = row("server", 0.0, 1.0)
 SLOW = row("slow", 0.5, 0.5)
 NEITHER = row("neither", 0.25, 1.0, 0.22)
 MAGIC = row("magic", 1.0, 1.0)
-CUT = "With 2 of 5 machines cut off for 20 seconds, "
-NONE = CUT + "no database both answered everybody and told one truth."
+BOTH_DURING = "stayed both available and linearizable during a 20 s network partition"
+NONE = f"No configuration {BOTH_DURING}."
+PREDICTED = f"No configuration {BOTH_DURING}, as the CAP theorem predicts."
+EAGER_LINE = "eager: 99% of requests succeeded, but 47% of reads were stale."
+NOT_SEPARATED = "the partition did not separate the clients from the replicas that they needed."
 
 
 @pytest.mark.parametrize(
@@ -95,74 +101,72 @@ NONE = CUT + "no database both answered everybody and told one truth."
     [
         pytest.param(
             [EAGER, EAGER_QUORUM, SERVER, SLOW],
-            NONE,
-            "eager: 99% of requests from both sides got an answer, but 47% of reads were out of date.\n"
-            "eager quorum: nothing was out of date, but nobody on the side with 2 machines got an answer.",
-            id="the same policy, set otherwise, proves the other half",
+            PREDICTED,
+            f"{EAGER_LINE}\n"
+            "eager quorum: every trial was linearizable, but the minority was unavailable.",
+            id="the same policy with other settings shows the other choice",
         ),
         pytest.param(
             [NEITHER, SLOW],
-            NONE,
-            "neither: 70% of requests from both sides got an answer, and 22% of reads were out of date.\n"
-            "slow: nothing was out of date, but only 50% of requests got an answer.",
-            id="another policy, where there is no such",
+            PREDICTED,
+            "neither: 70% of requests succeeded, and 22% of reads were stale.\n"
+            "slow: every trial was linearizable, but only 50% of requests succeeded.",
+            id="another policy shows the other choice",
         ),
         pytest.param(
             [SERVER, SLOW],
             NONE,
-            "All told one truth, and left 40% to 50% of the requests without an answer.",
-            id="all told one truth",
+            "No anomaly was found, but 40% to 50% of requests were rejected or timed out.",
+            id="all were linearizable",
         ),
         pytest.param(
             [EAGER, NEITHER],
             NONE,
-            "None told one truth.\n"
-            "eager: 99% of requests from both sides got an answer, but 47% of reads were out of date.",
-            id="none did",
+            f"No configuration was linearizable.\n{EAGER_LINE}",
+            id="none was linearizable",
         ),
         pytest.param(
             [MAGIC, SLOW, EAGER],
-            CUT + "1 of 3 databases answered everybody and told one truth.",
-            "magic: the cut kept none of its clients from the copies that they need.",
+            f"1 of 3 configurations {BOTH_DURING}.",
+            f"magic: {NOT_SEPARATED}",
             id="one did both",
         ),
         pytest.param(
             [MAGIC, row("luck", 0.99, 1.0)],
-            CUT + "every database answered everybody and told one truth.",
-            "magic and luck: the cut kept none of their clients from the copies that they need.",
+            f"Every configuration {BOTH_DURING}.",
+            f"magic and luck: {NOT_SEPARATED}",
             id="all did both",
         ),
         pytest.param(
             [EAGER],
-            "eager, with 2 of 5 machines cut off for 20 seconds: 99% of requests from both sides got an "
-            "answer, but 47% of reads were out of date.",
+            EAGER_LINE.replace(":", ", with 2 of 5 nodes partitioned for 20 s:"),
             "",
-            id="a single store",
+            id="a single configuration",
         ),
         pytest.param(
-            [row("redis", 1.0, 0.4, 0.1, lost_writes_during=30, operations_during_write=100)],
-            "redis, with 2 of 5 machines cut off for 20 seconds: 30% of confirmed writes were "
-            "lost, 10% of reads were out of date, and 64% of requests from both sides got an answer.",
+            [row("redis", 1.0, 0.4, 0.1, lost_writes=30, lost_write_time_us=12 * S)],
+            "redis, with 2 of 5 nodes partitioned for 20 s: 30 acknowledged writes were lost "
+            "(12 s of writes), 10% of reads were stale, and 64% of requests succeeded.",
             "",
             id="writes were lost",
         ),
         pytest.param(
             [uncut("a", 1.0), uncut("b", 1.0)],
-            "With 5 machines and nothing cut, every database answered everybody and told one truth.",
+            "With 5 nodes and no faults, every configuration was available and linearizable.",
             "",
-            id="no cut",
+            id="no partition",
         ),
         pytest.param(
             [uncut("a", 0.98, 0.02), uncut("b", 1.0)],
-            "With 5 machines and nothing cut, every database answered at least 98% of all requests.",
-            "Not all told one truth.\na: 2% of reads were out of date.",
-            id="no cut, and yet two truths",
+            "With 5 nodes and no faults, every configuration was at least 98% available.",
+            "Not every configuration was linearizable.\na: 2% of reads were stale.",
+            id="stale reads without a partition",
         ),
         pytest.param(
             [{**one, "shape": "bridge"} for one in (EAGER, SERVER)],
-            NONE.replace("2 of 5 machines cut off", "some links between 5 machines cut"),
-            "eager: 99% of requests got an answer, but 47% of reads were out of date.\n"
-            "server: nothing was out of date, but only 60% of requests got an answer.",
+            NONE.replace("network", "partial network"),
+            f"{EAGER_LINE}\n"
+            "server: every trial was linearizable, but only 60% of requests succeeded.",
             id="a bridge between the sides",
         ),
     ],
@@ -179,7 +183,7 @@ def test_a_store_goes_by_its_plain_name_and_an_unknown_verdict_is_not_held_again
         {**SERVER, "linearizable": "unknown"},
     ]
     assert headline(cut_of(*named))[1].startswith("A store that answers at once: 99%")
-    assert "server: nothing was seen to be out of date, but nobody" in headline(cut_of(*named))[1]
+    assert "server: no anomaly was found, but the minority" in headline(cut_of(*named))[1]
     assert headline(cut_of(named[0]))[0].startswith("A store that answers at once, with 2 of 5")
 
 
@@ -263,11 +267,11 @@ def test_stores_stand_below_what_they_gave_up_the_most_out_of_date_first() -> No
     svg = draw_headline_dots(cut_of(SLOW, NEITHER, SERVER, EAGER))
     places = [svg.index(f">{word}<") for word in (TWO, "eager", "neither", ONE, "server", "slow")]
     assert places == sorted(places)
-    assert f"{BOTH}:" in svg and NONE_DID in svg and "cut for 20 seconds" in svg
+    assert f"{BOTH}:" in svg and NONE_DID in svg and "partition for 20 s" in svg
 
 
 def test_the_theorem_is_named_only_where_it_was_put_to_the_test() -> None:
-    for rows in ([SLOW], [MAGIC, SLOW], [uncut("a", 1.0), uncut("b", 1.0)]):
+    for rows in ([SLOW], [SLOW, SERVER], [MAGIC, SLOW], [uncut("a", 1.0), uncut("b", 1.0)]):
         assert NONE_DID not in draw_headline_dots(cut_of(*rows))
     short = [{**one, "duration": "1s", "duration_us": S} for one in (EAGER, SLOW)]
     assert NONE_DID not in draw_headline_dots(cut_of(*short))
@@ -313,16 +317,16 @@ def test_a_hundred_dots_stay_within_the_figure(shape: str, wide: bool) -> None:
 @pytest.mark.parametrize(
     ("policy", "more", "says"),
     [
-        ("cassandra", {"old": 0.4}, "each machine answers with what it has heard"),
+        ("cassandra", {"old": 0.4}, "each replica serves its local data"),
         (
             "cassandra",
             {"small": 0.0, "large": 0.9},
-            "some reads still ask machines that are cut off",
+            "some reads are sent to unreachable replicas",
         ),
         (
             "patroni",
             {"no_leader_us": 33_800_000},
-            "no leader for 34 s: the old one's lease runs on",
+            "no primary for 34 s, until the lease expires",
         ),
         ("somebody's own", {}, ""),
     ],
@@ -357,7 +361,7 @@ def test_lost_writes_are_orange_dots_above_the_reads_and_the_legend_says_so() ->
     losing = row("redis", 1.0, 0.4, lost_writes_during=30, operations_during_write=100)
     sides = {"lost_writes_during_minority": 30, "operations_during_minority_write": 40}
     svg = draw_headline_dots(cut_of({**losing, **sides}))
-    assert "answered, but out of date or lost" in svg and ">30%<" in svg and ">writes lost<" in svg
+    assert "stale or lost" in svg and ">30 writes lost<" in svg
     assert cut_of({**losing, **sides}).stores[0].sides[0].writes == OutcomeShares(1.0, 0.75)
     assert "or lost" not in draw_headline_dots(cut_of(EAGER))
 
@@ -375,23 +379,39 @@ def test_a_telephones_first_screen_has_both_kinds_and_the_answer() -> None:
 
 
 LOSER = row("loser", 1.0, 0.5, 0.1, lost_writes_during=20, operations_during_write=100) | {
-    "availability_during_write": 0.8
+    "availability_during_write": 0.8,
+    "lost_write_time_us": 8 * S,
 }
 LOG = row("log", 0.5, 0.9, 0.39) | {"linearizable": None}  # of which nobody asks for a verdict
 
 
-def test_the_loss_comes_first_as_a_share_of_what_was_confirmed() -> None:
-    cut = cut_of(SERVER, LOG, EAGER, LOSER)
+def test_configurations_are_ranked_by_the_number_of_writes_that_they_lost() -> None:
+    """`guarded` loses every write that it acknowledges, but it acknowledges few."""
+    guarded = row("guarded", 0.2, 0.5, lost_writes_during=5, operations_during_write=5)
+    cut = cut_of(SERVER, LOG, EAGER, guarded, LOSER)
     assert [(one.label, one.group) for one in cut.stores] == [
-        *(("loser", LOST), ("eager", TWO), ("log", TWO), ("server", ONE))
+        *(("loser", LOST), ("guarded", LOST), ("eager", TWO), ("log", TWO), ("server", ONE))
     ]
-    assert headline(cut)[1].startswith("loser: 25% of confirmed writes were lost.\neager: 99%")
-    assert "39% of reads were out of date" in headline(cut_of(LOG))[0]
+    loss = "loser: 20 acknowledged writes were lost (8 s of writes).\neager: 99%"
+    assert headline(cut)[1].startswith(loss)
+    assert "39% of reads were stale" in headline(cut_of(LOG))[0]
+
+
+def test_the_summary_states_the_workload_and_the_other_cluster_sizes() -> None:
+    grid = Grid(nodes=(5, 7), durations=("20s",), base={"workload": {"rate": 3, "keys": 40}})
+    variants = tuple(Variant(label=label, policy="etcd") for label in ("eager", "slow"))
+    manifest = manifest_of(Sweep(name="sizes", variants=variants, grids=(grid,)), "local", "")
+    rows = [one | {"nodes": nodes} for one in (EAGER, SLOW) for nodes in grid.nodes]
+    cut, sizes = summarize_default_and_sizes(rows, manifest)
+    text = "\n".join(line.plain for line in format_sweep_table(cut, sizes, 80, " |"))
+    assert "Workload: 3 requests/s per node, 50% reads, 40 keys, 1 s timeout." in text
+    assert "5 simulated nodes, split 2|3." in text and "also has results for 7 nodes" in text
+    assert "Workload: 3 requests/s per node" in draw_headline_dots(cut)
 
 
 def test_an_unknown_verdict_is_the_same_in_sentence_and_figure() -> None:
     cut = cut_of(MAGIC | {"linearizable": "unknown"}, SLOW)
-    assert headline(cut)[0].endswith("told one truth, as far as was seen.")
+    assert headline(cut)[0].endswith("partition, as far as could be checked.")
     assert cut.stores[-1].group == BOTH and NONE_DID not in draw_headline_dots(cut)
 
 
@@ -401,13 +421,14 @@ def test_a_terminal_has_the_rows_and_headings_of_the_figure(width: int) -> None:
     cut = cut_of(SERVER, long, LOG, EAGER, LOSER)
     lines = [line.plain for line in format_sweep_table(cut, (), width, " |")]
     assert max(map(len, lines)) <= width and " ".join(lines).startswith(headline(cut)[0])
-    words = [LOST, "loser", TWO, "eager", "log", ONE, "server", "A database whose", BOTH]
+    words = [LOST, "loser", TWO, "eager", "log", ONE, "server", "A database whose"]
     for text in ("\n".join(lines), draw_headline_dots(cut, titled=False)):
         places = [text.index(word) for word in words]
         assert places == sorted(places)
     (loser,) = [line for line in lines if "loser" in line]
-    assert re.fullmatch(r"  loser +100% \|  50% +25% (of confirmed writes )?lost", loser)
-    assert len({line.index("|") for line in lines if "|" in line}) == 1
+    assert re.fullmatch(r"  loser +100% +50% +10% +20 +8 s +0/1", loser)
+    (heading,) = [line for line in lines if line.endswith("izable")]
+    assert {len(line) for line in lines if re.search(r"(\d/1|n/a)$", line)} == {len(heading)}
 
 
 def test_a_panel_has_the_loss_and_says_where_there_is_one_length_only() -> None:

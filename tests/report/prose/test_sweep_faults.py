@@ -1,4 +1,4 @@
-"""A sweep with faults of its own says what broke, and of how many machines."""
+"""A sweep with faults of its own says what broke, and of how many nodes."""
 
 from __future__ import annotations
 
@@ -32,16 +32,16 @@ def sweep(faults: list[dict[str, Any]], length: str = "0s", **more: Any) -> Swee
 @pytest.mark.parametrize(
     ("faults", "said"),
     [
-        ([POWER], "2 of 5 machines without power for 2 s"),
-        ([{"kind": "pause", **WHEN}], "the leader of 5 machines standing still for 2 s"),
-        ([{"kind": "slow", "nodes": [2], "at": "1s"}], "1 of 5 machines slow"),
-        ([{"shape": "isolate", **WHEN}], "1 of 5 machines cut off for 2 s"),
-        ([{"shape": "bridge", **WHEN}], "some links between 5 machines cut for 2 s"),
+        ([POWER], "2 of 5 nodes without power for 2 s"),
+        ([{"kind": "pause", **WHEN}], "the leader of 5 nodes standing still for 2 s"),
+        ([{"kind": "slow", "nodes": [2], "at": "1s"}], "1 of 5 nodes slow"),
+        ([{"shape": "isolate", **WHEN}], "1 of 5 nodes partitioned for 2 s"),
+        ([{"shape": "bridge", **WHEN}], "a partial partition of 5 nodes for 2 s"),
         (
             [POWER, {**POWER, "nodes": [2], "at": "2s"}],
-            "3 of 5 machines without power for 2 s, one after another",
+            "3 of 5 nodes without power for 2 s, one after another",
         ),
-        ([POWER, {"shape": "halves", **WHEN}], "2 faults among 5 machines"),
+        ([POWER, {"shape": "halves", **WHEN}], "2 faults among 5 nodes"),
         ([], None),
     ],
 )
@@ -54,7 +54,7 @@ def test_a_recorded_run_is_told_the_same_way() -> None:
     crash = {"kind": "crash-process", "at": 0, "until": 4_000_000, "nodes": [1]}
     runs = [{"label": "real", "nodes": 3, "duration": "0s", "faults": [crash]}]
     said = describe_sweep_faults({"kind": "recorded", "spec": {"runs": runs}})
-    assert said == {("real", 3, "0s"): "1 of 3 machines crashed for 4 s"}
+    assert said == {("real", 3, "0s"): "1 of 3 nodes crashed for 4 s"}
 
 
 def told(asked: Sweep, folder: Path, capsys: pytest.CaptureFixture[str]) -> tuple[str, str]:
@@ -67,8 +67,8 @@ def test_terminal_and_page_name_what_broke_at_every_size(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     for said in told(sweep([POWER]), tmp_path, capsys):
-        assert "register, with 2 of 5 machines without power for 2 s: " in said
-        assert "On 3 machines: nothing was out of date, but " in said
+        assert "register, with 2 of 5 nodes without power for 2 s: " in said
+        assert "On 3 nodes: every trial was linearizable, but " in said
         assert "nothing cut" not in said
 
 
@@ -80,5 +80,5 @@ def test_a_cut_and_other_faults_are_both_named(
         {"label": "struck", "policy": "abd"},
     ]
     said, page = told(sweep([POWER], "2s", variants=variants), tmp_path, capsys)
-    assert said.startswith("With 2 of 5 machines cut off for 2 seconds, and faults of their own")
-    assert ">with 2 of 5 machines without power for 2 s<" in page
+    assert said.startswith("With 2 of 5 nodes partitioned for 2 s, and faults of their own")
+    assert ">with 2 of 5 nodes without power for 2 s<" in page

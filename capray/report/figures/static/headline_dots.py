@@ -1,11 +1,9 @@
-"""The headline figure: what became of a hundred requests at each store while its network was cut.
+"""The dot figure, which shows the outcome of a hundred requests for each configuration.
 
-Decides: how it is drawn, for a wide and a narrow place, in any colours.
-May not know: what a sentence says, where numbers come from.
-
-Dots lie as the machines do: left of the dashed line what was asked on the smaller side, right of it
-the rest. Writes are in the upper rows, reads in the lower ones. A hole is somebody who got no
-answer, an orange dot somebody who was told something old, or whose write was lost.
+Requests to the minority are left of the dashed line, and requests to the majority are right of it.
+Writes are in the upper rows and reads in the lower rows. A ring is a request that was rejected or
+timed out. An orange dot is a stale read, or an acknowledged write that was lost. The figure has a
+wide and a narrow layout, and takes its numbers from capray.report.summary_by_database.
 """
 
 from __future__ import annotations
@@ -17,7 +15,12 @@ from typing import NamedTuple
 
 from capray import theme
 from capray.report.figures.static.canvas import Drawing
-from capray.report.prose.headline import headline, spell_out_duration
+from capray.report.prose.headline import (
+    describe_setup,
+    format_mean_count,
+    format_partition_duration,
+    headline,
+)
 from capray.report.summary_by_database import (
     BOTH,
     GROUPS,
@@ -32,15 +35,14 @@ from capray.report.summary_by_database import (
 from capray.theme import LIGHT, percent
 
 HALVES = (50, 48)  # dots of the writes, and of the reads: the first that parts evenly
-MANY = 12  # stores: of more, half the dots
+MANY = 14  # With more configurations than this, each gets half as many dots.
 FEW = 4  # stores on a telephone's first screen
 FITS = 35  # letters of a name in its usual size
 LETTER = 8.0  # pixels of a bold one
 GAP = 8.0  # between the dots and the cut
-SAID = 104.0  # pixels that "answered 100%" takes
-NO_BREAK = "\u00a0"
-SHORT = "One truth, all answered"
-TITLE = "What became of requests while the network was cut"
+SAID = 104.0  # pixels that "available 100%" takes
+SHORT = "Available and consistent"
+TITLE = "Outcomes of requests during the network partition"
 
 
 class DotLayout(NamedTuple):
@@ -84,7 +86,12 @@ def draw_headline_dots(
     if cut.length and wide:
         x = figure.cut_at or figure.form.left
         figure.text(
-            x + GAP, f"network cut for {spell_out_duration(cut.length)}", 12, "cut", 600, down=10
+            x + GAP,
+            f"network partition for {format_partition_duration(cut.length)}",
+            12,
+            "cut",
+            600,
+            down=10,
         )
     figure.stores()
     if cut.length and wide and figure.cut_at:
@@ -92,7 +99,9 @@ def draw_headline_dots(
         figure.line(figure.cut_at, top)
     if cut.shows_theorem:
         figure.last_line()
-    return figure.svg(TITLE if cut.length else TITLE.partition(" while")[0])
+    if cut.workload:
+        figure.caption()
+    return figure.svg(TITLE if cut.length else TITLE.partition(" during")[0])
 
 
 def draw_narrow(cut: PartitionSummary, colours: Mapping[str, str]) -> tuple[str, str]:
@@ -105,7 +114,8 @@ def draw_narrow(cut: PartitionSummary, colours: Mapping[str, str]) -> tuple[str,
             own = [one for one in cut.stores if one.group == heading]
             leaders = {one.policy: one for one in reversed(own)}.values()
             first += sorted(own, key=lambda one: one not in leaders)[: FEW // 2]
-    others = tuple(one for one in cut.stores if one not in first)
+    # The second figure stands below the first, so it does not repeat the workload.
+    others = tuple(one._replace(workload="") for one in cut.stores if one not in first)
     parts = cut._replace(stores=tuple(first)), cut._replace(stores=others, forced=False)
     drawn = [
         draw_headline_dots(part, False, colours, titled=False) if part.stores else ""
@@ -155,25 +165,30 @@ class DotsDrawing(Drawing):
     # ---- what stands above the stores ------------------------------------------------------------
 
     def legend(self) -> None:
-        """What a dot means."""
+        """Explain what a dot means."""
         self.y += 18
         order = ", writes above, reads below" if self.wide else ""
         self.text(0, f"Each dot is one of {self.half * self.deep} requests{order}:", 13, "faint")
         x = 398.0 if self.wide else 0.0
         self.y += 0 if self.wide else 21
-        lost = any(store.lost for store in self.cut.stores)
-        old = ("answered, but out of date", 196) if self.wide else ("out of date", 106)
-        if lost:
-            old = (f"{old[0]} or lost", old[1] + 50)
-        for mark, said, width in (
-            ("answered", "answered", 90),
-            ("stale", *old),
-            ("missing", "no answer", 0),
+        lost = any(store.lost_writes for store in self.cut.stores)
+        for mark, meaning, width in (
+            ("answered", "succeeded", 95),
+            ("stale", *(("stale or lost", 105) if lost else ("stale", 60))),
+            ("missing", "rejected or timed out", 0),
         ):
             self.marks(mark, [(x + 5, self.y - 4.5)], 10)
-            self.text(x + 15, said, 13)
+            self.text(x + 15, meaning, 13)
             x += width
         self.y += 10
+
+    def caption(self) -> None:
+        """State the cluster and the workload below the figure."""
+        self.y += 6
+        for line in wrap(theme.make_units_nonbreaking(describe_setup(self.cut)), self.width // 7):
+            self.y += 16
+            self.text(0, line, 12, "faint")
+        self.y += 4
 
     def before(self) -> None:
         """Who stands on which side; and the first row, the worst store before the cut. A telephone
@@ -185,8 +200,9 @@ class DotsDrawing(Drawing):
         late = max(self.cut.stores, key=lambda one: one.before.wrong)
         whole = worst.answered > 0.99 and worst.wrong < SEEN
         one = len(self.cut.stores) == 1
-        who = "Everybody" if whole and one else "Every database" if whole else "The worst database"
-        who += ", before the cut"
+        who = "Before the partition"
+        if not one:
+            who += " (all configurations)" if whole else " (the worst case)"
         self.y += 20
         blocks = self.common or self.blocks((self.cut.nodes,))
         self.machines(blocks)
@@ -200,7 +216,7 @@ class DotsDrawing(Drawing):
             self.text(0, who, 14, weight=600, down=28 if self.deep > 1 else 17)
             if whole and worst.wrong and self.deep > 1:
                 name = theme.policy_name(late.policy, self.cut.nodes)
-                said = _short(f"{name}: {percent(worst.wrong)} of reads out of date", 50)
+                said = _short(f"{name}: {percent(worst.wrong)} stale reads", 50)
                 self.text(0, said, 12, "faint", down=44)
         if whole:
             worst = OutcomeShares(1.0)
@@ -211,14 +227,14 @@ class DotsDrawing(Drawing):
     def machines(self, blocks: list[DotBlock]) -> None:
         """How many machines stand on each side."""
         for block, count in zip(blocks, self.cut.sides or (self.cut.nodes,)):
-            said = f"{count} machine{'s' * (count > 1)}"
+            said = theme.format_count(count, "node")
             if len(said) * LETTER > block.right - block.left:  # it would touch the next one's
                 said = str(count)
             x, anchor = (block.right, "end") if block.leftwards else (block.left, "start")
             self.text(x, said, 13, weight=600, anchor=anchor)
         if self.wide and self.cut_at:
-            self.text(self.form.left - 8, "answered", 12, "answered", anchor="end")
-            self.text(self.right + 8, "answered", 12, "answered")
+            self.text(self.form.left - 8, "available", 12, "answered", anchor="end")
+            self.text(self.right + 8, "available", 12, "answered")
 
     # ---- the stores ------------------------------------------------------------------------------
     def stores(self) -> None:
@@ -279,22 +295,25 @@ class DotsDrawing(Drawing):
         for block, side in zip(blocks, store.sides):
             x, anchor = (block.right, "end") if block.leftwards else (block.left, "start")
             if side.answered is not None:
-                what = "answered " if block.leftwards and block.right - block.left > SAID else ""
+                what = "available " if block.leftwards and block.right - block.left > SAID else ""
                 self.text(x, what + percent(side.answered), 13, "answered", 700, anchor)
 
     def wrong(self, store: DatabaseSummary, high: float, thick: bool) -> None:
-        """At the right end: how much was out of date, how much was lost."""
-        x = self.right + 109  # where the number ends
-        if not store.wrongs and store.truth is False:  # though no single read was out of date
-            self.text(x - 44, "two truths", 14, "said", 700, down=high)
-        for share, what, how in store.wrongs[:1]:
-            if not thick:
-                said = f"{percent(share)} {how}"
-                self.text(x - 44, said, 14, "said", 700, down=high)
-                return
-            self.text(x, percent(share), 22, "said", 700, "end", high + 2)
-            for i, line in enumerate(wrap(f"{what} {how.replace(' ', NO_BREAK)}", 12)):
-                self.text(x + 7, line.replace(NO_BREAK, " "), 12, "said", down=high - 8 + 14 * i)
+        """Write the configuration's worst anomaly at the right end of its row."""
+        x = self.right + 62
+        what, detail = _describe_anomaly(store)
+        if not what:
+            return
+        if thick:
+            self.text(x, what, 14, "said", 700, down=high - 8 if detail else high)
+            if detail:
+                self.text(x, detail, 12, "said", down=high + 8)
+        elif store.lost_writes and store.lost_time_us:
+            time = theme.format_duration(store.lost_time_us)
+            count = format_mean_count(store.lost_writes)
+            self.text(x, f"{count} lost ({time})", 14, "said", 700, down=high)
+        else:
+            self.text(x, what, 14, "said", 700, down=high)
 
     def narrow_row(self, store: DatabaseSummary) -> None:
         """The same for a telephone: numbers stand below the dots."""
@@ -312,10 +331,10 @@ class DotsDrawing(Drawing):
         self.requests(blocks, list(store.sides))
         self.beneath(blocks, store)
         self.lines(blocks, top)
-        said = [f"{percent(share)} {what} {how}" for share, what, how in store.wrongs]
-        for one in said[:1] or ["two truths"] * (store.truth is False):
+        what, detail = _describe_anomaly(store)
+        if what:
             self.y += 19
-            self.text(0, one, 16, "said", 700)
+            self.text(0, f"{what} ({detail})" if detail else what, 15, "said", 700)
         self.y += 8
         self.open_on_click(store, first, above)
 
@@ -349,6 +368,18 @@ class DotsDrawing(Drawing):
     def line(self, x: float, top: float) -> None:
         """The cut, from there to here."""
         self.path(f"M{x:g} {top:g}V{self.y:g}", "cut", 2, 'stroke-dasharray="5 4"')
+
+
+def _describe_anomaly(store: DatabaseSummary) -> tuple[str, str]:
+    """Return the worst anomaly of a configuration and a detail. Either may be empty."""
+    if store.lost_writes:
+        count = format_mean_count(store.lost_writes)
+        time_us = store.lost_time_us
+        detail = f"{theme.format_duration(time_us)} of writes" if time_us else ""
+        return f"{count} {'write' if count == '1' else 'writes'} lost", detail
+    if store.stale:
+        return f"{percent(store.stale)} stale reads", ""
+    return "not linearizable" if store.truth is False else "", ""
 
 
 def assign_dot_outcomes(served: OutcomeShares, dots: int) -> list[str]:

@@ -1,0 +1,284 @@
+"""The sentences and labels that `capray run` prints around its table, in the field's terms.
+
+`single_trial_table` lays them out. They describe the outcome of a trial, its setup, the rows of the
+table and the key metrics.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+from itertools import groupby
+from typing import Any
+
+from capray.errors import show_us
+from capray.measures.inputs.leadership_spans import leaders_at
+from capray.record.record import FaultWindow, Record
+from capray.rendering.fault_caveats import extract_fault_details
+from capray.report.prose.outage import describe_outage
+from capray.report.prose.story_formatting import is_partial
+from capray.report.prose.trial import TrialSummary
+from capray.report.prose.trial_faults import FaultDetails
+from capray.report.prose.workload import describe_workload
+from capray.report.request_tallies import OutcomeRow
+from capray.scenario.scenario import Scenario
+from capray.theme import format_count, format_duration, percent, with_article
+
+Pair = tuple[str, str]  # A label and its text.
+Measurement = Mapping[str, Any]
+LONG_US = 1_000_000  # A shorter outage or lag is not worth a line.
+MOST_FAULTS = 3  # Further faults are only counted, and --all lists them.
+MOST_SIDES = 4  # The sides of a partition into more parts are only counted.
+PRIMARY_POLICIES = ("redis", "postgres", "patroni", "mongodb")  # Their leader is called a primary.
+FAULT_NOUNS = {
+    "partition": "network partition",
+    "crash-process": "process crash",
+    "crash-host": "host crash",
+    "pause": "process pause",
+    "slow": "slowdown",
+    "skew": "clock skew",
+    "link": "link degradation",
+    "disk-full": "full disk",
+    "wipe": "disk loss",
+    "add": "node addition",
+    "remove": "node removal",
+    "replace": "node replacement",
+    "force-new-cluster": "forced new cluster",
+}
+
+
+def describe_trial_outcome(trial: TrialSummary, name: str, record: Record) -> str:
+    """Return the headline of a trial, which reports the worst thing that happened."""
+    before, main, _, after = trial.rows
+    when = _describe_period(record)
+    if not main.asked:  # The fault was instantaneous.
+        main = after if after.asked else before
+    if not main.asked:
+        return f"{name} received no requests {when}."
+    succeeded = f"{percent(main.share)} of requests succeeded"
+    if main.lost:
+        lost = f"{main.lost:,} ({percent(main.lost / main.by_kind['write'][1])})"
+        acknowledged = format_count(main.by_kind["write"][1], "write")
+        return f"{name} lost {lost} of the {acknowledged} that it acknowledged {when}."
+    if main.wrong:
+        return f"{name} {_describe_anomaly(main)} {when}, and {succeeded}."
+    for row, period in ((after, "afterwards"), (before, "before that")):
+        if row.wrong:
+            return f"{succeeded} {when}, but {name} {_describe_anomaly(row)} {period}."
+    if trial.harm:
+        return f"{name} broke an invariant {when}: {trial.harm}."
+    if trial.truth is False:
+        return f"{name} was not consistent {when}, and {succeeded}."
+    verdict = "stayed consistent" if trial.truth else "showed no stale read or lost write"
+    link = "and" if (main.share or 0) >= 0.95 else "but only"
+    return f"{name} {verdict} {when}, {link} {succeeded}."
+
+
+def _describe_anomaly(row: OutcomeRow) -> str:
+    if row.lost:
+        return f"lost {format_count(row.lost, 'acknowledged write')}"
+    if row.unread:
+        return f"lost {format_count(row.unread, 'update')} to concurrent writers"
+    return f"returned stale data in {percent(row.old)} of its reads"
+
+
+def _describe_period(record: Record) -> str:
+    """Return a phrase such as `during a 60 s network partition`."""
+    if not record.faults:
+        return "in a trial without faults"
+    if len(record.faults) > 1:
+        return f"during {len(record.faults):,} faults"
+    fault = record.faults[0]
+    if fault.until is None or fault.until == fault.at:
+        return f"after {with_article(_name_fault(fault))}"
+    length = format_duration(fault.until - fault.at)
+    return f"during {with_article(f'{length} {_name_fault(fault)}')}"
+
+
+def _name_fault(fault: FaultWindow) -> str:
+    noun = FAULT_NOUNS.get(fault.kind, f"{fault.kind.rpartition(':')[2]} fault")
+    return f"partial {noun}" if _is_partial_partition(fault) else noun
+
+
+def _is_partial_partition(fault: FaultWindow) -> bool:
+    return bool(fault.groups and fault.blocked and is_partial(fault))
+
+
+def _details(record: Record, scenario: Scenario | None) -> FaultDetails:
+    return FaultDetails() if scenario is None else extract_fault_details(scenario, record)
+
+
+# ---- the setup -----------------------------------------------------------------------------------
+def list_setup(record: Record, scenario: Scenario | None) -> list[Pair]:
+    """Return the lines that describe the cluster, the faults and the workload."""
+    settings = [] if scenario is None else _list_settings(scenario)
+    cluster = [format_count(record.nodes, "simulated node"), *settings, f"seed {record.seed}"]
+    pairs = [("Cluster", ", ".join(cluster))]
+    for fault in record.faults[:MOST_FAULTS]:
+        label = "Partition" if fault.kind == "partition" else "Fault"
+        pairs.append((label, _describe_fault(fault, record, _details(record, scenario))))
+    if len(record.faults) > MOST_FAULTS:
+        pairs.append(("", f"and {format_count(len(record.faults) - MOST_FAULTS, 'more fault')}"))
+    if scenario is not None:
+        is_log = any(op.f in ("append", "poll") for op in record.history[:1])
+        noun = "topic partition" if is_log else "key"
+        transactions = bool(scenario.transactions)
+        workload = describe_workload(scenario.workload, scenario.clients, transactions, noun)
+        pairs.append(("Workload", workload))
+    return pairs
+
+
+def _list_settings(scenario: Scenario) -> list[str]:
+    """Return the settings that differ from their defaults, as `--set` takes them. They follow the
+    first timeout that operators usually tune, because that timeout explains most outages."""
+    settings = scenario.policy_settings
+    usual = [f"{names.split()[-1]}_us" for names in settings.usual]
+    timeouts = [name for name in usual if getattr(settings, name, 0)]
+    return [
+        _format_setting(name, getattr(settings, name, scenario.settings.get(name)))
+        for name in dict.fromkeys([*timeouts[:1], *scenario.settings])
+    ]
+
+
+def _format_setting(name: str, value: object) -> str:
+    if name.endswith("_us") and isinstance(value, int):
+        return f"{name.removesuffix('_us')}={show_us(value)}"
+    if isinstance(value, (tuple, list)):
+        value = ",".join(map(str, value))
+    return f"{name}={str(value).lower() if isinstance(value, bool) else value}"
+
+
+def _describe_fault(fault: FaultWindow, record: Record, details: FaultDetails) -> str:
+    leaders = leaders_at(record, max(0, fault.at - 1))
+    role = "primary" if record.policy in PRIMARY_POLICIES else "leader"
+
+    def name_nodes(nodes: Sequence[int]) -> str:
+        text = f"{'node' if len(nodes) == 1 else 'nodes'} {_format_ranges(nodes)}"
+        if set(nodes).isdisjoint(leaders):
+            return text
+        return f"{text} ({'the' if len(nodes) == 1 else 'with the'} {role})"
+
+    if _is_partial_partition(fault):
+        what = f"{fault.shape} (some nodes reach more than one side)"
+    elif len(fault.groups) > MOST_SIDES:
+        what = f"{len(fault.groups)} sides"
+    elif fault.groups:
+        what = " | ".join(map(name_nodes, fault.groups))
+    else:
+        nodes = details.nodes or fault.nodes
+        what = _name_fault(fault) + (f" on {name_nodes(nodes)}" if nodes else "")
+        what += f" ({details.manner})" if details.manner else ""
+    if any(record.faults[number] is fault for number, _, _ in record.whole):
+        what += ", flapping"
+    begins = format_duration(fault.at) if fault.at else "0 s"
+    if fault.until == fault.at:
+        return f"{what}, at {begins}"
+    ends = "the end" if fault.until is None else format_duration(fault.until)
+    return f"{what}, from {begins} to {ends}"
+
+
+def _format_ranges(nodes: Sequence[int]) -> str:
+    """List node numbers, and abbreviate a run of more than three as in `0-48`."""
+    parts = []
+    for _, pairs in groupby(enumerate(sorted(nodes)), lambda pair: pair[1] - pair[0]):
+        run = [str(node) for _, node in pairs]
+        parts += [f"{run[0]}-{run[-1]}"] if len(run) > 3 else run
+    return ",".join(parts)
+
+
+# ---- the rows of the table -----------------------------------------------------------------------
+def label_rows(trial: TrialSummary, record: Record, scenario: Scenario | None) -> list[OutcomeRow]:
+    """Return the trial's rows with their labels: before, during, each side, and after."""
+    before, main, sides, after = trial.rows
+    if not record.faults:
+        labels = ["", "Whole trial", ""]
+    elif len(record.faults) == 1 and record.faults[0].kind == "partition":
+        labels = ["Before the partition", "During the partition", "After it healed"]
+    else:
+        faults = "fault" if len(record.faults) == 1 else "faults"
+        labels = [f"{phase} the {faults}" for phase in ("Before", "During", "After")]
+    if record.visitors or not sides:
+        names = [row.label for row in sides]  # These are the names of the groups of clients.
+    elif record.faults[0].groups:
+        names = _name_sides(trial.groups)
+    else:
+        affected = len(_details(record, scenario).nodes or record.faults[0].nodes)
+        counts = {"affected": affected, "others": record.nodes - affected}
+        names = [f"{name} ({format_count(count, 'node')})" for name, count in counts.items()]
+    labels[2:2] = [f"  {name}" for name in names]
+    return [row._replace(label=label) for row, label in zip([before, main, *sides, after], labels)]
+
+
+def _name_sides(groups: Sequence[Sequence[int]]) -> list[str]:
+    if len(groups) == 2 and len(groups[0]) < len(groups[1]):
+        named = zip(("minority", "majority"), groups)
+        return [f"{name} ({format_count(len(group), 'node')})" for name, group in named]
+    return [f"{'node' if len(group) == 1 else 'nodes'} {_format_ranges(group)}" for group in groups]
+
+
+# ---- the key metrics -----------------------------------------------------------------------------
+def list_key_metrics(trial: TrialSummary, record: Record, measurement: Measurement) -> list[Pair]:
+    """Return the lines below the table. A metric appears only if it has something to report."""
+    pairs = list(_list_failures(measurement))
+    verdict = {"valid": "yes", "invalid": "no"}.get(measurement.get("linearizable") or "")
+    if measurement.get("linearizable") and trial.requests:
+        pairs.append(("Linearizable", verdict or "unknown, because the check did not finish"))
+    if lost := measurement.get("lost_writes"):
+        text = f"{lost:,} {'write was' if lost == 1 else 'writes were'} lost in all"
+        if time_us := measurement.get("lost_write_time_us"):
+            text += f", which is {format_duration(time_us)} of writes"
+        pairs.append(("Data loss", text))
+    if unread := sum(request.unread for request in trial.requests):
+        pairs.append(("Lost updates", f"{unread:,} overwritten by clients that had not read them"))
+    pairs += _list_outages(trial, record, measurement)
+    if trial.wrong and measurement.get("convergence_us") is not None:
+        only_partition = [fault.kind for fault in record.faults] == ["partition"]
+        event = "the partition healed" if only_partition else "the last fault ended"
+        delay_us = measurement["convergence_us"]
+        delay = f"{format_duration(delay_us)} after" if delay_us >= 50 else "as soon as"
+        pairs.append(("Convergence", f"{delay} {event}"))
+    elif trial.wrong and measurement.get("convergence_censored"):
+        pairs.append(("Convergence", "the replicas still differed at the end of the trial"))
+    return pairs
+
+
+def rejected_share(measurement: Measurement, suffix: str = "") -> float | None:
+    """Return the fraction of requests that got an error response. `suffix` selects a phase, as in
+    `_during`. The fraction is computed from counts, so that rounding leaves no remainder."""
+    requests = measurement.get(f"operations{suffix}")
+    if not requests:
+        return None
+    others = measurement[f"availability{suffix}"] + measurement[f"unanswered_share{suffix}"]
+    return float((requests - round(others * requests)) / requests)
+
+
+def _list_failures(measurement: Measurement) -> Iterator[Pair]:
+    """Tell rejected requests, which had no effect, from timeouts, whose outcome is unknown."""
+    requests = measurement.get("operations")
+    if requests and measurement["availability"] < 1:
+        rejected = round((rejected_share(measurement) or 0) * requests)
+        timed_out = round(measurement["unanswered_share"] * requests)
+        counts = f"{rejected:,} rejected and {timed_out:,} timed out"
+        yield "Failures", f"{counts}, of {format_count(requests, 'request')} in all"
+
+
+def _list_outages(trial: TrialSummary, record: Record, measurement: Measurement) -> Iterator[Pair]:
+    if measurement.get("lasting_gap_us") is not None or measurement.get("reader_lag_us"):
+        gap_us, lag_us = (measurement.get(n) or 0 for n in ("lasting_gap_us", "reader_lag_us"))
+        if gap_us >= LONG_US:
+            several = len({op.key for op in record.history}) > 1
+            where = ", on the worst topic partition" if several else ""
+            yield "Write outage", f"{format_duration(gap_us)} without a durable write{where}"
+        if lag_us >= LONG_US:
+            yield "Consumer lag", f"up to {format_duration(lag_us)}"
+        return
+    # A long gap is an outage only if some request failed or waited. Otherwise nobody had asked.
+    delayed = {
+        request.kind
+        for request in trial.requests
+        if (request.wait_us or 0) >= LONG_US or request.mark == "missing"
+    }
+    for kind in ("write", "read"):
+        gap_us = measurement.get(f"gap_{kind}_us") or 0
+        if kind in delayed and gap_us >= LONG_US:
+            yield f"{kind.capitalize()} outage", describe_outage(record, kind, gap_us)
+            return
