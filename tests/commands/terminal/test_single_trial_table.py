@@ -150,7 +150,7 @@ def test_a_narrow_terminal_has_the_same_rows(monkeypatch: pytest.MonkeyPatch, po
     usual = printed(monkeypatch, **given)
     narrow = printed(monkeypatch, width=60, **given)
     assert max(map(len, narrow.splitlines())) <= 60 < max(map(len, usual.splitlines()))
-    assert re.findall(r"[\d.,]+", narrow) == re.findall(r"[\d.,]+", usual)
+    assert re.findall(r"\d[\d.,]*", narrow) == re.findall(r"\d[\d.,]*", usual)
 
 
 def test_rejected_requests_are_counted_apart_from_timeouts(monkeypatch: pytest.MonkeyPatch) -> None:

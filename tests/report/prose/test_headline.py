@@ -427,7 +427,7 @@ def test_a_terminal_has_the_rows_and_headings_of_the_figure(width: int) -> None:
         assert places == sorted(places)
     (loser,) = [line for line in lines if "loser" in line]
     assert re.fullmatch(r"  loser +100% +50% +10% +20 +8 s +0/1", loser)
-    (heading,) = [line for line in lines if line.endswith("izable")]
+    (heading,) = [line for line in lines if line.endswith(" izable")]
     assert {len(line) for line in lines if re.search(r"(\d/1|n/a)$", line)} == {len(heading)}
 
 
