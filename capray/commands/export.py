@@ -59,13 +59,13 @@ def export_trial(
     InputError."""
     if history is None and log is None:
         accepts = "--history FILE.jsonl or FILE.edn (.gz), --shiviz FILE, or both"
-        raise InputError(f"export: nothing was asked for; it takes {accepts}")
+        raise InputError(f"export: no output file was given; pass {accepts}")
     results = Results(directory)
     manifest, row = results.manifest(), _row(results.ordered(), key)
     if manifest["kind"] == "recorded":
         if log is not None:
             raise invalid_value(
-                "shiviz", str(log), "a simulated trial: a recorded run holds no messages"
+                "shiviz", str(log), "a simulated trial: an imported history has no messages"
             )
         place = {name: row[name] for name in ("label", "nodes", "duration", "seed")}
         runs = runs_of(manifest)

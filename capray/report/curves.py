@@ -45,7 +45,7 @@ class Metric(NamedTuple):
 AVAILABILITY = Metric("availability_during", "Availability", "% of all requests", "share")
 STALE_READS = Metric("stale_share_ordered_during", "Stale reads", "% of successful reads", "share")
 LOST_WRITE_TIME = Metric("lost_write_time_us", "Lost writes", "seconds of writes lost", "us")
-LOST_WRITES = Metric("lost_writes_during", "Lost writes", "acknowledged writes lost", "count")
+LOST_WRITES = Metric("lost_writes_during", "Lost writes", "number of writes", "count")
 METRIC_TITLES = {
     "failover_write_us": "Failover time for writes",
     "failover_read_us": "Failover time for reads",

@@ -195,8 +195,8 @@ def compare_rows(
     if not both:
         labels = [_some({label for label, _, _ in points}) for points in (first, second)]
         raise InputError(
-            f"compare: no point (label, nodes, length of the cut) is in both results: the first has {labels[0]}, the second {labels[1]}; "
-            "--pair FIRST=SECOND says which labels belong together"
+            f"compare: no point (label, nodes, partition duration) is in both results: the first has {labels[0]}, the second {labels[1]}; "
+            "use --pair FIRST=SECOND to match different labels"
         )
     out = []
     for (here, there), measure in product(both, measures):

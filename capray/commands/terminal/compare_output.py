@@ -1,8 +1,4 @@
-"""What `capray compare` prints: what changed in a sentence, two rows of dots, the changes.
-
-Decides: columns, colours, what stands there in a terminal without them.
-May not know: how anything was compared.
-"""
+"""Print the result of `capray compare`: a summary, both results as dots, and the changes."""
 
 from __future__ import annotations
 
@@ -12,7 +8,6 @@ from pathlib import Path
 from rich.console import Console
 from rich.text import Text
 
-from capray.commands.terminal.single_trial_table import NO_PAGE
 from capray.commands.terminal.wrap_and_progress import columns, wrap_line
 from capray.report.prose.comparison import DASH, MINUS, NarratedComparison
 from capray.report.summary_by_database import DatabaseSummary, OutcomeShares
@@ -20,7 +15,8 @@ from capray.theme import TERMINAL, allocate_dots, can_encode, percent, terminal_
 
 KINDS = ("writes", "reads")
 DOTS = 10
-SURE = "(95% sure)"
+SURE = "95% CI"
+NO_PAGE = "Add --out DIR to plot both results, or --all for every metric."
 _WITHOUT = str.maketrans({MINUS: "-", DASH: "-"})  # in a terminal that has only ASCII
 
 
@@ -34,10 +30,10 @@ def print_versus(told: NarratedComparison, page: Path | None = None) -> None:
         lines += [Text(), *(table if len(table[0]) <= width else _stores(told.cut.stores, ascii))]
     if told.changes:
         lines += [Text(), *_changes(told, width)]
-    unchanged = f" Unchanged: {told.same}." if told.same else ""
+    unchanged = f" {_count_unchanged(told.same)}" if told.same else ""
     ends = [
         *wrap_line(told.ran + unchanged, width),
-        NO_PAGE if page is None else f"Open it: {page}",
+        NO_PAGE if page is None else f"Report: {page}",
     ]
     lines += [Text(), *(Text(line, TERMINAL["faint"]) for line in ends)]
     for line in lines:
@@ -46,16 +42,21 @@ def print_versus(told: NarratedComparison, page: Path | None = None) -> None:
         console.print(line)
 
 
+def _count_unchanged(count: int) -> str:
+    subject = "1 metric shows" if count == 1 else f"{count} metrics show"
+    return f"{subject} no significant change."
+
+
 def _stores(
     stores: tuple[DatabaseSummary, ...], ascii: bool, kinds: tuple[str, ...] = ()
 ) -> list[Text]:
     """How many were answered, ten requests of each kind, and what was wrong, of each."""
     wide = max(len(store.name) for store in stores) + 2
     is_lost = any(store.lost for store in stores)
-    head = f"{'':{wide}}answered   {''.join(kind.ljust(DOTS + 2) for kind in kinds)}out of date"
-    lines = [Text(head + "  writes lost" * is_lost, TERMINAL["faint"])]
+    head = f"{'':{wide}}availability  {''.join(kind.ljust(DOTS + 2) for kind in kinds)}stale reads"
+    lines = [Text(head + "  lost writes" * is_lost, TERMINAL["faint"])]
     for store in stores:
-        line = Text(f"{store.name:{wide}}{percent(store.answered):>8}   ")
+        line = Text(f"{store.name:{wide}}{percent(store.answered):>12}  ")
         for kind in kinds:
             line.append_text(
                 _ten([(side.machines, getattr(side, kind)) for side in store.sides], ascii)

@@ -1,8 +1,4 @@
-"""Two results on one page: what differs, and both in one figure.
-
-Decides: what the page says, and which differences stand first.
-May not know: how results are compared.
-"""
+"""Write the page of `capray compare`: both results overlaid, then the differences as tables."""
 
 from __future__ import annotations
 
@@ -11,11 +7,12 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
-from capray.report.figures.interactive.sweep_figures import plot_detail_figures
 from capray.report.figures.static.canvas import PAGE, render_responsive
 from capray.report.figures.static.headline_dots import draw_headline_dots
+from capray.report.pages.comparison_panels import render_comparison_panels
 from capray.report.pages.html import collapsible_section, write_page
-from capray.report.pages.sections import definitions_section, figure_section
+from capray.report.pages.sections import definitions_section
+from capray.report.pages.sweep_page import add_display_names, variants_of
 from capray.report.pages.trial_table import trials_table
 from capray.report.plot_series import DEFAULT_DEADLINE_US, OF_RESULT, Row, normalize_rows, sort_rows
 from capray.report.prose.comparison import NarratedComparison
@@ -27,9 +24,11 @@ COLUMNS = (
 )
 ANSWER = """
 <section id=answer><p class=lead>{said}</p>{apart}</section>"""
-ALL = """<p>second - first with its 95% interval (low, high), paired where both used the same seeds,
-otherwise between independent trials (Welch). Told apart: the interval lies wholly beyond the
-threshold asked for (0 unless one was), on either side. Durations are in microseconds.{more}</p>"""
+ALL = """<p>The difference is the second result minus the first, and low and high are the ends of its
+95% confidence interval. The comparison is paired if both results used the same seeds, and otherwise
+it uses Welch's interval. A difference is significant if its whole interval lies beyond the
+threshold, which is 0 by default. Durations are in microseconds.{more}</p>"""
+HEADINGS = {"told_apart": "significant", "measure": "metric"}
 
 
 def write_comparison(
@@ -40,48 +39,57 @@ def write_comparison(
     table: Sequence[Mapping[str, Any]],
     path: Path,
     told: NarratedComparison | None = None,
+    manifests: tuple[Mapping[str, Any], Mapping[str, Any]] = ({}, {}),
+    pairs: Mapping[str, str] | None = None,
+    measures: Sequence[str] = (),
 ) -> None:
-    """One page about two results: what differs, then all that was compared, and each measure of
-    both in one figure (capray.commands.compare); each line twice, named after its directory."""
-    both = [
-        (sort_rows(first), first_name),
-        (
-            sort_rows(second),
-            second_name if second_name != first_name else second_name + " (second)",
-        ),
-    ]
+    """Write the page that compares the rows `first` with the rows `second`.
+
+    `table` has the compared points, and `told` their description. The manifests give the display
+    names, `pairs` matches labels that differ, and `measures` names the metrics to plot.
+    """
+    names = first_name, second_name if second_name != first_name else f"{second_name} (second)"
     rows = sorted(
         (
             {**row, "label": f"{row['label']} [{name}]", OF_RESULT: name}
-            for own, name in both
-            for row in own
+            for own, name in zip((first, second), names)
+            for row in sort_rows(own)
         ),
         key=lambda row: str(row["label"]),
     )
     apart = [line for line in table if line["told_apart"]]
-    compared = f"{len(table):,} points and measures were compared"
-    said = f"{compared}, and none is told apart by its interval."
-    if apart:
-        said = f"{compared}; {len(apart):,} are told apart by their intervals:"
-    drawn = plot_detail_figures(normalize_rows(rows))
-    drawn.pop("allowed", None)
+    said = f"Of the {len(table):,} compared values, {_count_differences(len(apart))}."
+    first, second = (
+        normalize_rows(add_display_names(sort_rows(own, variants_of(manifest)), manifest))
+        for own, manifest in zip((first, second), manifests)
+    )
+    changed = [str(line["measure"]) for line in apart]
+    legend = names if told is None else told.names
+    differences = f"<p>{said}</p>{_lines(apart)}"
     write_page(
         path,
         f"capray: {first_name} and {second_name}",
         html.escape(f"{first_name} and {second_name}" if told is None else told.ran),
         [],
         [
+            render_comparison_panels((first, second), legend, pairs or {}, measures, changed),
             *([] if told is None else [comparison_section(told)]),
             ANSWER.format(said=said, apart=_lines(apart) if apart else "")
             if told is None
-            else collapsible_section("apart", "All that differs", f"<p>{said}</p>{_lines(apart)}")
-            * bool(apart),
-            collapsible_section("differences", "All that was compared", _all(table)),
-            *(figure_section(name, figure, fold=True) for name, figure in drawn.items()),
+            else collapsible_section("apart", "Significant differences", differences) * bool(apart),
+            collapsible_section("differences", "All compared values", _all(table)),
             trials_table(rows, {}, DEFAULT_DEADLINE_US),
             definitions_section(),
         ],
         _heading(table, apart) if told is None else told.said,
+    )
+
+
+def _count_differences(count: int) -> str:
+    return (
+        f"{count:,} differ significantly"
+        if count > 1
+        else f"{count or 'none'} differs significantly"
     )
 
 
@@ -91,7 +99,7 @@ def comparison_section(told: NarratedComparison) -> str:
     if told.cut is not None:
         cut = told.cut._replace(forced=False)
         drawn = render_responsive(
-            lambda is_wide: draw_headline_dots(cut, is_wide, PAGE, titled=False)
+            lambda is_wide: draw_headline_dots(cut, is_wide, PAGE, titled=False, clicks=False)
         )
     one, other = map(html.escape, told.names)
     body = "".join(
@@ -99,10 +107,16 @@ def comparison_section(told: NarratedComparison) -> str:
         f"<td class=n>{change.change}<br><small>{change.between}</small>"
         for change in told.changes
     )
-    sure = "<br><small>95% sure</small>" if any(change.between for change in told.changes) else ""
-    head = f"<tr><th><th>{one}<th>{other}<th>change{sure}"
+    sure = (
+        "<br><small>95% confidence interval</small>"
+        if any(change.between for change in told.changes)
+        else ""
+    )
+    head = f"<tr><th>metric<th>{one}<th>{other}<th>change{sure}"
     table = (
-        f"<h2>The numbers</h2><div class=scroll><table>{head}{body}</table></div>" if body else ""
+        f"<h2>Metrics that changed</h2><div class=scroll><table>{head}{body}</table></div>"
+        if body
+        else ""
     )
     return f"<section id=answer>{drawn}{table}</section>"
 
@@ -110,10 +124,10 @@ def comparison_section(told: NarratedComparison) -> str:
 def _heading(table: Sequence[Mapping[str, Any]], apart: Sequence[Mapping[str, Any]]) -> str:
     """Whether anything differs, as far as it can be told."""
     if apart:
-        return f"{len(apart)} of {len(table):,} differ"
+        return f"Of {len(table):,} values, {_count_differences(len(apart))}."
     if table and all(line.get("low") is None for line in table):
-        return "Single trials tell nothing apart"
-    return "Nothing differs"
+        return "Single trials cannot show whether a difference is significant."
+    return "No value differs significantly."
 
 
 def _all(table: Sequence[Mapping[str, Any]]) -> str:
@@ -122,12 +136,14 @@ def _all(table: Sequence[Mapping[str, Any]]) -> str:
         table, key=lambda line: (not line["told_apart"], str(line["label"]), line["nodes"])
     )
     left = len(lines) > MOST_DIFFERENCES
-    more = f" The first {MOST_DIFFERENCES} of {len(table):,}." if left else ""
+    more = (
+        f" The table shows the first {MOST_DIFFERENCES} of {len(table):,} values." if left else ""
+    )
     return ALL.format(more=more) + _lines(lines)
 
 
 def _lines(lines: Sequence[Mapping[str, Any]]) -> str:
-    head = "".join(f"<th>{name.replace('_', ' ')}</th>" for name in COLUMNS)
+    head = "".join(f"<th>{HEADINGS.get(name, name)}</th>" for name in COLUMNS)
     body = "".join(
         f"<tr>{''.join(_cell(line.get(name)) for name in COLUMNS)}</tr>"
         for line in lines[:MOST_DIFFERENCES]

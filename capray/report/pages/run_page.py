@@ -22,9 +22,9 @@ from capray.report.prose.trial import describe_trial, summarize_trial
 from capray.report.prose.trial_faults import UNASKED, FaultDetails
 from capray.theme import make_units_nonbreaking
 
-KICKER = "{title}. <a href={lesson}>New to this? Play the lesson</a>"
+KICKER = "{title}. <a href={lesson}>New to the CAP theorem? Play the lesson</a>"
 MEASURED = """
-<div class=scroll><table><thead><tr><th>measure</th><th class=n>value</th><th>what it is</th></tr>
+<div class=scroll><table><thead><tr><th>metric</th><th class=n>value</th><th>definition</th></tr>
 </thead><tbody>{lines}</tbody></table></div>"""
 
 
@@ -50,7 +50,7 @@ def write_run(
     its faults, `asked`: what its scenario says of them; `why`: a section on why it ended badly."""
     name, record = trial
     said = make_units_nonbreaking(f"{name}. {describe_trial(summarize_trial(record, asked))}")
-    title, heading, first = f"One run, seed {row['seed']}", said, ""
+    title, heading, first = f"One trial, seed {row['seed']}", said, ""
     if story is not None:
         title, heading = story.title or title, story.line
         first = f"<section id=story><p>{escape(said)}</p>{story.steps}</section>"
@@ -58,9 +58,7 @@ def write_run(
         first,
         trial_section([trial], notes=notes, asked=[asked], alone=True),
         why,
-        collapsible_section(
-            "measures", "All that was measured", _measures(row), "each with what it is"
-        ),
+        collapsible_section("measures", "All metrics", _measures(row), "with their definitions"),
         run_section([row], manifest),
     ]
     kicker = KICKER.format(title=escape(title.rstrip(".")), lesson=LESSON)

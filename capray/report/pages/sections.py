@@ -20,33 +20,35 @@ from capray.report.plot_series import Row, normalize_rows
 
 CAPTION = """
 <p class=caption>{text}</p>
-<p class=caption>Its numbers: <a href='#trials' data-rows="{rows}">its rows in the table</a>;
-defined as: {links}. A click on a point shows its trials.</p>"""
+<p class=caption>The data is in <a href='#trials' data-rows="{rows}">the table of trials</a>, and a
+click on a point lists its trials. These metrics are plotted: {links}.</p>"""
 
 RUN = """
-<section id=run><h2>Run it again</h2>{command}{replay}
-<details><summary>What was run</summary><dl class=run>{items}</dl></details>
-<details><summary>The whole scenario</summary><pre>{spec}</pre></details></section>"""
-COMMAND = "<div class=copied><pre>{command}</pre><button data-copy>copy</button></div>"
+<section id=run><h2>Reproducing these results</h2>{command}{replay}
+<details><summary>Details of this run</summary><dl class=run>{items}</dl></details>
+<details><summary>The full specification</summary><pre>{spec}</pre></details></section>"""
+COMMAND = "<div class=copied><pre>{command}</pre><button data-copy>Copy</button></div>"
 REPLAY = """
-<p>Every run can be replayed to the same bytes: a click on it in <a href='#trials'>the table</a>
-shows the command.</p>"""
+<p>Every trial is deterministic. Click a trial in <a href='#trials'>the table</a> to see the command
+that replays it.</p>"""
 
 MEANINGS = """
-<p>A column is a measure's name, then phase (<code>before</code>, <code>during</code>,
-<code>after</code> the fault), side (<code>majority</code>, <code>minority</code>,
-<code>largest</code>) and kind (<code>read</code>, <code>write</code>) as far as it is narrowed, the
-unit last: <code>availability_during_minority_write</code>. What was not measured, or has no meaning
-there, is null, never 0. A point is the mean over seeds with its 95 % interval: Student's t, from 20
-trials on a BCa bootstrap, Wilson's for shares of trials; operations of one trial fail together and
-are not independent, so intervals are over seeds only. Intervals of shares are cut off at 0 and
-1.</p>
-<div class=scroll><table><thead><tr><th>measure</th><th>from</th><th>definition</th><th>source</th>
-</tr></thead><tbody>{lines}</tbody></table></div>"""
+<p>A column name begins with the name of a metric. It can go on with a phase of the fault
+(<code>before</code>, <code>during</code>, <code>after</code>), a side of the partition
+(<code>majority</code>, <code>minority</code>, <code>largest</code>), a kind of request
+(<code>read</code>, <code>write</code>) and a unit. An example is
+<code>availability_during_minority_write</code>. A value that was not measured is null, never 0.</p>
+<p>A request that did not succeed was either rejected or timed out. Both count against availability,
+and <code>unanswered_share</code> counts only the timeouts.</p>
+<p>Each point is a mean over seeds with its 95% confidence interval. The interval is Student's t, or
+a BCa bootstrap from 20 trials on, or Wilson's interval for a fraction of trials. Intervals are
+computed over seeds only, because the requests of one trial are not independent.</p>
+<div class=scroll><table><thead><tr><th>metric</th><th>computed from</th><th>definition</th>
+<th>source</th></tr></thead><tbody>{lines}</tbody></table></div>"""
 KINDS = {
-    "H": "history and faults alone",
-    "V": "versions that replicas applied",
-    "C": "the run's counters and placement",
+    "H": "the history and the faults",
+    "V": "the versions that replicas applied",
+    "C": "the trial's counters and replica placement",
 }
 
 
@@ -87,11 +89,13 @@ def run_section(rows: Sequence[Row], manifest: Mapping[str, Any]) -> str:
             known[name] = value
     filled = normalize_rows(rows)
     shapes = dict.fromkeys(row["shape"] for row in filled if row["shape"] != "none")
-    known["lengths of the cut"] = ", ".join(length_axis(filled).values)
-    known["shapes of the cut"] = ", ".join(shapes) or "none"
+    known["partition durations"] = ", ".join(length_axis(filled).values)
+    known["partition topologies"] = ", ".join(shapes) or "none"
     untouched = sum(row.get("fault_touched_nothing") is True for row in rows)
     if untouched:
-        known["warning"] = f"in {untouched} trials some fault touched no message: it tested nothing"
+        known["warning"] = (
+            f"In {untouched} trials, a fault had no effect because it hit no message."
+        )
     plain_text = ((html.escape(str(name)), html.escape(str(one))) for name, one in known.items())
     items = "".join(f"<dt>{name}</dt><dd class='{name}'>{said}</dd>" for name, said in plain_text)
     spec = json.dumps(manifest.get("spec", {}), indent=1, ensure_ascii=False)
@@ -111,4 +115,6 @@ def definitions_section() -> str:
         f"<td>{html.escape(one.text)}</td><td>{html.escape(one.source)}</td></tr>"
         for one in DEFINITIONS
     )
-    return collapsible_section("definitions", "What the words mean", MEANINGS.format(lines=lines))
+    return collapsible_section(
+        "definitions", "Definitions of the metrics", MEANINGS.format(lines=lines)
+    )

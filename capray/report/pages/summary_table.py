@@ -1,4 +1,4 @@
-"""The numbers of a sweep at one length of the cut and one size: a line a store. Five columns are
+"""The numbers of a sweep at one length of the cut and one size: a line a store. The main columns are
 seen; the other measures are folded below them.
 
 Decides: which columns, and how numbers are written.
@@ -23,17 +23,20 @@ from capray.report.summary_by_database import DatabaseSummary, PartitionSummary
 
 SEEN = (  # of these columns, those that were measured
     "availability_during",
+    "unanswered_share_during",
     "stale_share_ordered_during",
     "stale_share_during",
     "lost_writes",
+    "lost_write_time_us",
     "convergence_us",
 )
-WHOLE = """<p>{said}. Mean over seeds, and below it its 95% interval where seeds differ; a dash: not
-measured, or it never happened.</p>{seen}{others}"""
-TABLE = """<div class=scroll><table class=summary><thead><tr><th>database</th>{head}</tr></thead>
+WHOLE = """<p>The table shows the results with {said}. Each value is a mean over seeds, with its 95%
+confidence interval below it if the seeds differ. A dash means that there is no value. Requests that
+neither succeeded nor timed out were rejected.</p>{seen}{others}"""
+TABLE = """<div class=scroll><table class=summary><thead><tr><th>configuration</th>{head}</tr></thead>
 <tbody>{lines}</tbody></table></div>"""
-TRUTH = "<th class=n><a href='#def-linearizable'>told one truth</a></th>"
-OTHERS = "<details><summary>{count} more measures</summary>{table}</details>"
+TRUTH = "<th class=n><a href='#def-linearizable'>linearizable</a></th>"
+OTHERS = "<details><summary>{count} more metrics</summary>{table}</details>"
 
 
 def render_summary_table(rows: Sequence[Row], cut: PartitionSummary) -> str:
@@ -43,7 +46,7 @@ def render_summary_table(rows: Sequence[Row], cut: PartitionSummary) -> str:
     others = [one for one in columns if one not in seen]
     more = OTHERS.format(count=len(others), table=_table(rows, cut, others, truth=False))
     return WHOLE.format(
-        said=escape(f"With {describe_conditions(cut)}"),
+        said=escape(describe_conditions(cut)),
         seen=_table(rows, cut, seen, truth=True),
         others=more if others else "",
     )
@@ -74,10 +77,10 @@ def _heading(one: MeasureColumn) -> str:
 
 
 def _truth(store: DatabaseSummary, cut: PartitionSummary, own: Sequence[Row]) -> str:
-    """`8 of 8 runs`, with a link to them; of those that have a verdict."""
+    """`8 of 8 trials`, with a link to them; of those that have a verdict."""
     verdicts = [row.get("linearizable") for row in own]
     told, known = verdicts.count("valid"), verdicts.count("valid") + verdicts.count("invalid")
-    said = f"{told} of {known} runs" if known else f"{len(own)} runs, not known"
+    said = f"{told} of {known} trials" if known else "not checked"
     length = str(own[0]["duration"])
     wanted = {"pick": {"label": store.label, "nodes": str(cut.nodes), "duration": length}}
     return f"<a href='#trials' data-rows='{escape(json.dumps(wanted))}'>{said}</a>"

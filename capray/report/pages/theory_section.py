@@ -14,7 +14,11 @@ from typing import Any
 
 from capray.report.cap_points import counterexamples
 from capray.report.figures.interactive.cap_plane import NARROW, WIDE, build_cap_plane_dict
-from capray.report.figures.interactive.style import format_estimate_briefly, format_trial_coverage
+from capray.report.figures.interactive.style import (
+    format_estimate_briefly,
+    format_trial_count,
+    format_trial_coverage,
+)
 from capray.report.pages.figure_html import figure_as_html
 from capray.report.pages.html import collapsible_section
 from capray.report.pages.sections import caption
@@ -28,24 +32,26 @@ from capray.report.plot_series import (
 )
 
 EXPECTED = """
-<h3>What theory expects, and what was measured</h3>
-<p>On {nodes} machines, cut for {length}; mean over seeds [95% interval; none where all seeds
-agree].</p><dl class=theory>{lines}</dl>"""
+<h3>Expected and measured behaviour</h3>
+<p>The numbers are for {nodes} nodes and a partition of {length}. Each is a mean over seeds, with its
+95% confidence interval in brackets unless all seeds agree.</p><dl class=theory>{lines}</dl>"""
 NOT_TESTED = """
-<p class=check>No run had a cut longer than a client waits: the theorem was not put to the test.</p>"""
-HOLDS = """<p class=check>Of {groups} databases and sizes, cut {trials} times for longer than a client
-waits, none answered everybody and told one truth.</p>"""
-BROKEN = """<p class='check bad'>Answered everybody and told one truth, although cut: {names}. The
-theorem allows that only where the cut kept no client from the copies that it needs: look at what the cut
-touched.</p>"""
+<p class=check>These trials do not test the CAP theorem, because no partition lasted longer than the
+clients' timeout.</p>"""
+HOLDS = """<p class=check>No configuration stayed both available and linearizable. This covers {groups}
+combinations of configuration and cluster size, in {trials} trials whose partition lasted longer than
+the clients' timeout.</p>"""
+BROKEN = """<p class='check bad'>These configurations stayed both available and linearizable during a
+partition: {names}. The CAP theorem allows that only if the partition separated no client from the
+replicas that it needs, so check which links the partition blocked.</p>"""
 MEASURED = (
-    ("answered on the smaller side", "availability_during_minority", "share"),
-    ("on the larger one", "availability_during_majority", "share"),
-    ("reads out of date during the cut", "stale_share_ordered_during", "share"),
-    ("writes answered ok and lost", "lost_writes", "count"),
-    ("never visible", "never_visible_writes", "count"),
-    ("conflicting pairs", "conflicts", "count"),
-    ("all copies alike after heal", "convergence_us", "us"),
+    ("availability on the minority side", "availability_during_minority", "share"),
+    ("availability on the majority side", "availability_during_majority", "share"),
+    ("stale reads during the partition", "stale_share_ordered_during", "share"),
+    ("acknowledged writes lost", "lost_writes", "count"),
+    ("writes never visible", "never_visible_writes", "count"),
+    ("conflicting pairs of writes", "conflicts", "count"),
+    ("time to converge", "convergence_us", "us"),
 )
 
 
@@ -65,7 +71,7 @@ def theorem_section(
     parts.append(render_theorem_verdict(tidied, deadline_us))
     own = [row for row in tidied if (row["nodes"], row["duration"]) == (nodes, length)]
     parts.append(render_expectations(own, manifest))
-    return collapsible_section("theorem", "The theorem", "".join(parts))
+    return collapsible_section("theorem", "The CAP theorem", "".join(parts))
 
 
 def render_theorem_verdict(tidied: Sequence[Row], deadline_us: int) -> str:
@@ -97,14 +103,15 @@ def render_expectations(rows: Sequence[Row], manifest: Mapping[str, Any]) -> str
             if (value := best_estimate(own, column)) is not None
         ]
         if (linear := share_linearizable(own)) is not None:
-            numbers_told.append(f"runs that told one truth {format_estimate_briefly(linear)}")
+            numbers_told.append(f"linearizable trials {format_estimate_briefly(linear)}")
         numbers = (
             f"<br><span class=note>Measured: {escape('; '.join(numbers_told))}; "
-            f"{len(own)} runs.</span>"
+            f"{format_trial_count(own)}.</span>"
             if own
             else ""
         )
-        lines.append(f"<dt>{escape(label)}</dt><dd>{_marked(note)}{numbers}</dd>")
+        name = str(own[0].get("name") or label) if own else label
+        lines.append(f"<dt>{escape(name)}</dt><dd>{_marked(note)}{numbers}</dd>")
     return EXPECTED.format(nodes=rows[0]["nodes"], length=rows[0]["duration"], lines="".join(lines))
 
 

@@ -35,10 +35,11 @@ SECTION = """
 <div class=desk id=strips>{wide}</div><div class=phone id=strips-narrow>{narrow}</div>
 {closer}{note}{data}</section>"""
 CLOSER = """
-<details id=closer><summary>The same run machine by machine, with its messages</summary>
-<p class=caption>Every request at the machine that was asked: point at one to see what it was.
-Below: how far the copies stood apart. Then the messages when the cut began: slanted lines go from sender to
-receiver, crossed or open ends were dropped or held up.</p>{boxes}
+<details id=closer><summary>The same trial node by node, with its messages</summary>
+<p class=caption>The first plot shows each request at the node that received it, and below that how
+far the replicas diverged. Point at a request to see its details. The second plot shows the messages
+around the start of the fault. Each line goes from the sender to the receiver, and a crossed or open
+end marks a message that was dropped or delayed.</p>{boxes}
 <div class=desk id=evidence>{wide}</div><div class=phone id=evidence-narrow>{narrow}</div>
 {words}</details>"""
 BOX = """
@@ -46,7 +47,7 @@ BOX = """
 style='--high:{high}px;--high-narrow:{low}px'></div></div>"""
 NOTE = "<p class='check bad'>{note}.</p>"
 EVIDENCE = {"evidence": True, "evidence-narrow": False}  # places in the page: are they wide?
-LEFT = "<p class=faint>Left out for size: {titles}.</p>"
+LEFT = "<p class=faint>These trials are left out to keep the page small: {titles}.</p>"
 WHY = """
 <details><summary>Why {title} was not linearizable, as text</summary><pre>{text}</pre></details>"""
 
@@ -91,7 +92,7 @@ def trial_section(
     words = "".join(pages[i].words for i in sorted(pages))
     left = [one.title for i, one in enumerate(shown) if i not in pages]
     return SECTION.format(
-        heading="Second by second" if alone else "One database, second by second",
+        heading="Request by request" if alone else "One trial, request by request",
         options="".join(
             f"<option value={i}{' selected' * (i == first)}>{escape(shown[i].title)}</option>"
             for i in sorted(pages)

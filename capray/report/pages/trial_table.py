@@ -20,15 +20,15 @@ from capray.sweep.replay_command import replay_command
 COORDINATES = ("label", "nodes", "duration", "shape", "seed")
 PICKERS = ("label", "nodes", "duration", "shape")
 SECTION = """
-<p class=caption>A click on a heading sorts, a click on a row shows all its measures and the
-command that replays it. Numbers are rounded to five digits here; columns that are null in every trial are not
-shown.{note}</p>
-<div class=controls><span id=pickers></span><select id=cut aria-label=cut>
-<option value=''>any cut</option><option value=healthy>no cut</option>
-<option value=partitioned>longer than the deadline</option></select>
-<input id=find type=search placeholder='find' aria-label=find>
-<label><input type=checkbox id=all-columns> all columns</label><button id=reset>reset</button>
-<span class=turn><button id=before>&larr;</button> <button id=after>&rarr;</button></span>
+<p class=caption>Click a heading to sort the table. Click a row to see all metrics of that trial and
+the command that replays it. Numbers are rounded to five digits, and columns without any value are
+left out.{note}</p>
+<div class=controls><span id=pickers></span><select id=cut aria-label=Partition>
+<option value=''>with or without a partition</option><option value=healthy>no partition</option>
+<option value=partitioned>partition longer than the timeout</option></select>
+<input id=find type=search placeholder=Search aria-label=Search>
+<label><input type=checkbox id=all-columns> All columns</label><button id=reset>Reset</button>
+<span class=turn><button id=before>Previous</button> <button id=after>Next</button></span>
 <span id=matching class=faint></span></div>
 <div class=scroll><table id=trials-table></table></div><div id=trial-detail></div>
 {data}"""
@@ -80,10 +80,10 @@ def trials_table(
         "columns": coordinates + [name for name in ESSENTIAL if name in packed],
         "titles": {name: one.text for name in packed if (one := definition_of(name))},
     }
-    note = f" {left} columns that do not fit are in the directory's table.csv and table.parquet."
+    note = f" Another {left} columns do not fit here, and are in table.csv and table.parquet."
     data = embed_json("rows", {"count": len(shown), "columns": packed}) + embed_json("meta", meta)
     return collapsible_section(
-        "trials", "Every run", SECTION.format(note=note * bool(left), data=data)
+        "trials", "All trials", SECTION.format(note=note * bool(left), data=data)
     )
 
 

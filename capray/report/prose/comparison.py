@@ -1,16 +1,13 @@
-"""What changed between two results, in words: a sentence, what became of ten writes and ten reads
-of each, and the changes with their ranges.
+"""Describe the differences between two results for `capray compare` and its page.
 
-Decides: which point is told of, what the two are called, which changes the sentence names.
-May not know: how differences are found (capray.sweep.compare), how this is printed or drawn.
-
-The sentence names only what its interval tells apart: first what got better, then what got worse.
+The description covers one point of the grid. Its summary names only statistically significant
+differences, first the improvements and then the regressions. `capray.sweep.compare` finds them.
 """
 
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from typing import Any, NamedTuple
 
 from capray.errors import duration_us, show_us
@@ -22,23 +19,22 @@ from capray.report.summary_by_database import (
     summarize_partition,
 )
 from capray.sweep.compare import Line, Place
+from capray.sweep.grid import variant_display_names
 from capray.theme import LOOK, format_duration, percent
 
 Both = tuple[Sequence[Row], Sequence[Row]]  # the rows of the first result, and of the second
-NOBODY = 0.02  # a side of which so few were answered counts as not answered
 MINUS, DASH = "\u2212", "\u2013"
-# What is compared for people, in their words; what the sentence may name comes first. Sides are
-# filled in: `{few}` and `{many}` machines.
+# The metrics that are compared by default, with their names in the table of changes.
 TOLD: Mapping[str, str] = {
-    "stale_share_ordered_during": "reads out of date",
-    "lost_writes_during": "writes lost",
-    "availability_during_minority": "answered, {few}",
-    "availability_during_majority": "answered, {many}",
-    "availability_during": "answered during the cut",
-    "availability": "answered",
-    "recovery_first_write_us": "first write after the cut",
-    "convergence_us": "copies alike after the cut",
-    "latency_p99_us": "slowest 1% of answers",
+    "stale_share_ordered_during": "stale reads",
+    "lost_writes_during": "lost writes",
+    "availability_during_minority": "availability, minority",
+    "availability_during_majority": "availability, majority",
+    "availability_during": "availability during the partition",
+    "availability": "availability",
+    "recovery_first_write_us": "time to first write after healing",
+    "convergence_us": "time to converge",
+    "latency_p99_us": "p99 latency",
 }
 _SIDES = ("availability_during_minority", "availability_during_majority")
 
@@ -80,13 +76,13 @@ def narrate_comparison(
     place = _place(table, default_size_and_duration(manifests[0], rows[0]))
     here = [line for line in table if _place_of(line) == place]
     cut = _both(rows, place, names)
-    sides = cut.stores[0].sides if cut is not None else ()
-    few, many = (sides[0].machines, sides[-1].machines) if len(sides) > 1 else (0, 0)
     apart = [line for line in here if _is_seen(line)]
-    said = _sentence(apart, names, few)
-    labels = {line["label"] for line in table}
-    said = f"{place[0]}: {said}" if len(labels) > 1 else said
-    changes = [_change(line, few, many) for line in apart if not _is_part(line, apart)]
+    subject = ""
+    if len({line["label"] for line in table}) > 1:
+        display_names = variant_display_names({"kind": "", **manifests[0]}, place[1])
+        subject = display_names.get(place[0], place[0])
+    said = _sentence(apart, names, subject)
+    changes = [_change(line) for line in apart if not _is_part(line, apart)]
     return NarratedComparison(
         names, said, cut, changes, len(here) - len(apart), _ran(rows, place, table, here)
     )
@@ -101,14 +97,14 @@ def _is_seen(line: Line) -> bool:
 def _nothing(rows: Both, names: tuple[str, str], table: Sequence[Line]) -> NarratedComparison:
     """Two results that are alike wherever both were measured."""
     small = sum(line["told_apart"] is True for line in table)
-    said = f"{names[0]} and {names[1]}: no difference that these runs can show."
+    said = f"There is no significant difference between {names[0]} and {names[1]}."
     if small:
-        said = f"{names[0]} and {names[1]}: what differs is too small to matter."
+        said = f"The differences between {names[0]} and {names[1]} are too small to matter."
     places = {_place_of(line) for line in table}
     ran = _ran(rows, next(iter(places)), table, table)
     if len(places) > 1:
         runs = max(line["trials"] for line in table)
-        ran = f"{len(places)} points, {runs} run{'s' * (runs > 1)} of each."
+        ran = f"This compares {len(places)} points, using up to {_count(runs, 'trial')} per result."
     return NarratedComparison(names, said, None, [], len(table), ran)
 
 
@@ -167,103 +163,71 @@ def _both(rows: Both, place: Place, names: tuple[str, str]) -> PartitionSummary 
 
 
 def _ran(rows: Both, place: Place, table: Sequence[Line], here: Sequence[Line]) -> str:
-    """What was run: `cassandra, 5 machines, cut for 20s, 8 runs of each`; and where else things
-    changed."""
+    """Describe the point that is shown, and say whether other points changed too."""
     label, nodes, duration = place
     policies = {
         next((row.get("policy") for row in own if row["label"] == label), None) for own in rows
     } - {None}
-    if len({line["label"] for line in table}) == 1:  # of two databases neither is named
-        label = LOOK.names.get(str(next(iter(policies), "")), label) * (len(policies) < 2)
-    length = format_duration(duration_us(duration)) if duration[:1].isdigit() else ""
-    cut = f", cut for {length}" if duration[:1].isdigit() and duration != "0s" else ""
-    runs = max((line["trials"] for line in here), default=0)
+    subject = ""  # Two different databases are already named by the summary.
+    if len({line["label"] for line in table}) == 1 and len(policies) < 2:
+        subject = f"{LOOK.names.get(str(next(iter(policies), '')), label)} on "
+    has_length = duration[:1].isdigit() and duration != "0s"
+    length = format_duration(duration_us(duration)) if has_length else ""
+    partition = f" with a partition of {length}" if length else ""
+    trials = _count(max((line["trials"] for line in here), default=0), "trial")
+    text = f"This compares {subject}{_count(nodes, 'node')}{partition}, using {trials} per result."
     others = {_place_of(line) for line in table} - {place}
-    also = {_place_of(line) for line in table if _is_seen(line)} - {place}
-    more = f" Something changed at {len(also)} of {len(others)} other points, too." if also else ""
-    if others and not also:
-        more = f" Nothing changed at the {len(others)} other points."
-    ran = f"{label}, " * bool(label)
-    ran += f"{nodes} machine{'s' * (nodes > 1)}{cut}, {runs} run{'s' * (runs > 1)} of each."
-    return ran + more
+    changed = {_place_of(line) for line in table if _is_seen(line)} - {place}
+    if changed:
+        return f"{text} The results also differ at {len(changed)} of {_count(len(others), 'other point')}."
+    if others:
+        return f"{text} The results do not differ at the {_count(len(others), 'other point')}."
+    return text
+
+
+def _count(number: int, noun: str) -> str:
+    return f"{number} {noun}" if number == 1 else f"{number} {noun}s"
 
 
 # ---- the sentence --------------------------------------------------------------------------------
-def _sentence(apart: Sequence[Line], names: tuple[str, str], few: int) -> str:
-    """What got better, but what got worse."""
-    one, other = names
+def _sentence(apart: Sequence[Line], names: tuple[str, str], subject: str) -> str:
+    """Name the improvements and then the regressions. `subject` is the configuration, if any."""
     changed = {line["measure"]: line for line in apart}
     sides = [changed[name] for name in _SIDES if name in changed]
-    if sides:  # of the sides the one that changed most
+    if sides:  # Only the side that changed most is named.
         most = max(sides, key=lambda line: abs(line["difference"]))
         named = [name for name in changed if not name.startswith("availability")]
         changed = {name: changed[name] for name in (*named, most["measure"])}
-    shares = [name for name in changed if name in _SAID and not name.endswith("_us")]
-    named = shares or [name for name in changed if name in _SAID]
-    told = [(changed[name]["worse"], _said(changed[name], few)) for name in named]
-    told = told or [(line["worse"], _plainly(line)) for line in changed.values()]
+    known = [name for name in changed if name in _SUBJECTS]
+    named = [name for name in known if not name.endswith("_us")] or known or list(changed)
     better, worse, others = (
-        [said for is_worse, said in told[:4] if is_worse is kind] for kind in (False, True, None)
+        [_describe_change(changed[name]) for name in named[:4] if changed[name]["worse"] is kind]
+        for kind in (False, True, None)
     )
     parts = [" and ".join(some) for some in (better, worse) if some] or [" and ".join(others)]
-    return f"{other} instead of {one}: {', but '.join(parts)}."
+    opening = f"For {subject}, with" if subject else "With"
+    return f"{opening} {names[1]} instead of {names[0]}, {', but '.join(parts)}."
 
 
-def _said(line: Line, few: int) -> str:
-    return _SAID[line["measure"]](line["first"], line["second"], few)
-
-
-def _stale(was: float, now: float, few: int) -> str:
-    if not now:
-        return "no read was out of date any more"
-    return f"{percent(now)} instead of {percent(was)} of reads were out of date"
-
-
-def _lost(was: float, now: float, few: int) -> str:
-    return (
-        "no write was lost any more"
-        if not now
-        else f"{now:.0f} instead of {was:.0f} writes were lost"
-    )
-
-
-def _answered(where: str) -> Callable[[float, float, int], str]:
-    def say(was: float, now: float, few: int) -> str:
-        place = where.format(few=_machines(few))
-        if now <= NOBODY:
-            return f"nobody{place} got an answer"
-        if now == 1:
-            return f"everybody{place} got an answer"
-        return f"{percent(now)} instead of {percent(was)} of requests{place} got an answer"
-
-    return say
-
-
-def _later(what: str) -> Callable[[float, float, int], str]:
-    return lambda was, now, few: (
-        f"{what} after {format_duration(now)} instead of {format_duration(was)}"
-    )
-
-
-_SAID: Mapping[str, Callable[[float, float, int], str]] = {
-    "stale_share_ordered_during": _stale,
-    "lost_writes_during": _lost,
-    "availability_during_minority": _answered(" on the side with {few}"),
-    "availability_during_majority": _answered(" on the larger side"),
-    "availability_during": _answered(""),
-    "availability": _answered(""),
-    "recovery_first_write_us": _later("the first write came"),
-    "convergence_us": _later("all copies were alike"),
-    "latency_p99_us": _later("the slowest 1% of answers came"),
+_SUBJECTS = {  # the metrics that the summary prefers, as subjects of a sentence
+    "stale_share_ordered_during": "stale reads",
+    "lost_writes_during": "lost writes",
+    "availability_during_minority": "availability on the minority side",
+    "availability_during_majority": "availability on the majority side",
+    "availability_during": "availability",
+    "availability": "availability",
+    "recovery_first_write_us": "the time to the first write after healing",
+    "convergence_us": "the time to converge",
+    "latency_p99_us": "p99 latency",
 }
 
 
-def _plainly(line: Line) -> str:
-    name = _name(line["measure"], 0, 0)
-    return (
-        f"{name} {_value(line['second'], line['measure'])} instead of "
-        f"{_value(line['first'], line['measure'])}"
-    )
+def _describe_change(line: Line) -> str:
+    """Return for example `stale reads fell from 40% to 0%`."""
+    measure = line["measure"]
+    verb = "rose" if line["second"] > line["first"] else "fell"
+    first, second = (_value(line[which], measure) for which in ("first", "second"))
+    return f"{_SUBJECTS.get(measure) or _name(measure)} {verb} from {first} to {second}"
 
 
 # ---- the table -----------------------------------------------------------------------------------
@@ -273,31 +237,25 @@ def _is_part(line: Line, apart: Sequence[Line]) -> bool:
     return sided and line["measure"] in ("availability", "availability_during")
 
 
-def _change(line: Line, few: int, many: int) -> Change:
+def _change(line: Line) -> Change:
     measure = line["measure"]
     change = "" if line["difference"] is None else _value(line["difference"], measure, signed=True)
     low, high = (
         None if line[end] is None else _value(line[end], measure, True) for end in ("low", "high")
     )
     first, second = (_value(line[which], measure) for which in ("first", "second"))
-    return Change(
-        _name(measure, few, many), first, second, change, f"{low} to {high}" if low else ""
-    )
+    return Change(_name(measure), first, second, change, f"{low} to {high}" if low else "")
 
 
-def _machines(count: int) -> str:
-    return f"{count} machine{'s' * (count != 1)}"
-
-
-def _name(measure: str, few: int, many: int) -> str:
+def _name(measure: str) -> str:
     if measure in TOLD:
-        return TOLD[measure].format(few=_machines(few), many=_machines(many))
+        return TOLD[measure]
     lines = (said for one in DEFINITIONS for said, name in one.lines.items() if name == measure)
     return next(lines, measure)
 
 
 def _value(value: float | None, measure: str, signed: bool = False) -> str:
-    """A number as people write it: shares in percent (`signed`: in points), times with a unit."""
+    """A number as people write it: shares in percent (`signed`: in percentage points), times with a unit."""
     if value is None:
         return DASH
     sign = ("+" if value > 0 else MINUS if value < 0 else "") if signed else ""
@@ -307,5 +265,5 @@ def _value(value: float | None, measure: str, signed: bool = False) -> str:
     if "share" in measure or measure.startswith(
         ("availability", "p_fresh", "p_within", "linearizable")
     ):
-        return sign + (f"{100 * size:.0f}" if signed else percent(size))
+        return sign + (f"{100 * size:.0f} pp" if signed else percent(size))
     return f"{sign}{size:.3g}"

@@ -42,20 +42,19 @@ def _fixed_values(axis: CurveAxis) -> str:
     )
 
 
-def _is_during(column: str) -> bool:
-    return "_during" in column or column == "lost_write_time_us"
-
-
 def _describe_source(
     manifest: Mapping[str, Any], columns: Sequence[str], rows: Sequence[Row]
 ) -> str:
-    source = {"sweep": "simulated trials", "recorded": "recorded histories"}
-    text = f"The values come from {source.get(manifest.get('kind', ''), 'trials')}"
+    sources = {"sweep": "The trials are simulated.", "recorded": "The histories were recorded."}
+    source = sources.get(manifest.get("kind", ""), "")
     partitioned = [bool(row["duration_us"]) for row in rows]
-    if not any(partitioned) or not all(_is_during(column) for column in columns):
-        return f"{text}."
-    whole = "" if all(partitioned) else " (at 0 s, over the whole trial)"
-    return f"{text} and are measured during the partition{whole}."
+    whole_trial = [column for column in columns if "_during" not in column]
+    is_default = len(columns) == 3 and whole_trial == ["lost_write_time_us"]
+    if not any(partitioned) or (whole_trial and not is_default):
+        return source
+    whole = "" if all(partitioned) else ", or over the whole trial if there is none"
+    subject = "Availability and stale reads" if whole_trial else "The metrics"
+    return f"{source} {subject} are measured during the partition{whole}.".lstrip()
 
 
 def _describe_partition(rows: Sequence[Row]) -> str:

@@ -75,7 +75,7 @@ class OutcomePhase(NamedTuple):
         return self.until - self.since
 
     def said(self, what: str) -> str:
-        """`no answer for 23 s`; `47% out of date`."""
+        """Return for example `unavailable for 23 s` or `47% stale`."""
         if self.share < 1:
             return f"{percent(self.share)} {what}"
         return f"{what} for {self.lasted:.{int(self.lasted < 1.5)}f} s"
@@ -190,8 +190,10 @@ def _rows(
         )
     during = phases["during"]
     words = fault_wording(record.faults[0])
-    label = words.during if len({fault.kind for fault in record.faults}) == 1 else "while broken"
-    after = tally_requests("after it" if len(record.faults) == 1 else "after that", phases["after"])
+    label = (
+        words.during if len({fault.kind for fault in record.faults}) == 1 else "during the faults"
+    )
+    after = tally_requests("afterwards", phases["after"])
     main = tally_requests(label, during)
     sides = _groups(record, during) or _sides(record, during, nodes)
     return TrialRows(tally_requests("before", phases["before"]), main, sides, after)
@@ -261,8 +263,8 @@ def _sides(
         parts = [struck, others] if struck and others else []
         how = fault_wording(fault).struck
         labels = [
-            f"the {how} one" if len(struck) == 1 else f"the {len(struck)} {how}",
-            f"the {len(others)} others" if len(others) > 1 else "the other one",
+            f"the {how} node" if len(struck) == 1 else f"the {len(struck)} {how} nodes",
+            f"the other {len(others)} nodes" if len(others) > 1 else "the other node",
         ]
     return [
         tally_requests(label, [one for one in requests if one.node in part])
@@ -271,19 +273,22 @@ def _sides(
 
 
 def _machines(part: Sequence[int], by_size: bool) -> str:
-    """`2 machines`; where another side has as many, `machines 0, 1`."""
+    """Return `2 nodes`, or `nodes 0, 1` if another side has as many nodes."""
     many = "s" * (len(part) > 1)
     if by_size:
-        return f"{len(part)} machine{many}"
-    return f"machine{many} {', '.join(map(str, part[:MOST_NAMED]))}" + (
+        return f"{len(part)} node{many}"
+    return f"node{many} {', '.join(map(str, part[:MOST_NAMED]))}" + (
         " ..." if len(part) > MOST_NAMED else ""
     )
 
 
 # ---- the sentence --------------------------------------------------------------------------------
 def describe_trial(trial: TrialSummary) -> str:
-    """`2 of 5 machines were cut off for 20 s: 94% of requests got an answer, and 47% of reads were
-    out of date.` Its numbers are those of `trial.rows`."""
+    """Summarize the faults and their effect on clients, with the numbers of `trial.rows`.
+
+    An example is `2 of 5 nodes were isolated for 20 s: 94% of requests succeeded, and 47% of reads
+    were stale.`
+    """
     return f"{trial.broke}: {_what_people_met(trial)}."
 
 
@@ -292,32 +297,32 @@ def _what_people_met(trial: TrialSummary) -> str:
     if not main.asked:  # what broke was over at once
         main, sides = (after, []) if after.asked else (before, [])
     if not main.asked:
-        return "nobody asked anything"
+        return "clients sent no requests"
     got, nothing = _got(main), _nothing(trial, main)
     if main.lost:  # the loss comes first
         confirmed = main.by_kind["write"][1]
         lost, *updates = _lost(main)
-        share = f"{lost}, {percent(main.lost / confirmed)} of the {confirmed:,} that it confirmed"
+        share = f"{lost}, {percent(main.lost / confirmed)} of the {confirmed:,} acknowledged"
         return f"{share}; {', and '.join([*updates, *_old(main), got])}"
     if main.wrong:
         *first, last = [got, *_wrong(main)]
         joined = "but" if len(first) == 1 and (main.share or 0) >= WELL else "and"
         return f"{', '.join(first)}, {joined} {last}"
     if main is trial.rows.main and (after.wrong or before.wrong):
-        when, row = ("afterwards", after) if after.wrong else ("before it", before)
+        when, row = ("afterwards", after) if after.wrong else ("before the fault", before)
         return f"{got}, but {when} {' and '.join(_wrong(row))}"
     if trial.fault is not None and trial.fault.kind in DOWN and len(sides) == 2:
         others = sides[-1]
         served = "all" if others.share == 1 else f"{percent(others.share)} of"
-        return f"{others.label} answered {served} requests, and {nothing}"
+        return f"{others.label} served {served} requests, and {nothing}"
     if min([row.share or 0 for row in sides if row.asked] or [main.share or 0]) >= WELL:
         return f"{got}, and {nothing}"
-    return f"{nothing}, but {_who_was_not_served(main, sides)} got an answer"
+    return f"{nothing}, but {_who_was_not_served(main, sides)} succeeded"
 
 
 def _got(row: OutcomeRow) -> str:
-    who = "everybody" if row.share == 1 else f"{percent(row.share)} of requests"
-    return f"{who} got an answer"
+    who = "all requests" if row.share == 1 else f"{percent(row.share)} of requests"
+    return f"{who} succeeded"
 
 
 def _wrong(row: OutcomeRow) -> list[str]:
@@ -326,13 +331,13 @@ def _wrong(row: OutcomeRow) -> list[str]:
 
 
 def _old(row: OutcomeRow) -> list[str]:
-    return [f"{percent(row.old)} of reads were out of date"] * bool(row.stale)
+    return [f"{percent(row.old)} of reads were stale"] * bool(row.stale)
 
 
 def _lost(row: OutcomeRow) -> list[str]:
     """How many writes were lost, and how many updates to others."""
     said = []
-    for count, what in ((row.lost, "write{} lost"), (row.unread, "update{} lost to others")):
+    for count, what in ((row.lost, "write{} lost"), (row.unread, "update{} overwritten unread")):
         if count:
             said.append(f"{count:,} {what.format(' was' if count == 1 else 's were')}")
     return said
@@ -341,35 +346,35 @@ def _lost(row: OutcomeRow) -> list[str]:
 def _nothing(trial: TrialSummary, main: OutcomeRow) -> str:
     """That no answer was wrong, as far as that is known."""
     if trial.truth is False:
-        return trial.harm or "some answers contradicted one another"
-    wrong = "out of date" if main.reads or not main.answered else "lost"
-    return f"nothing was {'seen to be ' if trial.truth is None else ''}{wrong}"
+        return trial.harm or "the responses contradicted each other"
+    noun, wrong = ("read", "stale") if main.reads or not main.answered else ("write", "lost")
+    return f"no {noun} was {'found to be ' if trial.truth is None else ''}{wrong}"
 
 
 def _who_was_not_served(main: OutcomeRow, sides: Sequence[OutcomeRow]) -> str:
     if (main.share or 0) <= NONE:
-        return "nobody"
+        return "no request"
     none = next((row for row in sides if row.asked and (row.share or 0) <= NONE), None)
     if none is None:
         return f"only {percent(main.share)} of requests"
     by_size = none.label[0].isdigit()
-    return f"nobody {'on the side with' if by_size else 'at'} {none.label}"
+    return f"no request {'on the side with' if by_size else 'at'} {none.label}"
 
 
 # ---- one truth -----------------------------------------------------------------------------------
 def describe_linearizability(trial: TrialSummary) -> str:
     """Whether all were told one truth: `Yes`, or `No: 1 write was lost`."""
     if trial.truth is None:
-        return "Nobody can say"
+        return "Unknown"
     if trial.truth:
         return "Yes"
     return (
-        f"No: {' and '.join(_counted(trial.requests)) or 'some answers contradicted one another'}"
+        f"No: {' and '.join(_counted(trial.requests)) or 'the responses contradicted each other'}"
     )
 
 
 def _counted(requests: Sequence[RequestOutcome]) -> list[str]:
     """What was wrong with some answers, counted."""
     row = tally_requests("", requests)
-    reads = f"{row.stale:,} read{' was' if row.stale == 1 else 's were'} out of date"
+    reads = f"{row.stale:,} read{' was' if row.stale == 1 else 's were'} stale"
     return [reads] * bool(row.stale) + _lost(row)

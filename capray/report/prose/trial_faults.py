@@ -16,37 +16,39 @@ from capray.theme import format_duration
 
 
 class FaultWording(NamedTuple):
-    """Words for a kind of fault. `said`: `{who}` is `1 of 5 machines, the leader,`, `{was}` is or
+    """Words for a kind of fault. `said`: `{who}` is `1 of 5 nodes, the leader,`, `{was}` is or
     are in the past, `{its}` its or their, `{manner}` how it was worse, if nothing says more;
     `during`: the time while it lasts; `struck`: a machine that it struck, beside the others;
     `state`: what follows "with" in a sweep's sentence."""
 
     said: str
-    during: str = "while broken"
-    struck: str = "struck"
+    during: str = "during the fault"
+    struck: str = "affected"
     manner: str = ""
-    state: str = "{who} struck by {kind}"
+    state: str = "{who} hit by {kind}"
 
 
 # kind of fault -> its words; of a kind of the user's own, OTHER
 WORDS = {
-    "partition": FaultWording("{who} {was} cut off", "while cut"),
+    "partition": FaultWording("{who} {was} isolated", "during partition"),
     "crash-process": FaultWording("{who} crashed", "while down", "crashed", state="{who} crashed"),
     "crash-host": FaultWording(
         "{who} lost power", "while down", "crashed", state="{who} without power"
     ),
-    "pause": FaultWording(
-        "{who} stood still", "while paused", "paused", state="{who} standing still"
-    ),
+    "pause": FaultWording("{who} {was} paused", "while paused", "paused", state="{who} paused"),
     "slow": FaultWording("{who} {was} slow", "while slow", "slow", state="{who} slow"),
     "skew": FaultWording(
-        "The clock of {who} was {manner}", "while wrong", "wrong", "wrong", "a wrong clock on {who}"
+        "The clock of {who} was {manner}", "while skewed", "skewed", "skewed", "clock skew on {who}"
     ),
     "link": FaultWording(
-        "The links of {who} {manner}", "while slow", "slow", "were worse", "worse links at {who}"
+        "The links of {who} {manner}",
+        "while degraded",
+        "degraded",
+        "were degraded",
+        "degraded links at {who}",
     ),
     "disk-full": FaultWording(
-        "{who} had a full disk", "while full", "full", state="a full disk on {who}"
+        "{who} had a full disk", "while full", "affected", state="a full disk on {who}"
     ),
     "add": FaultWording("{who} {was} added", state="{who} added"),
     "remove": FaultWording("{who} {was} removed", state="{who} removed"),
@@ -54,9 +56,11 @@ WORDS = {
     "wipe": FaultWording(
         "{who} lost {its} disk and {was} down", "while down", "wiped", state="{who} wiped"
     ),
-    "force-new-cluster": FaultWording("{who} went on alone", state="{who} going on alone"),
+    "force-new-cluster": FaultWording(
+        "{who} formed a new cluster", state="{who} forming a new cluster"
+    ),
 }
-OTHER = FaultWording("{kind} struck {who}")
+OTHER = FaultWording("The fault {kind} hit {who}")
 MOST_PARTS = 4  # of a cut, that are told apart
 S = 1_000_000
 
@@ -78,10 +82,12 @@ def fault_wording(fault: FaultWindow) -> FaultWording:
 
 
 def describe_trial_faults(record: Record, asked: FaultDetails = UNASKED) -> str:
-    """`2 of 5 machines, the leader among them, were cut off for 20 s`."""
+    """`2 of 5 nodes, including the leader, were isolated for 20 s`."""
     faults = record.faults
     if not faults:
-        return f"{record.nodes} machines, nothing broke" if record.nodes > 1 else "Nothing broke"
+        return (
+            f"{record.nodes} nodes ran without faults" if record.nodes > 1 else "No fault occurred"
+        )
     if len(faults) > 1:
         return _several(record)
     fault = faults[0]
@@ -107,22 +113,20 @@ def _several(record: Record) -> str:
     alike = len({fault.kind for fault in faults}) == 1 and not any(f.groups for f in faults)
     if alike and len(struck) == len(faults) and all(len(fault.nodes) == 1 for fault in faults):
         every = len(struck) == record.nodes
-        who = (
-            f"all {record.nodes} machines" if every else f"{len(struck)} of {record.nodes} machines"
-        )
+        who = f"all {record.nodes} nodes" if every else f"{len(struck)} of {record.nodes} nodes"
         said = _filled(faults[0], who, many=True)
         return f"{said[0].upper()}{said[1:]}, one after another,{within}".rstrip(",")
-    return f"{len(faults):,} things broke{within}"
+    return f"{len(faults):,} faults occurred{within}"
 
 
 def _cut(record: Record, fault: FaultWindow) -> str:
     if fault.blocked and is_partial(fault):
-        return "some links of the network were cut"
+        return "the network was partially partitioned"
     if len(fault.groups) != 2:
-        return f"the network was cut into {len(fault.groups)} parts"
+        return f"the network was partitioned into {len(fault.groups)} groups"
     few = min(fault.groups, key=len)
     whole = any(record.faults[number] is fault for number, _, _ in record.whole)
-    again = " again and again" if whole else ""
+    again = " repeatedly" if whole else ""
     return _filled(fault, _machines(record, fault, few), many=len(few) > 1) + again
 
 
@@ -143,14 +147,14 @@ def _filled(fault: FaultWindow, who: str, many: bool, manner: str = "") -> str:
 
 
 def _machines(record: Record, fault: FaultWindow, struck: Sequence[int]) -> str:
-    """`1 of 5 machines, the leader,`; without the leader `2 of 5 machines`."""
+    """`1 of 5 nodes, the leader,`; without the leader `2 of 5 nodes`."""
     if not struck:
         return "the cluster"
     if record.nodes == 1:
-        return "the machine"
-    who = f"{len(struck)} of {record.nodes} machines"
+        return "the node"
+    who = f"{len(struck)} of {record.nodes} nodes"
     if len(struck) == record.nodes:
-        return f"all {record.nodes} machines"
+        return f"all {record.nodes} nodes"
     if set(struck).isdisjoint(leaders_at(record, max(0, fault.at - 1))):
         return who
-    return f"{who}, the leader{' among them' if len(struck) > 1 else ''},"
+    return f"{who}, including the leader," if len(struck) > 1 else f"{who}, the leader,"

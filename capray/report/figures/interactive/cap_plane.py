@@ -17,6 +17,7 @@ from typing import Any, NamedTuple
 import plotly.graph_objects as go
 
 from capray.report.cap_points import CapPoint, estimate_cap_pair
+from capray.report.configuration_styles import assign_configuration_styles
 from capray.report.figures.interactive import style
 from capray.report.figures.interactive.label_placement import (
     Box,
@@ -55,8 +56,8 @@ from capray.report.plot_series import (
 from capray.theme import LINES
 
 MARK = 21  # pixels across
-TITLE = "What each policy gives up while the network is cut"
-IMPOSSIBLE = "one truth, and everybody answered: impossible while cut"
+TITLE = "Consistency and availability during a network partition"
+IMPOSSIBLE = "linearizable and available: impossible in a partition"
 COLOURS = tuple(INK if one == LINES["black"] else one for one in style.COLOURS)
 
 
@@ -137,8 +138,13 @@ def build_cap_plane_dict(
     frame = _showing([at for own in pairs.values() for two in own for at in two], frame)
     traces: list[dict[str, Any]] = []
     choices = []
+    policies = {row["label"]: row.get("policy", "") for own in trials.values() for row in own}
+    styles = assign_configuration_styles({name: policies.get(name, "") for name in names})
     for nodes, own in trials.items():
-        marks = _marks(pairs[nodes], names, names_by_label(own), frame)
+        marks = [
+            mark._replace(line_colour=styles[mark.label].colour)
+            for mark in _marks(pairs[nodes], names, names_by_label(own), frame)
+        ]
         drawn = [trace for mark in marks for trace in _traces(mark, nodes, frame)]
         words = format_figure_title(title, _drawn_from(own, nodes, deadline_us, frame))
         said = IMPOSSIBLE.rpartition(": ")[2] if frame.narrow else IMPOSSIBLE
@@ -148,7 +154,7 @@ def build_cap_plane_dict(
         beside = [] if frame.narrow else _names(marks, frame)
         changes = {"title.text": words, "annotations": [corner, *beside]}
         own_traces = range(len(traces), len(traces) + len(drawn))
-        choices.append(MenuChoice(f"{nodes} machines", own_traces, changes))
+        choices.append(MenuChoice(f"{nodes} nodes", own_traces, changes))
         traces += drawn
     figure = {"data": traces, "layout": _layout(frame)}
     return add_choice_menu(figure, choices, list(trials).index(main_size(rows))) if traces else None
@@ -167,8 +173,8 @@ def _layout(frame: Frame) -> dict[str, Any]:
     made["legend"] |= {"orientation": "v", "font": {"size": 11}, "tracegroupgap": 0}
     made["margin"] = {"l": frame.left, "r": frame.right, "t": frame.top, "b": frame.bottom}
     for name, span, said, given_up in (
-        ("xaxis", frame.x, "reads that were not out of date", "consistency"),
-        ("yaxis", frame.y, "answered at the worst-served machine", "availability"),
+        ("xaxis", frame.x, "reads that were not stale", "consistency"),
+        ("yaxis", frame.y, "availability at the worst node", "availability"),
     ):
         text = f"{said} \u2192" if frame.narrow else f"\u2190 gives up {given_up}      {said}"
         made[name] |= {"range": list(span), "automargin": False, "tickformat": ".0%"}
@@ -189,11 +195,11 @@ def _drawn_from(used: Sequence[Row], nodes: int, deadline_us: int, frame: Frame)
         format_trial_count(healthy_rows(used)),
     )
     if frame.narrow:
-        return f"{nodes} machines, {cut} with a cut<br>hollow: not always one truth"
-    small = f"{uncut} without a cut" if healthy_rows(used) else "before the cut"
+        return f"{nodes} nodes, {cut} with a partition<br>hollow: not always linearizable"
+    small = f"{uncut} without a partition" if healthy_rows(used) else "before the partition"
     return (
-        f"{nodes} machines; large: {cut} with a cut longer than a client waits; small: {small}"
-        "<br>bars: 95% intervals over seeds; hollow: not every run told one truth"
+        f"{nodes} nodes; large: {cut} with a partition longer than the timeout; small: {small}"
+        "<br>bars: 95% confidence intervals; hollow: not every trial was linearizable"
     )
 
 
@@ -209,11 +215,12 @@ class Mark(NamedTuple):
     at: CapPoint
     state: str
     spot: tuple[float, float]
+    line_colour: str = ""  # the colour that the configuration has in the other figures
 
     @property
     def colour(self) -> str:
         """The same for a policy in every plane."""
-        return colour_of(self.number - 1)
+        return self.line_colour or colour_of(self.number - 1)
 
 
 def _marks(
@@ -296,7 +303,7 @@ def _on_hover(mark: Mark, nodes: int, state: str, at: CapPoint) -> dict[str, Any
             ]
         ],
         "hovertemplate": f"<b>{name}</b>, {nodes} nodes, {state}<br>not stale: "
-        "%{customdata[3]}<br>worst-served node: %{customdata[4]}<br>linearizable: "
+        "%{customdata[3]}<br>worst node: %{customdata[4]}<br>linearizable: "
         "%{customdata[5]}<br>%{customdata[6]} trials<extra></extra>",
     }
 

@@ -25,7 +25,7 @@ from capray.report.plot_series import Row, estimate, main_size, names_by_label, 
 from capray.theme import LIGHT, LINES
 
 S = 1_000_000
-TITLE = "How long the cut was felt, by time-out"
+TITLE = "Failover time by timeout"
 DURATION = re.compile(r"\d+(\.\d+)?(us|ms|s|min|h)")
 TIMED = re.compile(r"_us$|timeout|interval|limit|delay|lag|period|after|tick")
 
@@ -41,10 +41,10 @@ class Series(NamedTuple):
 
 
 SERIES = (
-    Series("first write after the cut", "failover_write_us", LINES["blue"], "square", -0.24),
-    Series("longest time without a write", "gap_write_us", LINES["red"], "circle", -0.08),
-    Series("first read after the cut", "failover_read_us", LINES["sky"], "square-open", 0.08),
-    Series("longest time without a read", "gap_read_us", LINES["orange"], "circle-open", 0.24),
+    Series("failover time for writes", "failover_write_us", LINES["blue"], "square", -0.24),
+    Series("longest write outage", "gap_write_us", LINES["red"], "circle", -0.08),
+    Series("failover time for reads", "failover_read_us", LINES["sky"], "square-open", 0.08),
+    Series("longest read outage", "gap_read_us", LINES["orange"], "circle-open", 0.24),
 )
 
 
@@ -80,8 +80,8 @@ def plot_outage_vs_timeout(
     stores = names_by_label(cut)
     names = list(stores)
     data = [_marks(cut, names, nodes, longest, series) for series in SERIES]
-    said = f"{nodes} machines, cut for {longest}, {len(cut)} runs; "
-    said += "mean over seeds with its 95% interval"
+    said = f"{nodes} nodes, partition of {longest}, {len(cut)} trials; "
+    said += "means over seeds with 95% confidence intervals"
     layout = page_layout(format_figure_title(title, said), TOP + ROW * len(names) + BELOW)
     layout["margin"] = {"l": LEFT, "r": 34, "t": TOP, "b": BELOW}
     layout["xaxis"] |= {"title": {"text": "seconds"}, "rangemode": "tozero"}

@@ -32,8 +32,8 @@ KIND_LOOKS = {
 }
 MOST_MESSAGES = 400
 REASONS = {
-    "cut": "it met the cut",
-    "loss": "lost on the link",
+    "cut": "blocked by the partition",
+    "loss": "packet loss",
     "crashed": "the receiver was down",
     "closed": "connection closed",
 }
@@ -87,13 +87,13 @@ def build_spacetime_dict(
     data = [*_messages(shown, _held_from(sent), order, view), lifelines]
     more = "" if len(shown) == len(sent) else f" (of {len(sent)} traced)"
     name = escape_for_plotly(title or f"{record.policy}, {record.nodes} nodes, seed {record.seed}")
-    said = "shaded: a fault; drag to look at another part, double-click for all"
+    said = "a fault is shaded; drag to pan, or double-click to see all messages"
     words = format_figure_title(
-        f"Messages between the machines: {name}", f"{len(shown)} messages{more}; {said}"
+        f"Messages between the nodes: {name}", f"{len(shown)} messages{more}; {said}"
     )
     called = [*lane_names(record, nodes), *(f"n{node}, a client" for node in clients)]
     if names:
-        words = format_figure_title(name, f"Messages between the machines{more}; {said}")
+        words = format_figure_title(name, f"Messages between the nodes{more}; {said}")
         called = lane_names(record, order, names)
         for path in data[:-1]:
             path["text"] = [_NODE.sub(lambda it: names[int(it[1])], one) for one in path["text"]]
@@ -166,12 +166,12 @@ def _messages(
             out.append(_path(own, kind, Stroke(colour, dash, size=10), lane, view[0]))
     if late:
         name, look = (
-            "held up by the cut, arrives later",
+            "delayed by the partition",
             Stroke(LINES["wine"], "dot", "triangle-right-open"),
         )
         out.append(_path(late, name, look, lane, view[0], reach))
     for reason in dict.fromkeys(event.dropped or "" for event in dropped):
-        name = f"dropped: {REASONS.get(reason, reason or 'not told')}"
+        name = f"dropped: {REASONS.get(reason, reason or 'unknown reason')}"
         own = [event for event in dropped if (event.dropped or "") == reason]
         out.append(_path(own, name, Stroke(LIGHT["cut"], "dot", "x"), lane, view[0], reach))
     return out

@@ -21,7 +21,7 @@ from capray.measures.consistency.list_anomalous_operations import (
     WrongAnswer,
     wrong_answers,
 )
-from capray.measures.inputs.phases import intended_start_us
+from capray.measures.inputs.phases import intended_start_us, is_unanswered
 from capray.measures.measure import divergence_curve
 from capray.record.record import FaultWindow, Operation, Record
 from capray.report.figures.interactive.style import (
@@ -50,12 +50,12 @@ class OutcomeStyle(NamedTuple):
 
 
 TICKS = {
-    "read": OutcomeStyle("read answered", LIGHT["answered"], 0.12, 1.2),
-    "write": OutcomeStyle("write answered", LIGHT["answered"], 0.28, 1.2),
-    OLD: OutcomeStyle("read out of date", LIGHT["stale"], 0.44, 1.6),
-    LOST: OutcomeStyle("write ok, but lost", LIGHT["stale"], 0.58, 1.6),
-    "fail": OutcomeStyle("refused", LIGHT["faint"], 0.74, 1.3),
-    "info": OutcomeStyle("no answer", LIGHT["missing"], 0.88, 1.2),
+    "read": OutcomeStyle("successful read", LIGHT["answered"], 0.12, 1.2),
+    "write": OutcomeStyle("acknowledged write", LIGHT["answered"], 0.28, 1.2),
+    OLD: OutcomeStyle("stale read", LIGHT["stale"], 0.44, 1.6),
+    LOST: OutcomeStyle("lost write", LIGHT["stale"], 0.58, 1.6),
+    "fail": OutcomeStyle("rejected", LIGHT["faint"], 0.74, 1.3),
+    "info": OutcomeStyle("timed out", LIGHT["missing"], 0.88, 1.2),
 }
 
 
@@ -72,9 +72,9 @@ def side_names_by_node(record: Record) -> dict[int, str]:
     groups = next((fault.groups for fault in record.faults if fault.groups), ())
     out: dict[int, str] = {}
     for i, group in enumerate(groups, 1):
-        said = "larger side" if 2 * len(group) > record.nodes else f"side {i}"
+        said = "majority" if 2 * len(group) > record.nodes else f"side {i}"
         if len(groups) == 2 and 2 * len(group) < record.nodes:
-            said = "smaller side"
+            said = "minority"
         out |= dict.fromkeys(group, said)
     return out
 
@@ -82,7 +82,7 @@ def side_names_by_node(record: Record) -> dict[int, str]:
 def lane_names(
     record: Record, order: Sequence[int], names: Sequence[str] | None = None
 ) -> list[str]:
-    """`n3 (smaller side)`: what stands beside each lane; `names`: the nodes' own."""
+    """`n3 minority`: what stands beside each lane; `names`: the nodes' own."""
     side = side_names_by_node(record)
     called = {
         node: f"n{node}" if names is None else escape_for_plotly(names[node]) for node in order
@@ -126,7 +126,7 @@ def build_timeline_dict(
     data += [curve] if curve else []
     name = escape_for_plotly(title or f"{record.policy}, {record.nodes} nodes, seed {record.seed}")
     said = _counted(record, outcomes)
-    words = format_figure_title(f"Machine by machine: {name}", said)
+    words = format_figure_title(f"Node by node: {name}", said)
     return {"data": data, "layout": _timeline_layout(record, order, words, bool(curve))}
 
 
@@ -140,7 +140,7 @@ def _timeline_layout(
     x |= {"range": [0, record.end / S], "anchor": "y2" if below else "y"}
     x["title"] = {"text": "seconds"}
     if below:
-        share = {"text": "divergence<br>(share of pairs)"}
+        share = {"text": "divergence<br>(fraction of pairs)"}
         layout["yaxis2"] = {**y, "domain": [0, 0.25], "range": [-0.02, 1.02], "title": share}
         layout["yaxis2"] |= {"tickformat": ".1f", "anchor": "x"}
     layout["yaxis"] = {
@@ -162,7 +162,8 @@ def _timeline_layout(
 
 def _outcome(op: Operation, wrong: WrongAnswer | None) -> str:
     if op.type != "ok":
-        return op.type
+        # A read that timed out has the type `fail` too, but no server rejected it.
+        return "info" if is_unanswered(op) else "fail"
     return wrong.how if wrong else "read" if op.f == "read" else "write"
 
 
@@ -210,16 +211,16 @@ def _operation(op: Operation, wrong: WrongAnswer | None) -> str:
 
 def _counted(record: Record, outcomes: Mapping[str, Sequence[object]]) -> str:
     asked = sum(not op.final and op.node is not None for op in record.history)
-    said = [f"1 run, {asked:,} requests", f"{len(outcomes[OLD])} reads out of date"]
+    said = [f"1 trial, {asked:,} requests", f"{len(outcomes[OLD])} stale reads"]
     if outcomes[LOST]:
-        said.append(f"{len(outcomes[LOST])} writes lost")
+        said.append(f"{len(outcomes[LOST])} lost writes")
     for fault in record.faults:
         until = "on, never healed" if fault.until is None else f"to {show_us(fault.until)}"
-        touched = " (touched nothing)" if fault.touched_nothing else ""
+        touched = " (no effect)" if fault.touched_nothing else ""
         said.append(f"{fault_name(fault)} from {show_us(fault.at)} {until}{touched}")
     more = [f"and {len(said) - 4} more faults"] if len(said) > 4 else []
     rows = ", ".join(tick.name for tick in TICKS.values())
-    return f"{escape_for_plotly('; '.join(said[:4] + more))}<br>rows in a lane from the top: {rows}"
+    return f"{escape_for_plotly('; '.join(said[:4] + more))}<br>the rows of each node, from the top: {rows}"
 
 
 def fault_name(fault: FaultWindow) -> str:

@@ -65,14 +65,14 @@ def draw_duration_panels(
                 for length, one in own.items()
                 if i < len(one.sides) and (at := one.sides[i].measured)
             }
-            machines = f"answered at the {side.machines} machines"
+            machines = f"availability on the {side.machines}-node side"
             lines.append(PanelLine("answered", 4 if i == len(sides) - 1 else 1.6, machines, known))
         if any(one.stale for one in own.values()):
             old = {length: one.old for length, one in own.items() if one.old}
-            lines.append(PanelLine("stale", 3, "of its reads out of date", old))
+            lines.append(PanelLine("stale", 3, "of reads were stale", old))
         if any(one.lost for one in own.values()):
             lost = {length: _lost(one) for length, one in own.items()}
-            lines.append(PanelLine("stale", 3, "of confirmed writes lost", lost, DASHED))
+            lines.append(PanelLine("stale", 3, "of acknowledged writes were lost", lost, DASHED))
         place = PanelSubject(stores[label].name, label, cuts[0].nodes, lengths)
         out.append(draw_panel(place, lines, colours))
     return out
@@ -98,8 +98,8 @@ def draw_bound_panels(
         lines = []
         for kind, look in (("read", ""), ("write", DASHED)):
             for column, width, said, more in (
-                (f"allowed_availability_{kind}", 8, f"of {kind}s could be answered", BOUND),
-                (f"availability_during_{kind}", 2, f"of {kind}s answered", look),
+                (f"allowed_availability_{kind}", 8, f"of {kind}s could succeed", BOUND),
+                (f"availability_during_{kind}", 2, f"of {kind}s succeeded", look),
             ):
                 points = {at: one for at in lengths if (one := estimate(own[at], column))}
                 lines.append(PanelLine("answered", width, said, points, more))
@@ -138,7 +138,7 @@ def draw_panel(place: PanelSubject, lines: Sequence[PanelLine], colours: Mapping
         if not i % every:
             figure.text(x, length, 10, "faint", anchor="middle", down=TOP + HIGH + 16)
     figure.y = HEIGHT
-    return figure.svg(f"{place.name}, by the length of the cut")
+    return figure.svg(f"{place.name}, by partition duration")
 
 
 def tile_panels(panels: Sequence[str], key: str) -> str:

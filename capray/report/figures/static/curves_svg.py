@@ -181,7 +181,8 @@ def draw_curve_panel(
             marker = _marker(style, x, y_of(mean / divisor))
             marks += f"<g><title>{escape(hint)}</title>{marker}</g>" if figure.in_page else marker
         if corners:
-            figure.parts.append(_stroke("M" + "L".join(corners), style) + marks)
+            stroke = _stroke("M" + "L".join(corners), style)
+            figure.parts.append(f'<g class="curve">{stroke}{marks}</g>')
 
 
 def _write_axis_titles(figure: Drawing, panel: Panel, area: PlotArea) -> None:

@@ -19,8 +19,8 @@ from capray.theme import LIGHT, percent
 COUNT, DEEP = 100, 4  # dots of a setting, and the rows that they stand in
 LEGEND = (
     ("answered", "arrived", 76),
-    ("stale", "confirmed, then lost", 158),
-    ("missing", "no answer", 0),
+    ("stale", "acknowledged, then lost", 186),
+    ("missing", "not acknowledged", 0),
 )
 
 

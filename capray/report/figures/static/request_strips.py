@@ -21,7 +21,7 @@ from capray.report.prose.trial import (
 from capray.report.prose.trial_faults import fault_wording
 from capray.theme import LIGHT
 
-SAID = {"stale": "out of date", "missing": "no answer", "lost": "ok, but lost"}
+SAID = {"stale": "stale", "missing": "unavailable", "lost": "lost"}
 LOOKS = {
     "missing": ("missing", 1.1),
     "answered": ("answered", 2.2),
@@ -29,7 +29,7 @@ LOOKS = {
     "lost": ("stale", 2.2),
 }
 LETTER = 7.2  # pixels of a bold one
-CUT = "the network is cut"
+CUT = "network partition"
 
 
 def draw_trial(
@@ -42,7 +42,7 @@ def draw_trial(
     """The figure as SVG, with its name and what happened in words; without a `name` the page says
     both. `among`: the runs of which it is one."""
     figure = StripsDrawing(trial, wide, colours)
-    words = f"One of {among} runs. " * (among > 1) + describe_trial(trial)
+    words = f"This is one of {among} trials. " * (among > 1) + describe_trial(trial)
     if name:
         figure.heading(name, [words])
     figure.y += 20
@@ -86,7 +86,7 @@ class StripsDrawing(Drawing):
         kinds = [kind for kind in ("write", "read") if kind in there]
         for i, group in enumerate(trial.groups):
             own = [one for one in trial.requests if one.node in group]
-            self.text(0, f"{len(group)} machine{'s' * (len(group) > 1)}", 13, weight=700, down=12)
+            self.text(0, f"{len(group)} node{'s' * (len(group) > 1)}", 13, weight=700, down=12)
             self.y += 0 if self.wide else 17
             for kind in kinds:
                 self.strip([one for one in own if one.kind == kind], f"{kind}s")
@@ -155,16 +155,16 @@ class StripsDrawing(Drawing):
     def legend(self) -> None:
         """What a stroke means."""
         x = self.left if self.wide else 0.0
-        said = {"answered": "answered", **SAID}
+        said = {"answered": "succeeded", "stale": "stale", "missing": "rejected or timed out"}
         there = {one.mark for one in self.trial.requests}
         if "lost" in there:  # they look alike
-            said["stale"] = "out of date, or lost" if "stale" in there else said["lost"]
+            said["stale"] = "stale or lost" if "stale" in there else "lost"
         for mark in ("answered", "stale", "missing"):
             stroke = f"M{x + 3:g} {self.y - 11:.1f}v13"
             self.path(stroke, LOOKS[mark][0], 3 if mark != "missing" else 1.5)
             self.text(x + 10, said[mark], 13)
-            x += (112 if self.wide else 92) + 6 * max(0, len(said[mark]) - len(SAID["stale"]))
+            x += (36 if self.wide else 22) + 6.8 * len(said[mark])
         if self.wide:
-            many = f"each line is one of {len(self.trial.requests):,} requests"
+            many = f"Each line is one of {len(self.trial.requests):,} requests."
             self.text(self.width, many, 13, "faint", anchor="end")
         self.y += 8

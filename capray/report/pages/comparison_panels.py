@@ -1,0 +1,158 @@
+"""Draw two results on top of each other, with one small panel for each configuration.
+
+Both lines of a panel have the colour that the configuration has in the report. The first result is
+a solid line with filled markers, and the second result is a dashed line with open markers.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from html import escape
+
+from capray.report.curve_axes import CurveAxis, find_curve_axes, line_label
+from capray.report.curves import (
+    CurveLine,
+    Metric,
+    Panel,
+    build_lines,
+    build_panel,
+    default_metrics,
+    metric_for,
+)
+from capray.report.figures.interactive.style import LineStyle
+from capray.report.figures.static.canvas import PAGE, Drawing, wrap_evenly
+from capray.report.figures.static.curves_svg import PlotArea, draw_curve_panel, shared_value_ticks
+from capray.report.pages.curves_html import line_sample_svg
+from capray.report.pages.html import collapsible_section
+from capray.report.plot_series import Row
+from capray.report.prose.curves_caption import AXIS_NAMES, describe_curves
+from capray.report.summary_by_database import default_size_and_duration
+from capray.sweep.user_measures import GRID
+from capray.theme import LIGHT
+
+WIDTH, HEIGHT = 240, 202  # pixels of a panel
+AREA = PlotArea(left=56, top=38, width=174, height=112)
+ZERO_NOTE = (
+    " A configuration has no panel for stale reads or lost writes if both results have none."
+)
+
+
+def render_comparison_panels(
+    results: tuple[Sequence[Row], Sequence[Row]],
+    names: tuple[str, str],
+    pairs: Mapping[str, str],
+    columns: Sequence[str] = (),
+    changed: Sequence[str] = (),
+) -> str:
+    """Return the section that overlays two results, or nothing if no point can be plotted.
+
+    Args:
+        results: The normalized rows of the first and of the second result.
+        names: The names of the two results.
+        pairs: The label in the second result for each label that is different there.
+        columns: The metrics to plot. The default is availability, stale reads and lost writes.
+        changed: The metrics that differ significantly. Their panels come first.
+    """
+    first, second = _matching_rows(results, pairs)
+    if not first:
+        return ""
+    rows = [*first, *second]
+    usual = default_metrics(min(first, second, key=lambda own: "lost_write_time_us" in own[0]))
+    axes = find_curve_axes(rows, default_size_and_duration({}, rows))
+    asked = [metric_for(column) for column in columns]
+    metrics = [metric for metric in asked if build_panel(axes[0], metric).points] or usual
+    metrics.sort(key=lambda metric: metric.column not in changed)
+    configurations = build_lines(results[0])
+    legend = "".join(
+        f"<span>{line_sample_svg(line)}{escape(line.name)}</span>"
+        for line in _both_lines(CurveLine("", "", LineStyle(LIGHT["ink"], "circle", "")), names)
+    )
+    figures = [_figure(axis, metrics, configurations, names, legend) for axis in axes]
+    folded = (
+        collapsible_section(
+            f"overlay-{number}", f"Both results by {AXIS_NAMES.get(axis.name, axis.name)}", figure
+        )
+        for number, (axis, figure) in enumerate(zip(axes, figures))
+        if number and figure
+    )
+    return f"<section id=overlay>{figures[0]}</section>{''.join(folded)}" if figures[0] else ""
+
+
+def _matching_rows(
+    results: tuple[Sequence[Row], Sequence[Row]], pairs: Mapping[str, str]
+) -> tuple[list[Row], list[Row]]:
+    """Keep the points that both results have, and give each result's rows lines of their own."""
+    first, second = results
+    in_second: dict[tuple[str, int, str], list[Row]] = {}
+    for row in second:
+        in_second.setdefault((row["label"], row["nodes"], row["duration"]), []).append(row)
+    kept: tuple[list[Row], list[Row]] = ([], [])
+    seen = set()
+    for row in first:
+        place = row["label"], row["nodes"], row["duration"]
+        partners = in_second.get((pairs.get(place[0], place[0]), *place[1:]), [])
+        if partners:
+            kept[0].append({**row, f"{GRID}label": f"1:{line_label(row)}"})
+        if place not in seen:
+            settings = {name: value for name, value in row.items() if name.startswith(GRID)}
+            settings[f"{GRID}label"] = f"2:{line_label(row)}"
+            kept[1].extend({**partner, **settings} for partner in partners)
+        seen.add(place)
+    return kept
+
+
+def _both_lines(configuration: CurveLine, names: tuple[str, str]) -> list[CurveLine]:
+    label, _, style, _ = configuration
+    return [
+        CurveLine(f"1:{label}", names[0], LineStyle(style.colour, "circle", "solid")),
+        CurveLine(f"2:{label}", names[1], LineStyle(style.colour, "circle-open", "dash")),
+    ]
+
+
+def _figure(
+    axis: CurveAxis,
+    metrics: Sequence[Metric],
+    configurations: Sequence[CurveLine],
+    names: tuple[str, str],
+    legend: str,
+) -> str:
+    """Return a group of panels for each metric. The panels of a group share their scale."""
+    groups, has_omissions = [], False
+    lines = {line: _both_lines(line, names) for line in configurations}
+    for metric in metrics:
+        panel = build_panel(axis, metric)
+        measured = [line for line in lines if any(it.label in panel.points for it in lines[line])]
+        is_anomaly = metric.title in ("Stale reads", "Lost writes") and len(metrics) > 1
+        drawn = [line for line in measured if not is_anomaly or _has_values(panel, lines[line])]
+        has_omissions |= drawn != measured
+        ticks = shared_value_ticks([panel], [one for line in drawn for one in lines[line]])
+        svgs = ""
+        for line in drawn:
+            figure = Drawing(WIDTH, dict(PAGE))
+            title = wrap_evenly(line.name, 24)[:2]
+            for number, text in enumerate(title, 2 - len(title)):
+                figure.text(
+                    AREA.left + AREA.width / 2,
+                    text,
+                    13,
+                    weight=600,
+                    anchor="middle",
+                    down=14 + 15 * number,
+                )
+            draw_curve_panel(figure, panel, lines[line], AREA, ticks)
+            figure.y = HEIGHT
+            svgs += figure.svg(f"{metric.title} of {line.name} in both results")
+        if svgs:
+            groups.append(f"<div><h2>{escape(metric.title)}</h2><div>{svgs}</div></div>")
+    if not groups:
+        return ""
+    caption = describe_curves([axis], {}, [metric.column for metric in metrics])
+    return (
+        f"<figure class=curves><div class=legend>{legend}</div>"
+        f"<div class=overlay>{''.join(groups)}</div><figcaption class=hint>"
+        f"{escape(caption)}{ZERO_NOTE if has_omissions else ''}</figcaption></figure>"
+    )
+
+
+def _has_values(panel: Panel, lines: Sequence[CurveLine]) -> bool:
+    return any(point.estimate.mean for line in lines for point in panel.points.get(line.label, ()))
