@@ -55,7 +55,7 @@ class SentinelRetrySchedule(NamedTuple):
         and each of its retries is a connection attempt that has retries of its own.
         """
         dial = list(range(1, self.repeats + 1))
-        return [each for command in dial for each in (command, *dial)] if stands else dial
+        return [count for command in dial for count in (command, *dial)] if stands else dial
 
 
 PATIENCE = {
@@ -131,12 +131,12 @@ class SentinelClient(RenewedLocks):
             if not pool.left:
                 self._search(pool, pool.wanted)
             return
-        patience = self._patience(pool.server in self.connected)
+        timeout_us = self._timeout_us(pool.server in self.connected)
         self.sent[request.id] = pool.server, self.elapsed
         self.call(pool.server, request)
-        self.later(patience, self._overdue, request.id)
+        self.later(timeout_us, self._overdue, request.id)
 
-    def _patience(self, stands: bool) -> int:
+    def _timeout_us(self, stands: bool) -> int:
         """Return the timeout for a response if the connection is open (`stands`), or for
         connecting.
         """
@@ -224,11 +224,13 @@ class SentinelClient(RenewedLocks):
     def _ask_once(self, wanted: str) -> None:
         pool = self.pools[wanted]
         sentinel = self.servers[pool.turn]
-        patience = self._patience(sentinel in self.linked)
-        pool.asked = self.ask(sentinel, pool.question, lambda *said: self._said(pool, *said))
-        self.later(patience, self._silent, wanted)
+        timeout_us = self._timeout_us(sentinel in self.linked)
+        pool.asked = self.ask(
+            sentinel, pool.question, lambda *response: self._on_sentinel_response(pool, *response)
+        )
+        self.later(timeout_us, self._on_sentinel_timeout, wanted)
 
-    def _silent(self, wanted: str) -> None:
+    def _on_sentinel_timeout(self, wanted: str) -> None:
         """Close the connection to a Sentinel that has not responded in time, and retry the
         query.
         """
@@ -244,15 +246,17 @@ class SentinelClient(RenewedLocks):
         """
         self.linked.discard(self.servers[pool.turn])
         if not pool.failures:
-            self._pass_over(pool)
+            self._ask_next_sentinel(pool)
             return
         longest = self.patience.first_us << pool.failures.pop(0)
         pause = min(self.stream.below(longest), self.patience.most_us)
         self.later(pause, self._ask_once, pool.wanted)
 
-    def _said(self, pool: Pool, outcome: str, servers: list[int], error: str | None) -> None:
+    def _on_sentinel_response(
+        self, pool: Pool, outcome: str, servers: list[int], error: str | None
+    ) -> None:
         """Handle a Sentinel's list of the servers that are up, or the failure of its connection."""
-        self.never(self._silent, pool.wanted)
+        self.never(self._on_sentinel_timeout, pool.wanted)
         if outcome != "ok":
             self._ask_again(pool)
             return
@@ -260,7 +264,7 @@ class SentinelClient(RenewedLocks):
         if servers:
             self._choose_server(pool, servers)
         else:
-            self._pass_over(pool)
+            self._ask_next_sentinel(pool)
 
     def _choose_server(self, pool: Pool, servers: list[int]) -> None:
         """Pick the pool's server from a Sentinel's list, and send the queued commands.
@@ -279,7 +283,7 @@ class SentinelClient(RenewedLocks):
         for request in self.take_unplaced():
             self.place(request)
 
-    def _pass_over(self, pool: Pool) -> None:
+    def _ask_next_sentinel(self, pool: Pool) -> None:
         """Ask the next Sentinel, because the current one is unresponsive or knows no usable server.
 
         After the last Sentinel, a search for a replica falls back to the primary, and a search for
@@ -292,7 +296,9 @@ class SentinelClient(RenewedLocks):
         elif pool.question == "replicas":
             self._search(pool, "masters")  # redis-py falls back to the primary
         else:
-            for request in [one for one in self.unplaced.values() if self._pool(one) is pool]:
+            for request in [
+                queued for queued in self.unplaced.values() if self._pool(queued) is pool
+            ]:
                 del self.unplaced[request.id]
                 if request.f == "acquire":
                     self.waiting[request.id] = request

@@ -108,9 +108,9 @@ class Commands:
         for watcher in self.watchers.values():
             watcher.greet()
         waiting, self.waiting = self.waiting, {}
-        for line in waiting.values():
-            for one in line:
-                self._answer(one.client, one.asked, "info", error=STEPPED_DOWN)
+        for queue in waiting.values():
+            for waiter in queue:
+                self._answer(waiter.client, waiter.asked, "info", error=STEPPED_DOWN)
         self.go_on()
 
     # ---- reads and writes ------------------------------------------------------------------------
@@ -153,7 +153,7 @@ class Commands:
             me.progressed()
             return
         if limit_us:
-            me.later(limit_us, self._time_is_up, (w, j), src, asked.number)
+            me.later(limit_us, self._on_wtimeout, (w, j), src, asked.number)
         self._wait(ConcernWaiter(me.oplog.last, src, asked, value, refusal), (w, j))
 
     def _write(self, asked: Write) -> tuple[Any, str | None]:
@@ -178,8 +178,8 @@ class Commands:
         return value if asked.f == "increment" else None, None
 
     # ---- waiting for write concerns --------------------------------------------------------------
-    def _wait(self, one: ConcernWaiter, concern: Concern) -> None:
-        self.waiting.setdefault(concern, deque()).append(one)
+    def _wait(self, waiter: ConcernWaiter, concern: Concern) -> None:
+        self.waiting.setdefault(concern, deque()).append(waiter)
         if concern[1] or concern[0] == "majority":
             self.me.oplog.flush(now=True)
         self.me.progressed()
@@ -196,30 +196,35 @@ class Commands:
             return min(own, me.committed)
         if w <= 1:
             return own
-        told = [peer.progress for peer in me.peers.values()]
-        theirs = [min(one.applied, one.durable) if j else one.applied for one in told]
-        return min(own, sorted(theirs, reverse=True)[w - 2])
+        reported = [peer.progress for peer in me.peers.values()]
+        positions = [
+            min(progress.applied, progress.durable) if j else progress.applied
+            for progress in reported
+        ]
+        return min(own, sorted(positions, reverse=True)[w - 2])
 
     def go_on(self) -> None:
         """Respond to the commands whose concern is now satisfied, and retry the held reads."""
-        for concern, line in self.waiting.items():
-            reached = self.reached(concern) if line else NOWHERE
-            while line and line[0].at <= reached:
-                one = line.popleft()
-                outcome = "fail" if one.refusal else "ok"
-                self._answer(one.client, one.asked, outcome, one.value, one.refusal, one.at[1])
+        for concern, queue in self.waiting.items():
+            reached = self.reached(concern) if queue else NOWHERE
+            while queue and queue[0].at <= reached:
+                waiter = queue.popleft()
+                outcome = "fail" if waiter.refusal else "ok"
+                self._answer(
+                    waiter.client, waiter.asked, outcome, waiter.value, waiter.refusal, waiter.at[1]
+                )
         held, self.held = self.held, []
         for client, asked in held:
             self.on_read(client, asked)
 
-    def _time_is_up(self, concern: Concern, client: int, number: int) -> None:
+    def _on_wtimeout(self, concern: Concern, client: int, number: int) -> None:
         """Return a write concern error for a write that is still waiting when its `wtimeout`
         ends.
         """
-        for one in self.waiting.get(concern, ()):
-            if (one.client, one.asked.number) == (client, number):
-                self.waiting[concern].remove(one)
-                self._answer(client, one.asked, "info", error="WriteConcernFailed: wtimeout")
+        for waiter in self.waiting.get(concern, ()):
+            if (waiter.client, waiter.asked.number) == (client, number):
+                self.waiting[concern].remove(waiter)
+                self._answer(client, waiter.asked, "info", error="WriteConcernFailed: wtimeout")
                 return
 
     def _answer(

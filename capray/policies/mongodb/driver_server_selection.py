@@ -130,13 +130,15 @@ class Topology:
         primary = self._all(PRIMARY)
         if primary and preference in ("primary", "primaryPreferred"):
             return primary[0].node
-        able = [] if preference == "primary" else self._fresh(self._all(SECONDARY), primary)
-        if preference == "nearest" or (preference == "secondaryPreferred" and not able):
-            able += primary
-        if not able:
+        suitable = [] if preference == "primary" else self._fresh(self._all(SECONDARY), primary)
+        if preference == "nearest" or (preference == "secondaryPreferred" and not suitable):
+            suitable += primary
+        if not suitable:
             return None
-        most_us = min(one.round_trip_us for one in able) + self.settings.local_threshold_us
-        near = [one.node for one in able if one.round_trip_us <= most_us]
+        most_us = (
+            min(monitor.round_trip_us for monitor in suitable) + self.settings.local_threshold_us
+        )
+        near = [monitor.node for monitor in suitable if monitor.round_trip_us <= most_us]
         return near[self.owner.stream.below(len(near))]
 
     def _fresh(self, secondaries: list[Monitor], primary: list[Monitor]) -> list[Monitor]:
@@ -149,6 +151,14 @@ class Topology:
         if not self.settings.max_staleness_us or not secondaries:
             return secondaries
         if primary:
-            return [one for one in secondaries if one.behind_us - primary[0].behind_us <= limit_us]
-        wrote = {one.node: one.checked - one.behind_us for one in secondaries}
-        return [one for one in secondaries if max(wrote.values()) - wrote[one.node] <= limit_us]
+            return [
+                monitor
+                for monitor in secondaries
+                if monitor.behind_us - primary[0].behind_us <= limit_us
+            ]
+        wrote = {monitor.node: monitor.checked - monitor.behind_us for monitor in secondaries}
+        return [
+            monitor
+            for monitor in secondaries
+            if max(wrote.values()) - wrote[monitor.node] <= limit_us
+        ]

@@ -57,22 +57,22 @@ class Election:
         self.frozen_until = LONG_AGO_US
         self.is_handing_over = False
         self.liveness_checked_us = LONG_AGO_US  # when the primary last looked for overdue members
-        self.timeout = Alarm(me, self._no_primary)
+        self.timeout = Alarm(me, self._on_election_timeout)
         self.takeover = Alarm(me, self._take_over)
         self.catch_up = Alarm(me, self._end_catch_up)
-        self.liveness = Alarm(me, self._look_who_lives)
+        self.liveness = Alarm(me, self._check_liveness)
 
     # ---- calling an election ---------------------------------------------------------------------
     def heard_of_primary(self) -> None:
         """Restart the election timer with a full `election_timeout` plus a random offset."""
-        self.timeout.set(self._a_while(self.settings.election_timeout_us))
+        self.timeout.set(self._add_random_offset(self.settings.election_timeout_us))
 
-    def _a_while(self, least_us: int) -> int:
+    def _add_random_offset(self, least_us: int) -> int:
         """Return `least_us` plus a random offset of up to 15% of `election_timeout`."""
         most = self.settings.election_timeout_us * OFFSET_PERCENT // 100
         return least_us + self.me.stream.below(most)
 
-    def _no_primary(self) -> None:
+    def _on_election_timeout(self) -> None:
         self.heard_of_primary()
         self.stand()
 
@@ -82,12 +82,14 @@ class Election:
         For a priority takeover, a member waits one election timeout, and one more for each member
         with a higher priority.
         """
-        mine = self.priorities[self.me.node]
+        own_priority = self.priorities[self.me.node]
         if self.takeover.is_set():
             return
-        if self.priorities[primary.node] < mine:
-            rank = sum(other > mine for other in self.priorities)
-            self.takeover.set(self._a_while((rank + 1) * self.settings.election_timeout_us))
+        if self.priorities[primary.node] < own_priority:
+            rank = sum(other > own_priority for other in self.priorities)
+            self.takeover.set(
+                self._add_random_offset((rank + 1) * self.settings.election_timeout_us)
+            )
         elif self._is_stuck(primary):
             self.takeover.set(self.settings.catch_up_takeover_delay_us)
 
@@ -104,10 +106,10 @@ class Election:
         me, primary = self.me, self.me.peers.get(self.me.primary)
         if primary is None:
             return
-        mine, newest = me.oplog.last, max(peer.last for peer in me.peers.values() if peer.is_up)
-        is_fresh = mine >= (newest[0], newest[1] - FRESH_US)
+        own_last, newest = me.oplog.last, max(peer.last for peer in me.peers.values() if peer.is_up)
+        is_fresh = own_last >= (newest[0], newest[1] - FRESH_US)
         outranks = self.priorities[primary.node] < self.priorities[me.node]
-        if (outranks and is_fresh) or (self._is_stuck(primary) and mine >= newest):
+        if (outranks and is_fresh) or (self._is_stuck(primary) and own_last >= newest):
             self.stand()
 
     def _sees_majority(self) -> bool:
@@ -254,7 +256,7 @@ class Election:
         self.timeout.stop()
         self.takeover.stop()
         self.liveness_checked_us = self.me.elapsed
-        self._look_who_lives()
+        self._check_liveness()
 
     def follow(self) -> None:
         """Stop the timers of a primary, and start the election timer."""
@@ -263,7 +265,7 @@ class Election:
         self.is_handing_over = False
         self.heard_of_primary()
 
-    def _look_who_lives(self) -> None:
+    def _check_liveness(self) -> None:
         """Step down if a member has just become overdue and no majority of the voters is up.
 
         A member is overdue when nothing has been heard of it for `election_timeout`, and it is
@@ -297,10 +299,10 @@ class Election:
         self.is_handing_over = True
         self.look_for_heir()
         if self.is_handing_over:
-            self.me.later(HAND_OVER_US, self._keep_the_lead)
+            self.me.later(HAND_OVER_US, self._abort_step_down)
             self.me.commands.changed()
 
-    def _keep_the_lead(self) -> None:
+    def _abort_step_down(self) -> None:
         """Accept writes again if rs.stepDown() has found no successor in time."""
         if self.is_handing_over:
             self.is_handing_over = False

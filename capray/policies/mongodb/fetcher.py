@@ -74,7 +74,12 @@ class Fetcher:
             ahead = [peer for peer in ahead if peer.node == me.primary]
         ahead = [peer for peer in ahead if not self._lags(peer.last)] or ahead
         if ahead:
-            self.follow(min(ahead, key=lambda p: p.ping_us - AS_NEAR_US * (p.state == PRIMARY)))
+            self.follow(
+                min(
+                    ahead,
+                    key=lambda peer: peer.ping_us - (AS_NEAR_US if peer.state == PRIMARY else 0),
+                )
+            )
 
     def _ahead(self) -> list[Peer]:
         holders = (peer for peer in self.me.peers.values() if peer.state in (PRIMARY, SECONDARY))
@@ -102,7 +107,7 @@ class Fetcher:
             self.line.close()
         self.source = self.line = None
 
-    def _is_useless(self, source: Peer, batch: Batch) -> bool:
+    def _should_leave(self, source: Peer, batch: Batch) -> bool:
         """Return whether this member should leave `source`, which has just sent all that it has.
 
         A primary is always kept. A secondary is left if chaining is disabled, if it has no other
@@ -129,9 +134,9 @@ class Fetcher:
             line.close()
             self._fetch()
         else:
-            self._leave_for_good(source)
+            self._reject_source(source)
 
-    def _leave_for_good(self, source: Peer) -> None:
+    def _reject_source(self, source: Peer) -> None:
         """Look for another sync source, and exclude `source` until it responds to a heartbeat."""
         source.last = self.me.oplog.entries[0].at
         self.leave()
@@ -152,15 +157,15 @@ class Fetcher:
         me.commit(min(batch.committed, me.oplog.last))
         if batch.entries:
             me.progressed()
-        if self._is_useless(source, batch):
-            self._leave_for_good(source)
+        if self._should_leave(source, batch):
+            self._reject_source(source)
         me.election.look_whether_caught_up()
 
     def _apply(self, up_to: Position) -> None:
         self.me.oplog.apply(up_to)
         self.me.progressed()
 
-    def _roll_back(self, source: Peer, theirs: Diverged) -> None:
+    def _roll_back(self, source: Peer, divergence: Diverged) -> None:
         """Roll back to the common point with a sync source whose oplog has diverged.
 
         The member leaves the source instead if the source is not ahead, or if committed entries
@@ -168,9 +173,9 @@ class Fetcher:
         would exceed `rollback_time_limit`.
         """
         me = self.me
-        common = me.oplog.common_point(theirs.ends)
-        if theirs.ends[-1] <= me.oplog.last or common < me.committed:
-            self._leave_for_good(source)
+        common = me.oplog.common_point(divergence.ends)
+        if divergence.ends[-1] <= me.oplog.last or common < me.committed:
+            self._reject_source(source)
         elif me.state == PRIMARY:  # it won the election with this oplog, so it keeps it
             me.become_writable()
         elif me.oplog.last[1] - common[1] > me.settings.rollback_time_limit_us:
@@ -228,7 +233,9 @@ class Cursor:
     def send(self) -> None:
         """Send the reader a batch with all newly applied entries and the current commit point."""
         me, source = self.me, self.me.fetcher.source
-        entries = tuple(one for one in me.oplog.behind(self.after) if one.at <= me.oplog.applied)
+        entries = tuple(
+            entry for entry in me.oplog.behind(self.after) if entry.at <= me.oplog.applied
+        )
         about = me.term, self.after, entries, me.committed, me.primary
         me.answer(self.reader, self.asked, Batch, *about, NOBODY if source is None else source.node)
         self.after, self.committed = max(self.after, me.oplog.applied), me.committed

@@ -51,8 +51,10 @@ class Oplog:
         return self.entries[bisect_right(self.entries, position, key=AT) :]
 
     def has(self, position: Position) -> bool:
-        found: bool = self.entries[bisect_right(self.entries, position, key=AT) - 1].at == position
-        return found
+        is_present: bool = (
+            self.entries[bisect_right(self.entries, position, key=AT) - 1].at == position
+        )
+        return is_present
 
     def ends(self) -> tuple[Position, ...]:
         """Return the position of the last oplog entry of each term."""
@@ -64,8 +66,10 @@ class Oplog:
         `ends` holds the other oplog's last position in each term. That is enough, because only one
         primary writes in each term.
         """
-        theirs = dict(ends)
-        return max((term, min(at, theirs[term])) for term, at in self.ends() if term in theirs)
+        other_ends = dict(ends)
+        return max(
+            (term, min(at, other_ends[term])) for term, at in self.ends() if term in other_ends
+        )
 
     def read(self, key: str, at: Position) -> Any:
         """Return the value that the document `key` had at oplog position `at`."""
@@ -114,19 +118,25 @@ class Oplog:
         The last value of each affected document goes into the rollback file, unless the document
         had been deleted.
         """
-        gone = self.behind(common)
-        seen = [one for one in reversed(gone) if one.key is not None and one.at <= self.applied]
-        were = {str(one.key): one.value for one in reversed(seen)}
-        self.rollback_file += [(key, value) for key, value in were.items() if value is not None]
-        for entry in seen:
+        removed = self.behind(common)
+        applied_writes = [
+            entry
+            for entry in reversed(removed)
+            if entry.key is not None and entry.at <= self.applied
+        ]
+        last_values = {str(entry.key): entry.value for entry in reversed(applied_writes)}
+        self.rollback_file += [
+            (key, value) for key, value in last_values.items() if value is not None
+        ]
+        for entry in applied_writes:
             self.versions[str(entry.key)].pop()
             if entry.write is not None:
                 del self.writes[entry.write]
-        del self.entries[len(self.entries) - len(gone) :]
+        del self.entries[len(self.entries) - len(removed) :]
         self.last = common
         self.applied, self.durable = min(self.applied, common), min(self.durable, common)
         self.flushing = self.flushing and min(self.flushing, common)
-        return seen
+        return applied_writes
 
     # ---- the journal -----------------------------------------------------------------------------
     def flush(self, now: bool) -> None:

@@ -168,7 +168,7 @@ class MongoDB(Replica):
             self.state, self.is_writable = PRIMARY, True
             self.role("leader")
             self.election.lead()
-            self.later(self.stream.below(NOOP_US), self._keep_the_log_going, FIRST)
+            self.later(self.stream.below(NOOP_US), self._write_periodic_noop, FIRST)
             if self.settings.step_down_at_us:
                 self.later(self.settings.step_down_at_us, self.election.hand_over)
         else:
@@ -218,7 +218,7 @@ class MongoDB(Replica):
         self.oplog.apply(self.oplog.last)
         self.is_writable = True
         self.role("leader")
-        self.later(NOOP_US, self._keep_the_log_going, self.log())
+        self.later(NOOP_US, self._write_periodic_noop, self.log())
         self.commands.changed()
         self.progressed()
 
@@ -254,13 +254,13 @@ class MongoDB(Replica):
         self.oplog.flush(now=False)
         return self.oplog.last
 
-    def _keep_the_log_going(self, seen: Position) -> None:
+    def _write_periodic_noop(self, seen: Position) -> None:
         """Write a no-op if the primary's oplog still ends at `seen`, and check again in 10 s."""
         if self.is_writable and seen[0] == self.term:
             if self.oplog.last == seen and self.accepts_writes:
                 self.log()
                 self.progressed()
-            self.later(NOOP_US, self._keep_the_log_going, self.oplog.last)
+            self.later(NOOP_US, self._write_periodic_noop, self.oplog.last)
 
     def progress(self) -> Progress:
         """Return the oplog positions that this member reports to the other members.
@@ -281,7 +281,7 @@ class MongoDB(Replica):
         new entries to their readers and respond to the commands that no longer have to wait.
         """
         if self.is_writable:
-            self._count_copies()
+            self._advance_commit_point()
         else:
             self.reporter.report()
         self.readers.feed()
@@ -289,17 +289,19 @@ class MongoDB(Replica):
         if self.election.is_handing_over:
             self.election.look_for_heir()
 
-    def _count_copies(self) -> None:
+    def _advance_commit_point(self) -> None:
         """Advance the primary's commit point to the newest entry that a write majority has.
 
         Only an entry of the current term can become the commit point. Entries of earlier terms are
         committed along with it.
         """
-        told = [self.progress(), *(peer.progress for peer in self.election.voters)]
+        reported = [self.progress(), *(peer.progress for peer in self.election.voters)]
         by_journal = self.settings.write_concern_majority_journal_default
-        positions = sorted(one.durable if by_journal else one.written for one in told)
-        if (most := positions[-self.write_majority])[0] == self.term:
-            self.committed = max(self.committed, most)
+        positions = sorted(
+            progress.durable if by_journal else progress.written for progress in reported
+        )
+        if (majority_position := positions[-self.write_majority])[0] == self.term:
+            self.committed = max(self.committed, majority_position)
 
     def commit(self, position: Position) -> None:
         """Advance the commit point to `position`, which another member has reported as

@@ -97,14 +97,14 @@ class ClientSettings(Settings, frozen=True):
     def checks(self, nodes: int) -> Iterator[Check]:
         """Yield each check as a setting's name, its value, its validity and the accepted values."""
         stale, at_primary = self.max_staleness_us, self.read_preference == "primary"
-        fine = not stale or (stale >= LEAST_STALENESS_US and not at_primary)
-        yield "max_staleness_us", stale, fine, "0, or 90s and more where secondaries are read"
+        is_valid = not stale or (stale >= LEAST_STALENESS_US and not at_primary)
+        yield "max_staleness_us", stale, is_valid, "0, or 90s and more where secondaries are read"
         least_us = self.heartbeat_frequency_us + IDLE_WRITE_PERIOD_US
-        if fine and stale:
+        if is_valid and stale:
             accepts = f"0, or at least {show_us(least_us)} (heartbeat_frequency plus 10s)"
             yield "max_staleness_us", stale, stale >= least_us, accepts
-        fine = at_primary or self.read_concern != "linearizable"
-        yield "read_preference", self.read_preference, fine, "primary, for linearizable reads"
+        is_valid = at_primary or self.read_concern != "linearizable"
+        yield "read_preference", self.read_preference, is_valid, "primary, for linearizable reads"
         yield "j", self.j, not (self.j and self.w == 0), "false where w is 0"
 
 
@@ -219,11 +219,15 @@ class MongoSettings(ClientSettings, frozen=True):
 
     def checks(self, nodes: int) -> Iterator[Check]:
         yield from super().checks(nodes)
-        named, given = set(self.arbiters), self.priorities
-        fine = named < set(range(nodes)) and len(named) == len(self.arbiters) < MOST_VOTERS
+        arbiters, priorities = set(self.arbiters), self.priorities
+        is_valid = (
+            arbiters < set(range(nodes)) and len(arbiters) == len(self.arbiters) < MOST_VOTERS
+        )
         accepts = f"some of the nodes 0 to {nodes - 1}, each once, six at most"
-        yield "arbiters", list(self.arbiters), fine, accepts
-        fine = 0 < len(given) <= nodes and all(0 <= one <= 1000 for one in given)
-        fine = fine and self.priority(self.first_primary(nodes), nodes) > 0
+        yield "arbiters", list(self.arbiters), is_valid, accepts
+        is_valid = 0 < len(priorities) <= nodes and all(
+            0 <= priority <= 1000 for priority in priorities
+        )
+        is_valid = is_valid and self.priority(self.first_primary(nodes), nodes) > 0
         accepts = f"up to {nodes} numbers from 0 to 1000, by which a voter with data may lead"
-        yield "priorities", list(given), fine, accepts
+        yield "priorities", list(priorities), is_valid, accepts

@@ -19,7 +19,7 @@ def describe_status(me: MongoDB) -> Doing:
     if election.is_handing_over:
         return Doing("is stepping down, and rejects writes until a secondary has caught up")
     if me.is_writable:
-        return _leading(me)
+        return _describe_primary(me)
     if me.state == PRIMARY:
         silent = tuple(peer.node for peer in me.peers.values() if not peer.has_answered)
         return Doing("is elected, and takes no write until it has asked all for newer ones", silent)
@@ -37,7 +37,7 @@ def describe_status(me: MongoDB) -> Doing:
     return Doing(f"follows {node_placeholder(me.primary)}{aside}", (me.primary,))
 
 
-def _leading(me: MongoDB) -> Doing:
+def _describe_primary(me: MongoDB) -> Doing:
     """Describe a writable primary: the write that it is waiting for, or else its write concern."""
 
     def copies(w: int | str) -> int:

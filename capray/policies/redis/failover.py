@@ -105,12 +105,12 @@ class Failover:
 
     def step(self, now: int) -> None:
         """Advance the failover by at most one state (sentinelFailoverStateMachine)."""
-        patience = self.settings.failover_timeout_us
+        timeout_us = self.settings.failover_timeout_us
         if self.state == WAIT_START and now >= self.wait_until:
             began = max(self.started_at, self.wait_until)
             if self._leader() == self.owner.node:
                 self._go(SELECT)
-            elif now - began > min(ELECTION_TIMEOUT_US, patience):
+            elif now - began > min(ELECTION_TIMEOUT_US, timeout_us):
                 self._abort()
         elif self.state == SELECT:
             best = self.best_replica(now)
@@ -123,7 +123,7 @@ class Failover:
         elif self.state == SEND_NOONE and not self.sentinel.redis[self.promoted].disconnected:
             self.sentinel.redis[self.promoted].send(ReplicaOf(NOBODY))
             self._go(WAIT_PROMOTION)
-        elif self.state in (SEND_NOONE, WAIT_PROMOTION) and now - self.changed_at > patience:
+        elif self.state in (SEND_NOONE, WAIT_PROMOTION) and now - self.changed_at > timeout_us:
             self._abort()
         elif self.state == RECONF:
             self._reconfigure_next(now)
@@ -136,7 +136,7 @@ class Failover:
         """
         sentinel = self.sentinel
         now_at = sentinel.current_epoch
-        votes = [each.leader for each in sentinel.sentinels if each.leader_epoch == now_at]
+        votes = [peer.leader for peer in sentinel.sentinels if peer.leader_epoch == now_at]
         favourite = max(sorted(set(votes) - {NOBODY}), key=votes.count, default=self.owner.node)
         own, epoch = sentinel.vote(self.epoch, favourite)
         own = own if epoch == self.epoch else NOBODY
@@ -154,19 +154,23 @@ class Failover:
             now - master.s_down_since if master.s_down else 0
         )
         validity = 5 * PING_PERIOD_US if master.s_down else 3 * INFO_PERIOD_US
-        fit = [
-            each
-            for each in sentinel.redis
-            if each.node != sentinel.master
-            and sentinel.watches(each.node)
-            and not each.s_down
-            and not each.disconnected
-            and each.priority
-            and now - each.last_avail <= 5 * PING_PERIOD_US
-            and now - each.info_at <= validity
-            and each.link_down_us <= longest
+        eligible = [
+            replica
+            for replica in sentinel.redis
+            if replica.node != sentinel.master
+            and sentinel.watches(replica.node)
+            and not replica.s_down
+            and not replica.disconnected
+            and replica.priority
+            and now - replica.last_avail <= 5 * PING_PERIOD_US
+            and now - replica.info_at <= validity
+            and replica.link_down_us <= longest
         ]
-        return min(fit, key=lambda each: (each.priority, -each.offset, each.runid), default=None)
+        return min(
+            eligible,
+            key=lambda replica: (replica.priority, -replica.offset, replica.runid),
+            default=None,
+        )
 
     def promotion_seen(self, now: int) -> None:
         """Announce the new primary under this failover's epoch, once INFO confirms the
@@ -190,17 +194,17 @@ class Failover:
             for node in sentinel.order
             if node not in (sentinel.master, self.promoted) and sentinel.watches(node)
         ]
-        busy = sum(each.reconf not in (NOT_TOLD, DONE) for each in replicas)
-        for each in replicas:
+        busy = sum(replica.reconf not in (NOT_TOLD, DONE) for replica in replicas)
+        for replica in replicas:
             if busy >= self.settings.parallel_syncs:
                 break
-            if each.late:
+            if replica.late:
                 continue
-            if each.reconf == SENT and now - each.reconf_at > RECONF_TIMEOUT_US:
-                each.late, each.reconf = True, NOT_TOLD
-            if each.reconf == NOT_TOLD and not each.disconnected:
-                each.send(ReplicaOf(self.promoted))
-                each.reconf, each.reconf_at = SENT, now
+            if replica.reconf == SENT and now - replica.reconf_at > RECONF_TIMEOUT_US:
+                replica.late, replica.reconf = True, NOT_TOLD
+            if replica.reconf == NOT_TOLD and not replica.disconnected:
+                replica.send(ReplicaOf(self.promoted))
+                replica.reconf, replica.reconf_at = SENT, now
                 busy += 1
         self._detect_end(now, replicas)
 
@@ -213,8 +217,10 @@ class Failover:
             return
         timeout = now - self.changed_at > self.settings.failover_timeout_us
         if timeout:
-            for each in replicas:
-                if each.reconf == NOT_TOLD and not each.late and not each.disconnected:
-                    each.send(ReplicaOf(self.promoted))
-        if timeout or all(each.reconf == DONE or each.late or each.s_down for each in replicas):
+            for replica in replicas:
+                if replica.reconf == NOT_TOLD and not replica.late and not replica.disconnected:
+                    replica.send(ReplicaOf(self.promoted))
+        if timeout or all(
+            replica.reconf == DONE or replica.late or replica.s_down for replica in replicas
+        ):
             self._go(UPDATE_CONFIG)

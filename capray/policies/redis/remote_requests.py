@@ -40,9 +40,9 @@ def _masters(sentinel: Sentinel) -> list[int]:
 
 def _replicas(sentinel: Sentinel) -> list[int]:
     return [
-        each.node
-        for each in sentinel.redis
-        if sentinel.watches(each.node) and each.node != sentinel.master and not each.s_down
+        replica.node
+        for replica in sentinel.redis
+        if sentinel.watches(replica.node) and replica.node != sentinel.master and not replica.s_down
     ]
 
 

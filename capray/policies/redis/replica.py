@@ -170,7 +170,7 @@ class Redis(Replica):
         return written_value(self.server.read(key))
 
     def doing(self) -> Doing:
-        down = {each.node for each in self.sentinel.redis if each.s_down}
+        down = {instance.node for instance in self.sentinel.redis if instance.s_down}
         alive = tuple(node for node in range(self.nodes) if node not in down)
         master, elected = self.server.master, self.sentinel.failover.promoted
         if elected != NOBODY:
@@ -307,11 +307,11 @@ class Redis(Replica):
         The hello is relayed only if it has a newer epoch, or if a Sentinel has subscribed recently.
         """
         self.published_at = self.now
-        news = (message.config_epoch, message.epoch)
-        if news > self.published or self.now < self.catching_up:
-            self.published = max(news, self.published)
-            told = message.sender, message.epoch, message.master, message.config_epoch
-            relayed = Hello(*told, relayed=True)
+        epochs = (message.config_epoch, message.epoch)
+        if epochs > self.published or self.now < self.catching_up:
+            self.published = max(epochs, self.published)
+            configuration = message.sender, message.epoch, message.master, message.config_epoch
+            relayed = Hello(*configuration, relayed=True)
             for node in range(self.nodes):
                 if node in self.subscribers and (node == self.node or node in self.sentinel.known):
                     self.tell_sentinel(node, HELLOS, relayed)

@@ -114,15 +114,15 @@ class Sentinel:
         now = self.owner.now
         published = now - self.owner.stream.below(PUBLISH_PERIOD_US)
         informed = now - self.owner.stream.below(INFO_PERIOD_US)
-        for each in [*self.redis, *self.sentinels]:
-            each.last_ping = each.last_pong = each.last_avail = now - 2 * PING_PERIOD_US
-            each.published_at = now
-            each.last_publish = published
-            each.info_at = informed
-            each.role_since = each.master_since = now - INFO_PERIOD_US
-            each.master = NOBODY if each.node == self.master else self.master
-            if self.settings.replica_priorities and not each.sentinel:
-                each.priority = self.settings.replica_priorities[each.node]
+        for instance in [*self.redis, *self.sentinels]:
+            instance.last_ping = instance.last_pong = instance.last_avail = now - 2 * PING_PERIOD_US
+            instance.published_at = now
+            instance.last_publish = published
+            instance.info_at = informed
+            instance.role_since = instance.master_since = now - INFO_PERIOD_US
+            instance.master = NOBODY if instance.node == self.master else self.master
+            if self.settings.replica_priorities and not instance.sentinel:
+                instance.priority = self.settings.replica_priorities[instance.node]
         self.previous = now
         self._arm()
 
@@ -132,8 +132,8 @@ class Sentinel:
             if record[0] == "sentinel":
                 self.current_epoch, self.config_epoch, self.master, *vote = record[1:]
                 self.leader, self.leader_epoch = vote
-        for each in [*self.redis, *self.sentinels]:
-            each.reset(self.owner.now, NOBODY if each.node == self.master else self.master)
+        for instance in [*self.redis, *self.sentinels]:
+            instance.reset(self.owner.now, NOBODY if instance.node == self.master else self.master)
         self.previous = self.owner.now
         self._arm()
 
@@ -148,15 +148,15 @@ class Sentinel:
         if node in self.known:
             return False
         self.known.add(node)
-        for each in (self.redis[node], self.sentinel_of[node]):
-            each.reset(self.owner.now, self.master)
-        self.sentinels = [self.sentinel_of[one] for one in sorted(self.known)]
+        for instance in (self.redis[node], self.sentinel_of[node]):
+            instance.reset(self.owner.now, self.master)
+        self.sentinels = [self.sentinel_of[peer] for peer in sorted(self.known)]
         return True
 
     def forget(self, node: int) -> None:
         """Stop monitoring the Redis and the Sentinel on `node`."""
         self.known.discard(node)
-        self.sentinels = [self.sentinel_of[one] for one in sorted(self.known)]
+        self.sentinels = [self.sentinel_of[peer] for peer in sorted(self.known)]
 
     def watches(self, node: int) -> bool:
         """Return whether this Sentinel monitors a Redis server on `node`."""
@@ -178,13 +178,13 @@ class Sentinel:
         return self.failover.promoted if self.failover.state >= RECONF else self.master
 
     def _all_due(self) -> None:
-        for each in [*self.redis, *self.sentinels]:
-            each.due = LONG_AGO_US
+        for instance in [*self.redis, *self.sentinels]:
+            instance.due = LONG_AGO_US
 
     def force_hello(self) -> None:
         """Send a hello to every process at the next tick, because the configuration has changed."""
-        for each in [*self.redis, *self.sentinels]:
-            each.last_publish = LONG_AGO_US
+        for instance in [*self.redis, *self.sentinels]:
+            instance.last_publish = LONG_AGO_US
         self._all_due()
 
     def vote(self, epoch: int, candidate: int) -> tuple[int, int]:
@@ -220,25 +220,25 @@ class Sentinel:
         redis, master = self.redis, self.redis[self.master]
         before = self.o_down or self.failover.state != NONE
         if now >= master.due or before or master.s_down or self.others_heard:
-            self._look_after_master(now, acts)
+            self._handle_master(now, acts)
             if self.urgent != before:
                 self._all_due()
         for node in self.order:
             if now >= redis[node].due and node != self.master and self.watches(node):
-                self._look_after(redis[node], now, acts)
-        for each in self.sentinels:
-            if now >= each.due:
-                self._look_after(each, now, acts)
+                self._handle_instance(redis[node], now, acts)
+        for instance in self.sentinels:
+            if now >= instance.due:
+                self._handle_instance(instance, now, acts)
         if self.failover.state == UPDATE_CONFIG:
             self.switch_master(self.failover.promoted)
 
-    def _look_after_master(self, now: int, acts: bool) -> None:
+    def _handle_master(self, now: int, acts: bool) -> None:
         """Monitor the primary and, unless TILT mode clears `acts`, check ODOWN and run the
         failover.
         """
         master = self.redis[self.master]
         if now >= master.due:
-            self._look_after(master, now, acts)
+            self._handle_instance(master, now, acts)
         if not acts:
             return
         if master.s_down or self.o_down:
@@ -251,49 +251,53 @@ class Sentinel:
         elif self.others_heard:
             self._forget_old_answers(now)
 
-    def _look_after(self, each: Watched, now: int, acts: bool) -> None:
+    def _handle_instance(self, instance: Watched, now: int, acts: bool) -> None:
         """Reconnect to one process, send its periodic commands and check whether it is down.
 
         `acts` is false in TILT mode, which skips the checks (sentinelHandleRedisInstance).
         """
-        settings, info_us = self.settings, 0 if each.sentinel else self._info_period(each)
-        closed = each.disconnected
+        settings, info_us = self.settings, 0 if instance.sentinel else self._info_period(instance)
+        closed = instance.disconnected
         if closed:
-            each.reconnect(now)
-        if not (closed and each.disconnected):
-            self._send_periodic(each, now, info_us)
+            instance.reconnect(now)
+        if not (closed and instance.disconnected):
+            self._send_periodic(instance, now, info_us)
         if acts:
-            each.check_links(now, settings.down_after_us)
-            each.check_down(now, settings, each is self.redis[self.master])
-        each.due = each.next_due(now, settings, info_us) if acts else now
+            instance.check_links(now, settings.down_after_us)
+            instance.check_down(now, settings, instance is self.redis[self.master])
+        instance.due = instance.next_due(now, settings, info_us) if acts else now
 
     @property
     def urgent(self) -> bool:
         """Whether the primary is objectively down or a failover is running."""
         return self.o_down or self.failover.state != NONE
 
-    def _info_period(self, each: Watched) -> int:
+    def _info_period(self, instance: Watched) -> int:
         return (
             PING_PERIOD_US
-            if each.node != self.master and (each.link_down_us or self.urgent)
+            if instance.node != self.master and (instance.link_down_us or self.urgent)
             else INFO_PERIOD_US
         )
 
-    def _send_periodic(self, each: Watched, now: int, info_us: int) -> None:
-        if info_us and now - each.info_at > info_us and now - each.info_asked > PING_PERIOD_US:
-            each.info_asked = now
-            each.post(Info())
+    def _send_periodic(self, instance: Watched, now: int, info_us: int) -> None:
+        if (
+            info_us
+            and now - instance.info_at > info_us
+            and now - instance.info_asked > PING_PERIOD_US
+        ):
+            instance.info_asked = now
+            instance.post(Info())
         period = self.ping_period_us
-        if now - each.last_pong > period and now - each.last_ping > period // 2:
-            each.ping(now)
-        if now - each.last_publish > PUBLISH_PERIOD_US:
-            each.last_publish = now
-            hello, me = Hello if each.sentinel else Publish, self.owner.node
-            each.post(hello(me, self.current_epoch, self.current_master, self.config_epoch))
+        if now - instance.last_pong > period and now - instance.last_ping > period // 2:
+            instance.ping(now)
+        if now - instance.last_publish > PUBLISH_PERIOD_US:
+            instance.last_publish = now
+            hello, me = Hello if instance.sentinel else Publish, self.owner.node
+            instance.post(hello(me, self.current_epoch, self.current_master, self.config_epoch))
 
     # ---- is the primary down? --------------------------------------------------------------------
     def _check_objectively_down(self) -> None:
-        agree = 1 + sum(each.says_down for each in self.sentinels)
+        agree = 1 + sum(instance.says_down for instance in self.sentinels)
         self.o_down = self.redis[self.master].s_down and agree >= self.settings.quorum
 
     def ask_others(self, now: int, forced: bool = False) -> None:
@@ -304,14 +308,15 @@ class Sentinel:
         """
         candidate = self.owner.node if self.failover.state != NONE else NOBODY
         self._forget_old_answers(now)
-        for each in self.sentinels:
+        for instance in self.sentinels:
             recent = (
-                now - each.answered_at < ASK_PERIOD_US or now - each.asked_at < ASK_PERIOD_US // 2
+                now - instance.answered_at < ASK_PERIOD_US
+                or now - instance.asked_at < ASK_PERIOD_US // 2
             )
-            if each.disconnected or (recent and not forced):
+            if instance.disconnected or (recent and not forced):
                 continue
-            each.asked_at = now
-            each.post(IsMasterDown(self.master, self.current_epoch, candidate))
+            instance.asked_at = now
+            instance.post(IsMasterDown(self.master, self.current_epoch, candidate))
 
     def _forget_old_answers(self, now: int) -> None:
         """Discard the other Sentinels' reports and votes that are more than 5 s old.
@@ -320,10 +325,10 @@ class Sentinel:
         asked.
         """
         self.others_heard = False
-        for each in self.sentinels:
-            if now - each.answered_at > 5 * ASK_PERIOD_US:
-                each.says_down = False
-                each.leader = NOBODY
+        for instance in self.sentinels:
+            if now - instance.answered_at > 5 * ASK_PERIOD_US:
+                instance.says_down = False
+                instance.leader = NOBODY
             else:
                 self.others_heard = True
 
@@ -340,12 +345,12 @@ class Sentinel:
 
     def on_is_master_down_reply(self, src: int, message: IsMasterDownReply) -> None:
         """Record whether another Sentinel considers the primary down, and whom it voted for."""
-        each = self.sentinel_of[src]
-        each.answered_at = self.owner.now
-        each.says_down = message.down
+        instance = self.sentinel_of[src]
+        instance.answered_at = self.owner.now
+        instance.says_down = message.down
         self.others_heard = True
         if message.leader != NOBODY:
-            each.leader, each.leader_epoch = message.leader, message.epoch
+            instance.leader, instance.leader_epoch = message.leader, message.epoch
 
     # ---- hellos ----------------------------------------------------------------------------------
     def on_hello(self, src: int, message: Hello) -> None:
@@ -374,17 +379,17 @@ class Sentinel:
         self.o_down = False
         self.failover.reset()
         self.leader = NOBODY
-        for each in self.redis:
-            each.reset(now, NOBODY if each.node == master else master)
-        for each in self.sentinels:
-            each.says_down, each.leader = False, NOBODY
+        for instance in self.redis:
+            instance.reset(now, NOBODY if instance.node == master else master)
+        for instance in self.sentinels:
+            instance.says_down, instance.leader = False, NOBODY
         self.flush()
 
     # ---- responses -------------------------------------------------------------------------------
     def on_pong(self, src: int, message: Pong) -> None:
         """Record that a Redis or another Sentinel has responded to a ping."""
-        each = self.sentinel_of[src] if message.sentinel else self.redis[src]
-        each.pong(self.owner.now, message.quiet_us)
+        instance = self.sentinel_of[src] if message.sentinel else self.redis[src]
+        instance.pong(self.owner.now, message.quiet_us)
 
     def on_info(self, src: int, message: InfoReply) -> None:
         """Update the state of a Redis from its INFO response (sentinelRefreshInstanceInfo).
@@ -392,42 +397,42 @@ class Sentinel:
         The response can confirm a promotion or a reconfiguration. A server that wrongly acts as a
         primary, or follows the wrong primary, is told to follow the right primary.
         """
-        now, each = self.owner.now, self.redis[src]
-        each.info_at, each.due = now, LONG_AGO_US
-        if (message.master == NOBODY) != (each.master == NOBODY):
-            each.role_since = now
-        if message.master != each.master:
-            each.master, each.master_since = message.master, now
-        each.link_up, each.link_down_us = message.link_up, message.link_down_us
-        each.runid = message.runid
+        now, instance = self.owner.now, self.redis[src]
+        instance.info_at, instance.due = now, LONG_AGO_US
+        if (message.master == NOBODY) != (instance.master == NOBODY):
+            instance.role_since = now
+        if message.master != instance.master:
+            instance.master, instance.master_since = message.master, now
+        instance.link_up, instance.link_down_us = message.link_up, message.link_down_us
+        instance.runid = message.runid
         # Only a replica reports slave_priority and slave_repl_offset.
         if message.master != NOBODY:
-            each.priority, each.offset = message.priority, message.offset
+            instance.priority, instance.offset = message.priority, message.offset
         if src == self.master or now - self.tilt_since <= TILT_PERIOD_US:
             return
-        if each.master == NOBODY:
-            if each.promoted and self.failover.state == WAIT_PROMOTION:
+        if instance.master == NOBODY:
+            if instance.promoted and self.failover.state == WAIT_PROMOTION:
                 self.failover.promotion_seen(now)
             elif (
-                not each.promoted
+                not instance.promoted
                 and self._looks_sane(now)
-                and self._no_down_for(each, STABLE_US)
-                and now - each.role_since > STABLE_US
+                and self._no_down_for(instance, STABLE_US)
+                and now - instance.role_since > STABLE_US
             ):
-                each.send(ReplicaOf(self.master))
+                instance.send(ReplicaOf(self.master))
             return
         wait = self.settings.failover_timeout_us
         astray = (
-            each.master not in (self.master, self.current_master)
-            and each.reconf != SENT
-            and now - each.master_since > wait
+            instance.master not in (self.master, self.current_master)
+            and instance.reconf != SENT
+            and now - instance.master_since > wait
         )
-        if astray and self._looks_sane(now) and self._no_down_for(each, wait):
-            each.send(ReplicaOf(self.master))
-        if each.reconf == SENT and each.master == self.failover.promoted:
-            each.reconf = IN_PROGRESS
-        if each.reconf == IN_PROGRESS and each.link_up:
-            each.reconf = DONE
+        if astray and self._looks_sane(now) and self._no_down_for(instance, wait):
+            instance.send(ReplicaOf(self.master))
+        if instance.reconf == SENT and instance.master == self.failover.promoted:
+            instance.reconf = IN_PROGRESS
+        if instance.reconf == IN_PROGRESS and instance.link_up:
+            instance.reconf = DONE
 
     def _looks_sane(self, now: int) -> bool:
         """Return whether the primary is up and has recently reported that it is a primary."""
@@ -439,17 +444,17 @@ class Sentinel:
             and now - master.info_at < 2 * INFO_PERIOD_US
         )
 
-    def _no_down_for(self, each: Watched, us: int) -> bool:
+    def _no_down_for(self, instance: Watched, us: int) -> bool:
         """Return whether more than `us` has passed since the process was last marked down."""
-        return self.owner.now - each.s_down_since > us
+        return self.owner.now - instance.s_down_since > us
 
     # ---- links -----------------------------------------------------------------------------------
     def connected(self, peer: int, name: str) -> None:
         """Handle the opening of the connection `name` to the Redis or the Sentinel on `peer`."""
-        for each in (self.redis[peer], self.sentinel_of[peer]):
-            each.connected(name, self.owner.now)
+        for instance in (self.redis[peer], self.sentinel_of[peer]):
+            instance.connected(name, self.owner.now)
 
     def disconnected(self, peer: int, name: str) -> None:
         """Handle the reset or refusal of the connection `name` to a process on `peer`."""
-        for each in (self.redis[peer], self.sentinel_of[peer]):
-            each.disconnected_from(name)
+        for instance in (self.redis[peer], self.sentinel_of[peer]):
+            instance.disconnected_from(name)

@@ -97,8 +97,11 @@ class Watched(msgspec.Struct, eq=False):
     @property
     def disconnected(self) -> bool:
         """Whether any connection to the process is closed and is not being reopened."""
-        one, other = self.commands, self.subscription
-        return not ((one.open or one.dialling) and (other is None or other.open or other.dialling))
+        commands, subscription = self.commands, self.subscription
+        return not (
+            (commands.open or commands.dialling)
+            and (subscription is None or subscription.open or subscription.dialling)
+        )
 
     @property
     def dialling(self) -> bool:
@@ -228,10 +231,10 @@ class Watched(msgspec.Struct, eq=False):
         A process is down if it has been unresponsive for `down_after`. The primary is also down if
         it has reported itself as a replica for `down_after` plus two INFO periods.
         """
-        patience = settings.down_after_us
+        down_after_us = settings.down_after_us
         turned = is_master and self.master != NOBODY
-        down = self.silence(now) > patience or (
-            turned and now - self.role_since > patience + 2 * INFO_PERIOD_US
+        down = self.silence(now) > down_after_us or (
+            turned and now - self.role_since > down_after_us + 2 * INFO_PERIOD_US
         )
         if down and not self.s_down:
             self.s_down_since = now
@@ -247,8 +250,8 @@ class Watched(msgspec.Struct, eq=False):
             return max(now, self.last_reconn + PING_PERIOD_US) if self.s_down else now
         if self.s_down and not self.act_ping:
             return now
-        patience = settings.down_after_us
-        period = patience if patience < PING_PERIOD_US else PING_PERIOD_US
+        down_after_us = settings.down_after_us
+        period = down_after_us if down_after_us < PING_PERIOD_US else PING_PERIOD_US
         due = self.last_publish + PUBLISH_PERIOD_US
         if (pinged := self.last_pong + period) < due:
             due = _sooner(due, pinged, self.last_ping + period // 2)
@@ -258,10 +261,10 @@ class Watched(msgspec.Struct, eq=False):
             if (silent := self.published_at + SUBSCRIBER_SILENCE_US) < due:
                 due = _sooner(due, silent, self.subscription.conn_time + MIN_RECONNECT_US)
         if self.act_ping:
-            if (half := self.act_ping + patience // 2) < due:
+            if (half := self.act_ping + down_after_us // 2) < due:
                 due = _sooner(due, half, self.commands.conn_time + MIN_RECONNECT_US)
-            if not self.s_down and self.act_ping + patience < due:
-                return self.act_ping + patience
+            if not self.s_down and self.act_ping + down_after_us < due:
+                return self.act_ping + down_after_us
         return due
 
 
