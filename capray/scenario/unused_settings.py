@@ -84,6 +84,11 @@ def _read_shares(scenario: Scenario) -> set[float]:
     return {scenario.workload_of(host).read_share for host in hosts}
 
 
+def _all_groups_set_read_share(load: Workload, scenario: Scenario) -> bool:
+    busy = [host for host, rate in zip(scenario.visitors, scenario.rates[scenario.nodes :]) if rate]
+    return bool(busy) and all(host.read_share is not None for host in busy)
+
+
 TRANSACTION_RULE = Rule(
     " ".join(name.removesuffix("_us") for name in TransactionSettings.__struct_fields__),
     lambda _, scenario: not application_settings_by_host(scenario),
@@ -92,7 +97,7 @@ TRANSACTION_RULE = Rule(
 POSTGRES_SERVER_RULES = (
     TRANSACTION_RULE,
     Rule(
-        "query_at vacuum_at max_standby_streaming_delay hot_standby_feedback",
+        "query_at max_standby_streaming_delay hot_standby_feedback",
         lambda settings, _: not settings.query_for_us,
         "no long query runs on a standby (query_for is 0)",
     ),
@@ -194,8 +199,8 @@ POLICY_RULES: dict[str, tuple[Rule, ...]] = {
     "postgres": (
         *POSTGRES_SERVER_RULES,
         Rule(
-            "standby_reads wal_receiver_timeout wal_sender_timeout wal_receiver_status_interval "
-            "wal_retrieve_retry_interval",
+            "wal_receiver_timeout wal_sender_timeout wal_receiver_status_interval "
+            "wal_retrieve_retry_interval replication_slots wal_kept",
             _has_no_standby,
             "there is no standby (see standby and standbys)",
         ),
@@ -203,6 +208,11 @@ POLICY_RULES: dict[str, tuple[Rule, ...]] = {
             "reconnect_attempts reconnect_interval failover_timeout priorities locations",
             lambda settings, _: settings.promotion == "manual",
             "promotion is manual",
+        ),
+        Rule(
+            "reconnect_attempts reconnect_interval",
+            lambda settings, _: bool(settings.failover_timeout_us),
+            "failover_timeout replaces the reconnection attempts of repmgr",
         ),
     ),
     "patroni": POSTGRES_SERVER_RULES,
@@ -217,8 +227,16 @@ LIBRARY_RULES: dict[str, tuple[Rule, ...]] = {
     "libpq": (_lock_rule("locks"),),
     "mongodb": (NEAREST_MEMBER_RULE,),
     "redis": (_lock_rule("ttl retry"),),
-    "redlock": (_lock_rule("ttl retry"),),
+    "jdbc-transactions": (_lock_rule("locks"),),
+    "transactions": (_lock_rule("locks"),),
     "zookeeper": (_lock_rule("trust_suspended"),),
+}
+# Policy settings for the clients on the nodes, which named clients do not inherit.
+NODE_CLIENT_SETTINGS = {
+    "patroni": ("query_timeout", "standby_reads"),
+    "postgres": ("query_timeout", "standby_reads"),
+    "redis": ("query_timeout", "connect_timeout"),
+    "zookeeper": ("sessions", "client_retry_min", "client_retry_max"),
 }
 WORKLOAD_RULES = (
     Rule(
@@ -243,6 +261,7 @@ WORKLOAD_RULES = (
         "the workload has no updates (see update_share)",
     ),
     Rule("key_distribution", lambda load, _: load.keys == 1, "there is only one key"),
+    Rule("read_share", _all_groups_set_read_share, "each client group has its own read_share"),
     Rule(
         "client_placement",
         lambda _, scenario: any(scenario.rates[scenario.nodes :]),
@@ -299,11 +318,19 @@ def describe_unused_settings(scenario: Scenario) -> Iterator[str]:
     for name, reason in reasons.items():
         if reason:
             yield f"{name.removesuffix('_us')}{NO_EFFECT}{reason}"
-    yield from _describe_rejected_by_library(scenario)
+    yield from _describe_not_inherited(scenario)
 
 
-def _describe_rejected_by_library(scenario: Scenario) -> Iterator[str]:
-    """Yield a note if a library keeps its own `connect_timeout` because the scenario's is too low."""
+def _describe_not_inherited(scenario: Scenario) -> Iterator[str]:
+    """Yield a note for each client setting of the policy that the named clients do not get."""
+    if any(scenario.rates[scenario.nodes :]):
+        given = {name.removesuffix("_us") for name in scenario.settings}
+        for name in NODE_CLIENT_SETTINGS.get(scenario.policy, ()):
+            if name in given:
+                yield (
+                    f"{name} has no effect on the named clients, because their library has its own "
+                    "settings (see `capray policies`)"
+                )
     name = "connect_timeout_us"
     if name not in scenario.settings:
         return
@@ -311,7 +338,7 @@ def _describe_rejected_by_library(scenario: Scenario) -> Iterator[str]:
         inherited = inherited_settings(library, scenario.given_settings)
         if name in fields_of(library.Settings) and name not in inherited:
             yield (
-                "connect_timeout has no effect on the named clients because their library, "
+                "connect_timeout has no effect on the named clients, because their library, "
                 f"{library.name}, does not accept this value"
             )
 
@@ -329,6 +356,6 @@ def describe_hidden_settings(scenario: Scenario, names: Iterable[str]) -> Iterat
             for own, value in written.settings.items():
                 if applies and field_name(library.Settings, own) == field:
                     yield (
-                        f"{name} has no effect on the client group {group.name!r} because the "
+                        f"{name} has no effect on the client group {group.name!r}, because the "
                         f"group's own settings say {own} = {value}"
                     )

@@ -50,6 +50,24 @@ def test_a_group_that_hides_a_set_option_produces_a_note(tmp_path: Path) -> None
         trial_from_options(file, "", None, FaultOptions(), None, ["linger=9ms"])
 
 
+def test_a_group_that_hides_the_rate_option_produces_a_note(tmp_path: Path) -> None:
+    file = tmp_path / "shop.toml"
+    file.write_text('policy = "etcd"\nclients = [{ name = "shop", rate = 2 }]')
+    with pytest.warns(InputWarning, match="--rate has no effect on the client group 'shop'"):
+        trial_from_options(file, "", None, FaultOptions(), 7.0, [])
+
+
+@pytest.mark.parametrize(
+    ("policy", "name", "value"),
+    [("redis", "query_timeout", "3s"), ("zookeeper", "sessions", "shared")],
+)
+def test_a_setting_of_the_clients_on_the_nodes_produces_a_note(
+    policy: str, name: str, value: str
+) -> None:
+    with pytest.warns(InputWarning, match=f"{name} has no effect on the named clients"):
+        client_settings(policy, {name: value}, {})
+
+
 @pytest.mark.parametrize(
     ("raw", "name", "note"),
     [

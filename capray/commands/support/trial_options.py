@@ -80,6 +80,12 @@ def trial_from_options(
     scenario = story.scenario() if story else from_dict(raw)
     for note in describe_hidden_settings(scenario, overrides):
         warn_input(note)
+    for group in scenario.clients:
+        if rate is not None and group.rate:
+            warn_input(
+                f"--rate has no effect on the client group {group.name!r}, because the group has "
+                f"its own rate of {group.rate:g}"
+            )
     return NamedTrial(scenario=scenario, seed=seed, story=story, raw=raw, file=file)
 
 
