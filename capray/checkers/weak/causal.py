@@ -30,7 +30,11 @@ from capray.checkers.weak.precedence import INITIAL, NotDistinct, Precedence
 from capray.record.record import Operation
 
 CAUSAL = ("causal", "causal-convergence", "causal-consistency")
-_NAMES = {"causal": "CM", "causal-convergence": "CCv", "causal-consistency": "CC"}
+_NAMES = {
+    "causal": "causal memory (CM)",
+    "causal-convergence": "causal convergence (CCv)",
+    "causal-consistency": "causal consistency (CC)",
+}
 _PATTERNS = "bad patterns"
 _MOST_ROUNDS = 10_000
 _CYCLIC_HB = "CyclicHB (what one process read cannot be put in one order)"
@@ -63,7 +67,7 @@ def check_causal_levels(
                 name,
                 _PATTERNS,
                 status="unknown",
-                note=f"{_NAMES[name]} cannot be decided, because {error}.",
+                note=f"capray cannot decide {_NAMES[name]}, because {error}.",
             )
             for name in wanted
         }
@@ -73,7 +77,7 @@ def check_causal_levels(
             name,
             _PATTERNS,
             proof,
-            note=f"The level is {_NAMES[name]} as defined by Bouajjani et al. (2017).",
+            note=f"The level is {_NAMES[name]} of Bouajjani et al. (2017).",
         )
         for name, proof in verdicts.items()
     }

@@ -145,7 +145,8 @@ def _size(checked: Any) -> str:
     keys = _count(checked.keys, "key")
     size = f"{_count(checked.ops, 'operation')} on {keys} (model {checked.model}{at_first})"
     if checked.anomalies is not None:
-        size = f"{_count(checked.ops, 'transaction')} on {keys}{at_first}"
+        initial = f" (initial value {held})" if at_first else ""
+        size = f"{_count(checked.ops, 'transaction')} on {keys}{initial}"
     return f"Checked {size} in {format_duration(1000 * checked.check_ms)}."
 
 

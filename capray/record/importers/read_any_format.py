@@ -167,7 +167,7 @@ def _json(text: str, path: str | Path) -> list[Row]:
                 row = _value(line)
             except msgspec.MsgspecError as error:
                 is_cut = number == len(lines) and "truncated" in str(error)
-                cause = ". The last line is incomplete, so another program may still be writing the file."
+                cause = ". The last line is incomplete, so the writer may still be running."
                 raise _no_row(line, f"{path}:{number}", f"{error}{cause * is_cut}") from None
             if not isinstance(row, dict):
                 raise _no_row(line, f"{path}:{number}", "the line is not a JSON object")
@@ -243,8 +243,8 @@ def _without_cut_end(
         last = row
     if last is not None and before and len(last[1]) < width:
         warn_input(
-            f"{path}:{last[0]}: the last line is cut off and was ignored. The file may still "
-            "be being written."
+            f"{path}:{last[0]}: the last line is cut off and was ignored. The writer may "
+            "still be running."
         )
     elif last is not None:
         yield last

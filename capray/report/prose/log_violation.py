@@ -41,6 +41,14 @@ _ONE_LOG = {
     MOVED: "A correct log would give each record its own offset.",
     ORDER: "A correct log would have {record} at a later offset.",
 }
+# The checker's description is stored in results, so its phrases are replaced only for the reader.
+_STANDARD_TERMS = {
+    "refused": "rejected",
+    "that nobody had sent": "that no producer had sent",
+    "were told one place": "were acknowledged with the same offset",
+    "were told a place that another has": "were acknowledged with the offset of another record",
+    "somebody had read": "a consumer had read",
+}
 
 
 def narrate_log_violation(
@@ -56,7 +64,10 @@ def narrate_log_violation(
     places = sorted(judged.partition.proof(fault), key=lambda i: (ops[i].invoke, i))
     answers = {i: _answer(ops[i], value, fault) for i in places}
     requests = build_request_lines(ops, places, answers, [fault.at], names, timed)
-    problem = f"{judged.problem[0].upper()}{judged.problem[1:]}."
+    problem = judged.problem
+    for phrase, standard in _STANDARD_TERMS.items():
+        problem = problem.replace(phrase, standard)
+    problem = " ".join(f"{part[0].upper()}{part[1:]}." for part in problem.split("; "))
     one_log = _ONE_LOG[fault.how].format(record=describe_value(value))
     return NarratedRequest(problem, one_log, requests, places.index(fault.at))
 

@@ -223,7 +223,10 @@ def test_what_is_wrong_is_told_as_it_is(tmp_path: Path) -> None:
     assert "14 s  joe reads jam" in told(tmp_path, ends.format(30))[1]
     twice = 'who,start,end,op,value,result\nida,1,9,append,4,\njoe,11,12,read,,"[4,4]"\n'
     said = told(tmp_path, twice)[1]
-    assert "returned 4 twice" in said and "valid if the append 4 at 1 had happened twice" in said
+    assert (
+        "returned 4 twice" in said
+        and "valid if the append 4 at time 1 had taken effect twice" in said
+    )
 
 
 def test_a_figure_is_said_to_be_there(tmp_path: Path) -> None:

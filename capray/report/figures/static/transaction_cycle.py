@@ -42,7 +42,7 @@ def draw_transaction_cycle(
     if told.circle > len(told.requests):
         more = f"and {told.circle - len(told.requests):,} more"
         _remark(figure, RequestLine("", "", more, 0, 0), letters, True, True, top)
-    why = "An arrow means 'must precede'. The arrows form a cycle." if told.circle else ""
+    why = "Each arrow means 'must precede'." if told.circle else ""
     whose = f"{file} has {count:,} transactions." if is_wide else f"{count:,} transactions."
     figure.y += 10
     for line in filter(None, (why, whose)):
