@@ -68,7 +68,8 @@ class RecommendationText:
         return count.gains(count.value(self.found.row(one)) or 0.0)
 
     def _it(self, one: int) -> str:
-        name = _store(self.settings[one]).partition(" with ")[0].partition(" under ")[0]
+        """Return the subject for a sentence: the database without its failover tool, or "it"."""
+        name = _store(self.settings[one]).partition(",")[0].removesuffix(" Sentinel")
         return "it" if self.stores or " " in name else name
 
     def _best(self) -> str:

@@ -23,10 +23,10 @@ from capray.choose.named_fault_templates import (
 )
 from capray.choose.transaction_comparison_metrics import default_transaction_settings
 from capray.choose.yearly_cost import validate_frequencies
-from capray.clients.transactions.settings import ApplicationSettings
 from capray.errors import InputError, InputWarning, invalid_value, warn_input
 from capray.policies import load
 from capray.scenario.parse_settings import fields_of
+from capray.scenario.remote_clients import ClientGroup, library_of
 from capray.scenario.scenario import Scenario, from_dict
 from capray.scenario.transaction_clients import PREFIX, apply_setting_overrides
 from capray.scenario.unused_settings import describe_hidden_settings, reason_unused
@@ -272,7 +272,8 @@ def _all_values(policy: str, name: str) -> tuple[str, ...]:
     """
     fields = {**fields_of(load(policy).Settings)}
     if name.startswith(PREFIX):
-        fields = {PREFIX + own: field for own, field in fields_of(ApplicationSettings).items()}
+        application = library_of(ClientGroup(library="transactions"), policy)
+        fields = {PREFIX + own: field for own, field in fields_of(application.Settings).items()}
     known = {field.removesuffix("_us") for field in fields}
     if not known.issuperset(name.split()):
         near = get_close_matches(name, known, 3) or sorted(known)
