@@ -25,9 +25,7 @@ from capray.report.plot_series import (
     pick_size_and_duration,
 )
 from capray.report.prose.policy_explanations import PartitionFacts, explain_behaviour
-from capray.scenario.faults import placed_by_leader
-from capray.scenario.partition_shapes import resolve
-from capray.sweep.partition_side_sizes import side_sizes
+from capray.sweep.partition_side_sizes import puts_leader_in_minority, side_sizes
 
 ALL = 0.95  # a side of which so many were answered counts as answered
 SEEN = 0.01  # a smaller difference between two measures of staleness is none
@@ -263,9 +261,8 @@ def _store(rows: Sequence[Row], name: str) -> DatabaseSummary:
 def _is_leader_in_minority(rows: Sequence[Row]) -> bool | None:
     """Return whether the partition's topology puts the leader in a minority, or None if the policy
     has no leader."""
-    shape, nodes = str(rows[0]["shape"]), int(rows[0]["nodes"])
-    if placed_by_leader(shape):
-        return any(0 in side and 2 * len(side) < nodes for side in resolve(shape, nodes, 0).groups)
+    if puts_leader_in_minority(str(rows[0]["shape"]), int(rows[0]["nodes"])):
+        return True
     return None if _mean(rows, "no_leader_us") is None else False
 
 

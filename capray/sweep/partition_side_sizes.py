@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from itertools import combinations
 
+from capray.scenario.faults import placed_by_leader
 from capray.scenario.partition_shapes import resolve
 
 
@@ -27,3 +28,13 @@ def side_sizes(shape: str, nodes: int) -> tuple[int, ...]:
         for b in other
     )
     return tuple(sorted(map(len, cut.groups))) if apart else ()
+
+
+def puts_leader_in_minority(shape: str, nodes: int) -> bool:
+    """Return whether a partition topology always leaves the leader on a minority side.
+
+    >>> puts_leader_in_minority("leader,2|rest", 5), puts_leader_in_minority("0|rest", 5)
+    (True, False)
+    """
+    sides = resolve(shape, nodes, 0).groups if placed_by_leader(shape) else ()
+    return any(0 in side and 2 * len(side) < nodes for side in sides)

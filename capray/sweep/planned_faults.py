@@ -5,13 +5,14 @@ The rows of a sweep hold neither, so captions and headlines get them from this m
 
 from __future__ import annotations
 
-from collections.abc import Mapping
-from typing import Any
+from collections.abc import Mapping, Sequence
+from typing import Any, NamedTuple
 
 import msgspec
 
 from capray.errors import InputError
 from capray.record.record import FaultWindow
+from capray.scenario.clients import ClientGroup
 from capray.scenario.scenario import from_dict
 from capray.scenario.workload import LEADER, Workload
 from capray.sweep.grid import Point, Sweep, points, raw_scenario, sweep_of
@@ -27,6 +28,41 @@ def planned_workloads(manifest: Mapping[str, Any]) -> set[Workload]:
         return {msgspec.convert(table, Workload) for table in tables}
     except msgspec.ValidationError:
         return set()
+
+
+class OfferedLoad(NamedTuple):
+    """The numbers that a caption gives of a workload. Groups of clients can have different request
+    rates and fractions of reads, so both are sets."""
+
+    rates: set[float]
+    read_shares: set[float]
+    keys: int
+    timeout_us: int
+    has_remote_clients: bool
+    has_transactions: bool
+
+
+def summarize_load(
+    workload: Workload, clients: Sequence[ClientGroup] = (), transactions: bool = False
+) -> OfferedLoad:
+    """Combine a workload with the groups of clients that override parts of it."""
+    groups = clients or [ClientGroup()]
+    rates = {workload.rate if each.rate is None else each.rate for each in groups}
+    reads = {workload.read_share if each.read_share is None else each.read_share for each in groups}
+    return OfferedLoad(
+        rates, reads, workload.keys, workload.deadline_us, bool(clients), transactions
+    )
+
+
+def planned_load(sweep: Sweep, point: Point) -> OfferedLoad | None:
+    """Return the load of a point, or None if another version of capray stored unknown fields."""
+    raw = raw_scenario(sweep, point, 0)
+    try:
+        workload = msgspec.convert(raw.get("workload", {}), Workload)
+        clients = msgspec.convert(raw.get("clients", ()), tuple[ClientGroup, ...])
+    except msgspec.ValidationError:
+        return None
+    return summarize_load(workload, clients, bool(raw.get("transactions")))
 
 
 def planned_fault_windows(sweep: Sweep, point: Point) -> list[FaultWindow]:

@@ -2,7 +2,8 @@
 
 It consists of a headline, the setup, a table of request outcomes by phase and side, and the metrics
 that an operator looks for first. It fits on one screen of LINES lines and WIDTH columns. The counts
-come from capray.report.request_tallies, and the sentences from `trial_text`.
+come from capray.report.prose.trial_headline import describe_trial_outcome
+from capray.report.request_tallies, and the sentences from `trial_text`.
 """
 
 from __future__ import annotations
@@ -13,7 +14,6 @@ from typing import Any
 from rich.text import Text
 
 from capray.commands.terminal.trial_text import (
-    describe_trial_outcome,
     label_rows,
     list_key_metrics,
     list_setup,
@@ -21,6 +21,7 @@ from capray.commands.terminal.trial_text import (
 from capray.commands.terminal.wrap_and_progress import wrap_line
 from capray.record.record import Record
 from capray.report.prose.trial import TrialSummary
+from capray.report.prose.trial_headline import describe_trial_outcome
 from capray.report.request_tallies import OutcomeRow
 from capray.scenario.scenario import Scenario
 from capray.theme import TERMINAL, allocate_dots, format_duration, percent, terminal_symbol

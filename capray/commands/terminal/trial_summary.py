@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Any
 import msgspec
 
 from capray.commands.terminal.single_trial_table import NO_PAGE, format_trial_table
-from capray.commands.terminal.trial_text import describe_trial_outcome, list_setup, rejected_share
+from capray.commands.terminal.trial_text import list_setup, rejected_share
 from capray.commands.terminal.wrap_and_progress import columns
 from capray.errors import show_us
 from capray.measures.definition import Definition
@@ -30,6 +30,7 @@ from capray.rendering.fault_caveats import (
 )
 from capray.report.prose.trial import summarize_trial
 from capray.report.prose.trial_faults import FaultDetails
+from capray.report.prose.trial_headline import describe_trial_outcome
 from capray.scenario.scenario import Scenario
 from capray.theme import can_encode, database_name, policy_name, terminal_symbol
 

@@ -1,7 +1,7 @@
 """The sentences and labels that `capray run` prints around its table, in the field's terms.
 
-`single_trial_table` lays them out. They describe the outcome of a trial, its setup, the rows of the
-table and the key metrics.
+`single_trial_table` lays them out. They describe a trial's setup, the rows of the table and
+the key metrics.
 """
 
 from __future__ import annotations
@@ -15,13 +15,14 @@ from capray.measures.inputs.leadership_spans import leaders_at
 from capray.record.record import FaultWindow, Record
 from capray.rendering.fault_caveats import extract_fault_details
 from capray.report.prose.outage import describe_outage
-from capray.report.prose.story_formatting import is_partial
 from capray.report.prose.trial import TrialSummary
 from capray.report.prose.trial_faults import FaultDetails
+from capray.report.prose.trial_headline import is_partial_partition, name_fault
 from capray.report.prose.workload import describe_workload
 from capray.report.request_tallies import OutcomeRow
 from capray.scenario.scenario import Scenario
-from capray.theme import format_count, format_duration, percent, with_article
+from capray.sweep.planned_faults import summarize_load
+from capray.theme import format_count, format_duration
 
 Pair = tuple[str, str]  # A label and its text.
 Measurement = Mapping[str, Any]
@@ -29,78 +30,6 @@ LONG_US = 1_000_000  # A shorter outage or lag is not worth a line.
 MOST_FAULTS = 3  # Further faults are only counted, and --all lists them.
 MOST_SIDES = 4  # The sides of a partition into more parts are only counted.
 PRIMARY_POLICIES = ("redis", "postgres", "patroni", "mongodb")  # Their leader is called a primary.
-FAULT_NOUNS = {
-    "partition": "network partition",
-    "crash-process": "process crash",
-    "crash-host": "host crash",
-    "pause": "process pause",
-    "slow": "slowdown",
-    "skew": "clock skew",
-    "link": "link degradation",
-    "disk-full": "full disk",
-    "wipe": "disk loss",
-    "add": "node addition",
-    "remove": "node removal",
-    "replace": "node replacement",
-    "force-new-cluster": "forced new cluster",
-}
-
-
-def describe_trial_outcome(trial: TrialSummary, name: str, record: Record) -> str:
-    """Return the headline of a trial, which reports the worst thing that happened."""
-    before, main, _, after = trial.rows
-    when = _describe_period(record)
-    if not main.asked:  # The fault was instantaneous.
-        main = after if after.asked else before
-    if not main.asked:
-        return f"{name} received no requests {when}."
-    succeeded = f"{percent(main.share)} of requests succeeded"
-    if main.lost:
-        lost = f"{main.lost:,} ({percent(main.lost / main.by_kind['write'][1])})"
-        acknowledged = format_count(main.by_kind["write"][1], "write")
-        return f"{name} lost {lost} of the {acknowledged} that it acknowledged {when}."
-    if main.wrong:
-        return f"{name} {_describe_anomaly(main)} {when}, and {succeeded}."
-    for row, period in ((after, "afterwards"), (before, "before that")):
-        if row.wrong:
-            return f"{succeeded} {when}, but {name} {_describe_anomaly(row)} {period}."
-    if trial.harm:
-        return f"{name} broke an invariant {when}: {trial.harm}."
-    if trial.truth is False:
-        return f"{name} was not consistent {when}, and {succeeded}."
-    verdict = "stayed consistent" if trial.truth else "showed no stale read or lost write"
-    link = "and" if (main.share or 0) >= 0.95 else "but only"
-    return f"{name} {verdict} {when}, {link} {succeeded}."
-
-
-def _describe_anomaly(row: OutcomeRow) -> str:
-    if row.lost:
-        return f"lost {format_count(row.lost, 'acknowledged write')}"
-    if row.unread:
-        return f"lost {format_count(row.unread, 'update')} to concurrent writers"
-    return f"returned stale data in {percent(row.old)} of its reads"
-
-
-def _describe_period(record: Record) -> str:
-    """Return a phrase such as `during a 60 s network partition`."""
-    if not record.faults:
-        return "in a trial without faults"
-    if len(record.faults) > 1:
-        return f"during {len(record.faults):,} faults"
-    fault = record.faults[0]
-    if fault.until is None or fault.until == fault.at:
-        return f"after {with_article(_name_fault(fault))}"
-    length = format_duration(fault.until - fault.at)
-    return f"during {with_article(f'{length} {_name_fault(fault)}')}"
-
-
-def _name_fault(fault: FaultWindow) -> str:
-    noun = FAULT_NOUNS.get(fault.kind, f"{fault.kind.rpartition(':')[2]} fault")
-    return f"partial {noun}" if _is_partial_partition(fault) else noun
-
-
-def _is_partial_partition(fault: FaultWindow) -> bool:
-    return bool(fault.groups and fault.blocked and is_partial(fault))
 
 
 def _details(record: Record, scenario: Scenario | None) -> FaultDetails:
@@ -121,9 +50,8 @@ def list_setup(record: Record, scenario: Scenario | None) -> list[Pair]:
     if scenario is not None:
         is_log = any(op.f in ("append", "poll") for op in record.history[:1])
         noun = "topic partition" if is_log else "key"
-        transactions = bool(scenario.transactions)
-        workload = describe_workload(scenario.workload, scenario.clients, transactions, noun)
-        pairs.append(("Workload", workload))
+        load = summarize_load(scenario.workload, scenario.clients, bool(scenario.transactions))
+        pairs.append(("Workload", describe_workload(load, noun)))
     return pairs
 
 
@@ -157,7 +85,7 @@ def _describe_fault(fault: FaultWindow, record: Record, details: FaultDetails) -
             return text
         return f"{text} ({'the' if len(nodes) == 1 else 'with the'} {role})"
 
-    if _is_partial_partition(fault):
+    if is_partial_partition(fault):
         what = f"{fault.shape} (some nodes reach more than one side)"
     elif len(fault.groups) > MOST_SIDES:
         what = f"{len(fault.groups)} sides"
@@ -165,7 +93,7 @@ def _describe_fault(fault: FaultWindow, record: Record, details: FaultDetails) -
         what = " | ".join(map(name_nodes, fault.groups))
     else:
         nodes = details.nodes or fault.nodes
-        what = _name_fault(fault) + (f" on {name_nodes(nodes)}" if nodes else "")
+        what = name_fault(fault) + (f" on {name_nodes(nodes)}" if nodes else "")
         what += f" ({details.manner})" if details.manner else ""
     if any(record.faults[number] is fault for number, _, _ in record.whole):
         what += ", flapping"

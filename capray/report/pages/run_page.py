@@ -18,8 +18,9 @@ from capray.report.pages.labels_and_captions import definition_of
 from capray.report.pages.sections import run_section
 from capray.report.pages.trial_section import trial_section
 from capray.report.plot_series import Row
-from capray.report.prose.trial import describe_trial, summarize_trial
+from capray.report.prose.trial import summarize_trial
 from capray.report.prose.trial_faults import UNASKED, FaultDetails
+from capray.report.prose.trial_headline import describe_trial_outcome
 from capray.theme import make_units_nonbreaking
 
 KICKER = "{title}. <a href={lesson}>New to the CAP theorem? Play the lesson</a>"
@@ -49,7 +50,9 @@ def write_run(
     """Write the page. `trial`: the database's name, and the record; `notes`: what must be known of
     its faults, `asked`: what its scenario says of them; `why`: a section on why it ended badly."""
     name, record = trial
-    said = make_units_nonbreaking(f"{name}. {describe_trial(summarize_trial(record, asked))}")
+    said = make_units_nonbreaking(
+        describe_trial_outcome(summarize_trial(record, asked), name, record)
+    )
     title, heading, first = f"One trial, seed {row['seed']}", said, ""
     if story is not None:
         title, heading = story.title or title, story.line

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import csv
-import re
 import sys
 from pathlib import Path
 from typing import Any
@@ -115,7 +114,7 @@ def test_each_figure_has_its_numbers_beside_it() -> None:
     ]
     assert found["cut"] == "60s" and found["machines"] == "5" and found["trials"] == "3"
     percent = round(100 * float(found["mean"]))
-    assert re.search(rf">{percent}%</text><text[^>]*>of reads<", drawn["headline"])
+    assert f">{percent}% stale reads<" in drawn["headline"]
 
 
 def test_an_interval_ends_where_its_measure_does() -> None:

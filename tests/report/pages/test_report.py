@@ -209,7 +209,7 @@ def test_the_numbers_are_those_of_the_cut_that_the_page_speaks_of_with_intervals
     section = text[text.index("<section id=numbers>") :]
     line = next(one for one in section.split("<tr>") if one.startswith("<td class=w>ap"))
     cells = [re.sub("<[^>]+>", "|", cell) for cell in re.findall(r"<td class=n>(.*?)</td>", line)]
-    assert "during a 20 s network partition" in section
+    assert "of 5 nodes partitioned for 20 s" in section
     assert cells[0] == "|0 of 3 runs|"
     assert "41%||[39%, 43%]|" in cells  # 0.40, 0.41, 0.42: s = 0.01, t(2) = 4.3027
     assert len(cells) == 5 and "more measures</summary>" in section
@@ -529,14 +529,14 @@ def test_one_length_and_one_size_are_chosen_for_all_that_the_page_says(opened: B
     """The sentence, its proof, the figure, the panels and the numbers."""
     said = "return ['heading', 'proof', 'dots', 'numbers-at'].map(id => document.getElementById(id).textContent)"
     before = opened.js(said)
-    assert "20 seconds" in before[0] and "of 5 nodes partitioned for 20 s" in before[3]
+    assert "a 20 s network" in before[0] and "of 5 nodes partitioned for 20 s" in before[3]
     choose = "const menu = document.getElementById('{}'); menu.value = '{}'; menu.onchange()"
     opened.js(choose.format("length", "2s"))
     after = opened.js(said)
-    assert "2 seconds" in after[0] and "partition for 2 s" in after[2]
+    assert "a 2 s network" in after[0] and "partition for 2 s" in after[2]
     assert "of 5 nodes partitioned for 2 s" in after[3]
     opened.js(choose.format("size", "3"))
-    assert "1 machine2 machines" in opened.js(said)[2]
+    assert "1 node2 nodes" in opened.js(said)[2]
     assert opened.js("return document.getElementById('length').value") == "2s"
     assert opened.errors() == []
 
