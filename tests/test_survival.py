@@ -416,7 +416,7 @@ def test_a_dead_head_is_told_in_one_line_and_the_sweep_goes_on_elsewhere(tmp_pat
                 os.kill(process.process.pid, signal.SIGKILL)
         _, said = driver.communicate(timeout=300)
     assert (
-        driver.returncode == 2 and "has died; what was finished is kept" in said.splitlines()[-1]
+        driver.returncode == 2 and "has died. The finished trials are kept" in said.splitlines()[-1]
     ), said
     cluster.shutdown()
     done = subprocess.run(

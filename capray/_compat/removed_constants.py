@@ -60,7 +60,11 @@ VALUES: dict[str, dict[str, object]] = {
     "capray.commands.terminal.compare_output": {"WIDTH": 78},
     "capray.engines.actors.channels": {"TAKEN_AT_ONCE": 65_536},
     "capray.engines.mixed_cross_check": {"LONGEST_US": 33_000_000},
-    "capray.engines.actors.network_actor": {"COHORTS": 2, "CLOSING": 2},
+    "capray.engines.actors.network_actor": {
+        "COHORTS": 2,
+        "CLOSING": 2,
+        "PLACED": {"num_cpus": 0, "memory": 1},
+    },
     "capray.engines.actors.node_actor": {"BUFFER_BYTES": 16_000_000, "PART_BYTES": 4_000_000},
     "capray.lanes": {"CALL": 2, "DRAWN_AT_LEAST": 48},
     "capray.measures.consistency.lost_writes": {"LATER": 1 << 62},

@@ -97,6 +97,8 @@ def parse_request(name: str, words: Sequence[str] | None = None) -> tuple[Study,
     study = study_named(name)
     options = parser(module_of(name).__doc__ or "", study.engine)
     study.options(options)
+    if options.parse_args(words).engine == "mixed":
+        options.set_defaults(on_actors=study.on_actors)
     given = options.parse_args(words)
     asked = given.seeds
     given.seeds = study.seeds[given.scale] if asked is None else asked

@@ -119,7 +119,10 @@ def rerun(
     elif manifest["kind"] == "pbs":
         yield sort_rows_by_key(rerun_batches(manifest, engine, address))
     else:
-        sweep, where = sweep_of(manifest), EngineConfig(engine=engine, address=address)
+        # The stored rows already check every trial, so a sample on the slower actors is enough.
+        on_actors = "sample" if engine == "mixed" else "first-seed"
+        where = EngineConfig(engine=engine, address=address, on_actors=on_actors)
+        sweep = sweep_of(manifest)
         with tempfile.TemporaryDirectory() as folder:
             with closing(Progress()) as progress:
                 _, rows = run_sweep(sweep, Path(folder) / "again", where, progress=progress)

@@ -31,6 +31,9 @@ def sweep(
     open_: options.Open = False,
     json_: options.Json = False,
     all_: options.Digest = False,
+    on_actors: options.OnActors = "first-seed",
+    ray_calls: options.RayCalls = False,
+    dashboard: options.Dashboard = False,
 ) -> None:
     """Run a sweep and draw its report. A killed sweep goes on where it stopped when it is started
     again."""
@@ -50,7 +53,15 @@ def sweep(
     else:
         wanted = build_partition_sweep(scale, seeds)
     where = engine_config_from_options(
-        engine, address, in_flight, nodes_per_actor, fleets, placement
+        engine,
+        address,
+        in_flight,
+        nodes_per_actor,
+        fleets,
+        placement,
+        on_actors,
+        ray_calls,
+        dashboard,
     )
     wanted = extend_sweep(wanted, measure, parse_over(grid))
     plain = seeds is None and until_interval is None and not measure and not grid

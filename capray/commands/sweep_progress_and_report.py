@@ -40,6 +40,7 @@ class Progress:
         self.began = time.monotonic()
         self.first = -1  # trials that were there at first; not known yet
         self.shown = 0.0
+        self.awaiting_actors = 0
 
     def __call__(
         self, done: int, total: int, messages: int, newest: Row | None, failed: int = 0
@@ -55,16 +56,21 @@ class Progress:
             self.page.tell(done, total, failed)
         spent, over = time.monotonic() - self.began, done + failed - self.first
         rate = messages / spent if spent > 0 else 0.0
-        # of the first few little follows
+        self.awaiting_actors = (newest or {}).get("wall_awaiting_actors", self.awaiting_actors)
+        # The first few trials are too few for an estimate of the remaining time.
         enough = min(100.0, max(total / 20, min(10.0, total / 2)))
-        said = [f"{done}/{total} trials"]  # what matters most first: a narrow terminal cuts the end
-        said += [f"{failed} FAILED"] * bool(failed)
-        if over and over >= enough:
-            said.append(f"{format_time_left(spent * (total - done - failed) / over)} left")
-        line = ", ".join([*said, f"{messages / 1e6:.2f} M messages", f"{rate:,.0f}/s"])
+        parts = [f"{done}/{total} trials"]  # A narrow terminal cuts off the end of the line.
+        if failed:
+            parts.append(f"{failed} FAILED")
+        if self.awaiting_actors:  # These trials take longest, so no estimate would hold.
+            parts.append(f"{self.awaiting_actors} waiting for node actors")
+        elif over and over >= enough:
+            parts.append(f"{format_time_left(spent * (total - done - failed) / over)} left")
+        line = ", ".join([*parts, f"{messages / 1e6:.2f} M messages", f"{rate:,.0f}/s"])
         if show_progress_line(f"{_bar(done / max(1, total))} {line}"):
             return
-        if time.monotonic() - self.shown >= PLAIN_EVERY_S or done + failed == total:
+        is_last = done + failed == total and not self.awaiting_actors
+        if time.monotonic() - self.shown >= PLAIN_EVERY_S or is_last:
             self.shown = time.monotonic()
             print(line, file=sys.stderr, flush=True)
 

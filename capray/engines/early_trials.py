@@ -32,7 +32,7 @@ Pipe = tuple[Connection, Connection]  # to read, and to write
 
 
 def run_while_ray_starts(
-    jobs: list[Job], then: Then | None, start: Callable[[], None]
+    jobs: list[Job], then: Then | None, start: Callable[[], object]
 ) -> Iterator[Ending]:
     """Do jobs in their order, and yield what became of each. When those of the first seed are done,
     call `start`, and go on until it is; not where no job is left."""
@@ -61,7 +61,9 @@ def run_while_ray_starts(
                 reader.start()
             for _, far in pipes:
                 far.close()
-            while first and time.monotonic() < latest and any(one.is_alive() for one in children):
+            while (
+                first and time.monotonic() < latest and any(child.is_alive() for child in children)
+            ):
                 try:
                     ending = ended.get(timeout=0.1)
                 except Empty:

@@ -11,7 +11,7 @@ times faster and the user waits for the first figure.
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from typing import Any, Protocol
 
 from capray.engines.actors.fleets import FleetRun
@@ -61,18 +61,26 @@ def run_in_tasks_and_on_actors(
     in_flight: int,
     then: Then | None = None,
     sites: dict[int, Site] | None = None,
+    actors_finished: Callable[[], None] = lambda: None,
 ) -> Iterator[Ending]:
     """Run two lists of jobs side by side, and yield each job when it finishes.
 
     A job of `on_actors` is yielded under `actor_key(key)`, because the job may be in both lists.
     `sites` receives the place where each job ran, under the key that is yielded.
+    `actors_finished` is called after the last job of `on_actors`, so that the caller can give the
+    actors' CPUs to the remaining tasks.
     """
     renamed = [(actor_key(key), scenario, seed) for key, scenario, seed in on_actors]
     first_seed = min((seed for _, _, seed in [*in_tasks, *on_actors]), default=0)
     awaited = {key for key, _, seed in in_tasks if seed == first_seed}
     actors = CrossCheckRun(renamed, awaited, fleets, in_flight, then, sites)
+    left_on_actors = len(renamed)
     for ending in iter_finished_jobs(TaskRun(in_tasks, 0, then, sites), actors):
         awaited.discard(ending[0])
+        if ending[0] < 0:
+            left_on_actors -= 1
+            if not left_on_actors:
+                actors_finished()
         yield ending
 
 

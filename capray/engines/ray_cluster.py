@@ -7,18 +7,25 @@ May not know: what the actors do.
 
 from __future__ import annotations
 
+import importlib
 import os
+import signal
 import socket
 import sys
 import threading
 import time
-import traceback
 from collections.abc import Callable
+from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
 import ray
 from ray.job_config import JobConfig
+from ray.util import get_current_placement_group
+from ray.util.scheduling_strategies import (
+    NodeAffinitySchedulingStrategy,
+    PlacementGroupSchedulingStrategy,
+)
 
 from capray.engines import pickle_by_value  # noqa: F401 (registers how a scenario is pickled)
 from capray.errors import InputError, invalid_value
@@ -33,12 +40,14 @@ QUICKLY = {
 }
 TRIES = 4  # to start Ray, which gives up after half a minute
 PAUSE_S = 2.0  # before the second; each next one is twice as long
+# A bundle of a placement group admits 1,000 actors, and replaced actors leave it late.
+MOST_IN_GROUP = 900
 HERE = str(Path(__file__).parents[2])  # the folder that this capray is in
 _joined = ""  # the control store of the cluster that `start_ray` joined
 _asking = threading.Lock()  # held while Ray is left: to ask it something then would start it anew
 
 
-def start_ray(address: str | None = None) -> None:
+def start_ray(address: str | None = None, dashboard: bool = False) -> None:
     """Connect to the Ray cluster at `address` (`auto`: the running one), or start one on this
     machine. Raises InputError where none answers."""
     with _asking:
@@ -53,14 +62,12 @@ def start_ray(address: str | None = None) -> None:
         if address is None:
             os.environ.update({**QUICKLY, **os.environ})
             # not a cluster that happens to run here
-            _patiently(
-                lambda: ray.init(
-                    address="local",
-                    include_dashboard=False,
-                    job_config=SameCaprayJobConfig(),
-                    **options,
-                )
+            options |= {"address": "local", "include_dashboard": dashboard}
+            context = _start_with_retries(
+                lambda: ray.init(job_config=SameCaprayJobConfig(), **options)
             )
+            if dashboard:
+                _print_dashboard_address(context.dashboard_url)
         else:
             _knock(address)
             if not address.startswith("ray://"):
@@ -75,55 +82,86 @@ def start_ray(address: str | None = None) -> None:
 
 
 class SameCaprayJobConfig(JobConfig):  # type: ignore[misc]
-    """A job whose workers import the capray that this process runs. Ray has them look in the working
-    directory first, where the sources of another one may lie: those of a clone, beside the installed
-    package."""
+    """A Ray job whose workers import the same copy of capray as this process.
 
-    def _serialize(self) -> Any:
-        folders = self._py_driver_sys_path  # each is put before those that precede it here
-        if any(Path(folder, "capray").is_dir() for folder in folders if folder != HERE):
-            folders.append(HERE)
-        return super()._serialize()
+    Ray puts the driver's working directory first on each worker's module path. If that directory is
+    a clone of capray while the driver runs an installed capray, the workers would run other code.
+    In that case only, a setup hook imports the driver's copy before the worker runs anything.
+    """
+
+    def __init__(self) -> None:
+        folder = HERE
+
+        def import_drivers_capray() -> None:  # A nested function is pickled by value.
+            sys.path.insert(0, folder)
+            importlib.import_module("capray")
+            sys.path.remove(folder)
+
+        is_shadowed = Path("capray").is_dir() and Path.cwd().resolve() != Path(HERE).resolve()
+        hook = {"worker_process_setup_hook": import_drivers_capray}
+        super().__init__(runtime_env=hook if is_shadowed else None)
 
 
-def _patiently(start: Callable[[], object]) -> None:
-    """Start Ray. Where the machine is too busy for it to be up in time, say so and try again."""
+class RayStartTimeout(InputError):
+    """Ray did not start on this machine within its time limit, in any of `TRIES` attempts."""
+
+
+def _start_with_retries(start: Callable[[], Any]) -> Any:
+    """Call `start` to start Ray, and try again with a growing pause if the start times out."""
     for tries_left in reversed(range(TRIES)):
         try:
-            start()
-            return
+            return start()
         except Exception as error:
-            if "timed out" not in str(error) or not tries_left:
+            if "timed out" not in str(error):
                 raise
-            _end_half_started(error)
+            _kill_half_started_ray()
+            if not tries_left:
+                raise
             pause = PAUSE_S * 2 ** (TRIES - 1 - tries_left)
-            said = f"Ray was not up in time on this busy machine; next try in {pause:g} s"
-            print(said, file=sys.stderr, flush=True)
+            note = f"Ray did not start in time on this busy machine. Trying again in {pause:g} s."
+            print(note, file=sys.stderr, flush=True)
             time.sleep(pause)
+    raise AssertionError("The last attempt returns or raises.")
 
 
-def _end_half_started(error: Exception) -> None:
-    """End the processes of a start that failed. Ray keeps their node nowhere but in the frames that
-    the error passed."""
-    for frame, _ in traceback.walk_tb(error.__traceback__):
-        end = getattr(frame.f_locals.get("self"), "kill_all_processes", None)
-        if end is not None:
-            end(check_alive=False, allow_graceful=False)
-            return
+def _kill_half_started_ray() -> None:
+    """Kill the child processes that a failed `ray.init` left running, which `ray.shutdown` misses.
+
+    Only Linux lists the children of a thread. On other systems, Ray kills them when Python exits.
+    """
+    ray_folder = os.fsencode(Path(ray.__file__).parent) + b"/"
+    children = Path(f"/proc/self/task/{threading.get_native_id()}/children")
+    for pid in children.read_text().split() if children.exists() else ():
+        with suppress(OSError):
+            # The program, or the script after `python -u`, is a file of the Ray package.
+            command = Path(f"/proc/{pid}/cmdline").read_bytes().split(b"\0")[:3]
+            if any(word.startswith(ray_folder) for word in command):
+                os.kill(int(pid), signal.SIGKILL)
+
+
+def _print_dashboard_address(address: str | None) -> None:
+    if not address:
+        print("capray: note: Ray could not start its dashboard.", file=sys.stderr, flush=True)
+        return
+    url = f"http://{address}"
+    print(f"The Ray dashboard is at {url} while capray runs.", file=sys.stderr)
+    command = f"RAY_AUTH_MODE=token ray list actors --address {url}"
+    print(f"To list the node actors, run: {command}", file=sys.stderr, flush=True)
 
 
 def _refusal(address: str | None, cause: str) -> InputError:
     """Why there is no cluster, and what else the user can do."""
     home = os.path.expanduser("~")
     if os.path.join(home, ".ray") in cause:
-        accepts = f"a folder that can be written, for Ray keeps its token there ({cause})"
-        return invalid_value("HOME", home, f"{accepts}; or --engine local, which needs no Ray")
+        accepts = f"a writable folder, because Ray stores its token there ({cause})"
+        return invalid_value("HOME", home, f"{accepts}; --engine local runs without Ray")
     if address is not None:
         return invalid_value(
             "address", address, f"the address of a running Ray cluster, or auto ({cause})"
         )
-    return InputError(
-        f"engine: Ray does not start on this machine ({cause}); --engine local needs none"
+    kind = RayStartTimeout if "timed out" in cause else InputError
+    return kind(
+        f"engine: Ray does not start on this machine ({cause}); --engine local runs without Ray."
     )
 
 
@@ -170,8 +208,8 @@ def _watch_head(gcs: str) -> None:
         except OSError:
             if time.monotonic() - heard > HEAD_GONE_S:
                 print(
-                    f"\ncapray: engine: the Ray cluster's head, {gcs}, has died; what was finished is kept: the same command goes on, on any cluster or "
-                    "engine",
+                    f"\ncapray: engine: The Ray cluster's head node, {gcs}, has died. The finished "
+                    "trials are kept, and the same command resumes on any cluster or engine.",
                     file=sys.stderr,
                     flush=True,
                 )
@@ -212,20 +250,36 @@ class MachineMonitor:
         if time.monotonic() < self.due or not _joined or not _is_in(_joined):
             return
         self.due = time.monotonic() + LOOK_EVERY_S
-        alive = {one["NodeID"]: one["NodeManagerAddress"] for one in machines()}
+        alive = {node["NodeID"]: node["NodeManagerAddress"] for node in machines()}
         for gone in self.alive.keys() - alive.keys():
-            said = f"the machine {self.alive[gone]} has died; its trials run again"
-            print(f"capray: note: {said}", file=sys.stderr, flush=True)
+            note = f"The machine {self.alive[gone]} has died, so its trials will run again."
+            print(f"capray: note: {note}", file=sys.stderr, flush=True)
         self.alive = alive
 
 
 def node_actor_scheduling(placement: str, number: int) -> Any:
     """Where Ray should start the node actor of that number: on this process's machine (`pack`), or
     on the machines in turn, this one last (`spread`)."""
-    from ray.util.scheduling_strategies import NodeAffinitySchedulingStrategy
-
     here = ray.get_runtime_context().get_node_id()
     if placement == "spread":
         others = [machine["NodeID"] for machine in machines() if machine["NodeID"] != here]
         here = [*others, here][number % (len(others) + 1)]
     return NodeAffinitySchedulingStrategy(here, soft=True)
+
+
+def actor_options(machine: str, group: Any = None) -> dict[str, Any]:
+    """Return the Ray options that start an actor in the placement group `group`, or on `machine`."""
+    if group is not None:
+        return {"scheduling_strategy": PlacementGroupSchedulingStrategy(group, 0)}
+    # The actor requests one byte, because Ray ignores the affinity of an actor that requests nothing.
+    return {"memory": 1, "scheduling_strategy": NodeAffinitySchedulingStrategy(machine, soft=True)}
+
+
+def node_actor_options(placement: str, number: int) -> dict[str, Any]:
+    """Return the Ray options with which the network actor starts its node actor `number`.
+
+    A node actor on the network actor's machine joins the fleet's placement group, if there is one.
+    """
+    machine = node_actor_scheduling(placement, number).node_id
+    joins_group = machine == current_machine() and number < MOST_IN_GROUP
+    return actor_options(machine, get_current_placement_group() if joins_group else None)

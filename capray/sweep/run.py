@@ -258,7 +258,7 @@ class _Run:
         if not self.failed:
             self.results.forget_failures()
             self.results.renew_manifest(self.manifest)
-        on_actors = [job for job in jobs if is_mixed and job[2] == self.sweep.first_seed]
+        on_actors = engine.choose_actor_jobs(jobs, self.sweep.first_seed)
         self.first_runs = {job[0]: None for job in on_actors}
         endings = engine.run_with_sites(jobs, make_row_builder(self.sweep), on_actors)
         for (key, outcome, rounds), site in endings:
@@ -269,6 +269,11 @@ class _Run:
                 newest["wall_awaiting_actors"] = len(self.first_runs)
             self.messages += newest.get("messages", 0)
             self.progress(len(self.index), self.total, self.messages, newest, self.failed)
+        # If Ray did not start, a trial that failed in the preview has had no second run.
+        for number, first in list(self.first_runs.items()):
+            del self.first_runs[number]
+            if first is not None and isinstance(first[0], TrialFailure):
+                self.take(stage, number, *first)
 
     def needs_run(self, keys: list[str], is_mixed: bool) -> bool:
         """Return whether a row is missing, or is a preview that the actors have yet to confirm."""

@@ -3,6 +3,8 @@ leave."""
 
 from __future__ import annotations
 
+import signal
+import subprocess
 import threading
 from pathlib import Path
 from types import SimpleNamespace
@@ -13,6 +15,7 @@ from capray.errors import InputError
 
 ray = pytest.importorskip("ray")
 ray_cluster = pytest.importorskip("capray.engines.ray_cluster")
+PIPES = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE, "bufsize": 0}
 
 
 class FakeRay:
@@ -83,25 +86,31 @@ def test_a_machine_without_ray_names_the_engine_that_needs_none(monkeypatch, rai
     assert "--engine local" in str(caught.value)
 
 
-def test_ray_that_is_not_up_in_time_is_tried_again_and_its_processes_are_ended(
-    monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+@pytest.mark.skipif(not Path("/proc/thread-self/children").exists(), reason="needs Linux's /proc")
+def test_a_start_that_times_out_is_retried_and_only_its_own_processes_are_killed(
+    monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str], tmp_path: Path
 ) -> None:
-    fake, begun, ended = FakeRay(monkeypatch), [], []
+    fake, started = FakeRay(monkeypatch), []
+    monkeypatch.setattr(ray, "__file__", str(tmp_path / "__init__.py"))
 
-    class Node:
-        def __init__(self) -> None:
-            begun.append(self)
-            if len(begun) < 3:
-                raise Exception("The current node timed out during startup.")  # noqa: TRY002
+    def init(**_: object) -> None:
+        if len(started) < 2:
+            name = str(tmp_path / "raylet")
+            started.append(subprocess.Popen([name], executable="cat", **PIPES))
+            started[-1].stdin.write(b"\n")
+            started[-1].stdout.read(1)  # The process is running now.
+            raise Exception("The current node timed out during startup.")  # noqa: TRY002
+        fake.init()
 
-        def kill_all_processes(self, **_: bool) -> None:
-            ended.append(self)
-
-    monkeypatch.setattr(ray, "init", lambda **_: (Node(), fake.init()))
+    monkeypatch.setattr(ray, "init", init)
     monkeypatch.setattr(ray_cluster, "PAUSE_S", 0.01)
-    ray_cluster.start_ray()
-    assert len(begun) == 3 and ended == begun[:2]
-    assert capsys.readouterr().err.count("Ray was not up in time") == 2
+    with subprocess.Popen(["cat"], **PIPES) as unrelated:
+        ray_cluster.start_ray()
+        for process in started:
+            with process:
+                assert process.wait(10) == -signal.SIGKILL
+        assert len(started) == 2 and unrelated.poll() is None
+    assert capsys.readouterr().err.count("Ray did not start in time") == 2
 
 
 def test_patience_has_an_end(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -119,12 +128,15 @@ def test_patience_has_an_end(monkeypatch: pytest.MonkeyPatch) -> None:
     assert len(tries) == ray_cluster.TRIES
 
 
-def test_workers_import_this_capray_and_not_one_that_lies_in_the_working_directory(
-    tmp_path: Path,
+def test_workers_get_a_setup_hook_only_if_the_working_directory_has_another_capray(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    (tmp_path / "capray").mkdir()
-    for folder, wanted in ((tmp_path, [str(tmp_path), ray_cluster.HERE]), (Path("/"), ["/"])):
+    (tmp_path / "clone/capray").mkdir(parents=True)
+    for folder, wanted in (
+        (tmp_path / "clone", True),
+        (tmp_path, False),
+        (ray_cluster.HERE, False),
+    ):
+        monkeypatch.chdir(folder)
         job = ray_cluster.SameCaprayJobConfig()
-        job._py_driver_sys_path = [str(folder)]  # as Ray adds it
-        job._serialize()
-        assert job._py_driver_sys_path == wanted
+        assert ("worker_process_setup_hook" in job.runtime_env) == wanted

@@ -31,7 +31,7 @@ from capray.sweep.results import LazyRows
 SCALES = ("ci", "default", "full")
 CHOICES = {"engine": ENGINES, "scale": SCALES}
 OF_A_FILE = ("spec", "grid", "measure", "open_", "all_")  # what a script does not take
-PLACE = ("engine", "address", "in_flight", "nodes_per_actor", "fleets", "placement")
+PLACE = EngineConfig.__struct_fields__
 # options that say how, where or how large; all others say what is asked
 MEANS = {*PLACE, "scale", "out", "fresh", "json"}
 
@@ -87,7 +87,9 @@ def parser(text: str, engine: str = "mixed") -> argparse.ArgumentParser:
 
 def engine_config_from_args(given: argparse.Namespace) -> EngineConfig:
     """Where a script's options say that trials are run.  Raises InputError."""
-    return engine_config_from_options(**{name: getattr(given, name) for name in PLACE})
+    return engine_config_from_options(
+        **{name: getattr(given, name) for name in PLACE if name in given}
+    )
 
 
 def apply_script_options(sweep: Sweep, given: argparse.Namespace) -> tuple[Sweep, Path]:

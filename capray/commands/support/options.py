@@ -29,8 +29,8 @@ Json = Annotated[
 Engine = Annotated[
     str,
     Option(
-        help="mixed (tasks, and some trials on actors too, to be compared), actors (each node a Ray "
-        "actor), tasks (a trial in a Ray task), local (no Ray)."
+        help="Where trials run: actors (each node is a Ray actor), tasks (each trial is a Ray "
+        "task), mixed (some trials on actors, the others in tasks) or local (without Ray)."
     ),
 ]
 Address = Annotated[
@@ -155,6 +155,29 @@ Fleets = Annotated[
 ]
 Placement = Annotated[
     str, Option(help="A fleet's actors on one machine (pack), or over the machines (spread).")
+]
+OnActors = Annotated[
+    str,
+    Option(
+        help="The trials that the engine mixed runs on node actors: first-seed (of every point) or "
+        "sample (about one trial for each policy, which is faster)."
+    ),
+]
+RayCalls = Annotated[
+    bool,
+    Option(
+        "--ray-calls",
+        help="Send every turn of a node actor as a plain Ray call instead of over a Unix socket. "
+        "This is several times slower.",
+    ),
+]
+Dashboard = Annotated[
+    bool,
+    Option(
+        "--dashboard",
+        help="Start Ray's dashboard, so that `ray list actors` shows the nodes. This needs the "
+        "extra `cluster`.",
+    ),
 ]
 Digest = Annotated[bool, Option("--all", help="Print the number of trials and their digest too.")]
 Open = Annotated[

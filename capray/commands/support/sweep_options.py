@@ -23,6 +23,9 @@ def engine_config_from_options(
     nodes_per_actor: int,
     fleets: str,
     placement: str,
+    on_actors: str = "first-seed",
+    ray_calls: bool = False,
+    dashboard: bool = False,
 ) -> EngineConfig:
     """Where the options of a sweep say that trials are run.  Raises InputError."""
     return EngineConfig(
@@ -32,6 +35,9 @@ def engine_config_from_options(
         nodes_per_actor=nodes_per_actor,
         fleets=parse_fleets(fleets),
         placement=placement,
+        on_actors=on_actors,
+        ray_calls=ray_calls,
+        dashboard=dashboard,
     )
 
 

@@ -30,8 +30,9 @@ PATIENCE_S: Final = 3600.0
 ALIVE_WITHIN_S: Final = 60.0
 LOOK_EVERY_S: Final = 1.0  # for actors that died before they were joined
 LONGEST_PATH: Final = 100  # of a Unix socket, bytes (Linux: 107)
-# Node actors of one machine that are busy: enough for a fleet's two processors. The others gather work
-AT_ONCE: Final = 3
+# At most this many node actors of one machine run at once, which fills a fleet's two CPUs. The other
+# node actors collect orders meanwhile, so that their turns are fewer and larger.
+AT_ONCE: Final = 2
 LENGTH: Final = struct.Struct("!Q")  # of what follows it on a line
 
 
@@ -50,11 +51,12 @@ def _noticing_deaths() -> Iterator[None]:
         raise HostsDied from error
 
 
-def open_channel(hosts: list[Any]) -> Carrier:
+def open_channel(hosts: list[Any], ray_calls: bool = False) -> Carrier:
     """What carries orders to these node actors.  Raises HostsDied."""
     with _noticing_deaths():
         machines = ray.get([host.machine.remote() for host in hosts], timeout=PATIENCE_S)
-    use_sockets = set(machines) == {current_machine()} and hasattr(socket, "AF_UNIX")
+    on_one_machine = set(machines) == {current_machine()}
+    use_sockets = on_one_machine and hasattr(socket, "AF_UNIX") and not ray_calls
     channel = UnixSockets(hosts) if use_sockets else RayCallChannel(hosts)
     channel.machines = machines
     return channel

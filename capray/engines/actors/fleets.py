@@ -13,6 +13,7 @@ May not know: windows, messages, measures.
 
 from __future__ import annotations
 
+import sys
 import time
 from collections import deque
 from collections.abc import Iterable, Iterator
@@ -24,8 +25,9 @@ import msgspec
 import ray
 from ray.exceptions import RayError, RayTaskError
 
-from capray.engines.actors.network_actor import PLACED, SUSPECT, NetworkActor
-from capray.engines.ray_cluster import machines
+from capray.engines.actors.network_actor import SUSPECT, NetworkActor
+from capray.engines.actors.reservation import release_cpus, reserve_cpus
+from capray.engines.ray_cluster import actor_options, machines
 from capray.engines.tasks import TaskRun, first_line, iter_finished_jobs
 from capray.engines.trial_jobs import (
     DEFAULT_IN_FLIGHT,
@@ -46,6 +48,9 @@ from capray.scenario.scenario import Scenario
 CPUS_A_FLEET = 2
 CALLS = 2  # asked of a fleet at once, so that it need not wait for the driver
 STARTS = 5  # of a fleet, without any trial ending in between
+JOBS_A_FLEET = 8  # With fewer trials than this, starting another fleet costs more than it saves.
+ACTOR_BYTES = 80_000_000  # A node actor's process was measured at 60 to 80 MB of private memory.
+FEWEST_ACTORS = 10  # A fleet may always have this many node actors, whatever memory Ray reports.
 
 _opened = count(1)
 _record_decoder = msgspec.msgpack.Decoder(Record)
@@ -55,13 +60,20 @@ class Fleet:
     """One network actor and its node actors, from the driver's side."""
 
     def __init__(
-        self, nodes_per_actor: int = 1, placement: str = "pack", title: str = "", machine: str = ""
+        self,
+        nodes_per_actor: int = 1,
+        placement: str = "pack",
+        title: str = "",
+        machine: str = "",
+        ray_calls: bool = False,
     ) -> None:
         """`machine`: the Ray id of the machine to start on; empty: wherever Ray likes."""
         self.nodes_per_actor = nodes_per_actor
         self.placement = placement
         self.title = title
         self.machine = machine
+        self.ray_calls = ray_calls
+        self.reservation: Any = None  # The placement group, if the fleet has one.
         self.restarts = 0
         self.given: dict[int, Job] = {}
         self.fresh: list[Job] = []  # given, but not yet sent
@@ -69,16 +81,15 @@ class Fleet:
         self.network = self._start()
 
     def _start(self) -> Any:
-        from ray.util.scheduling_strategies import NodeAffinitySchedulingStrategy
-
         title = self.title + (f" start {self.restarts + 1}" if self.restarts and self.title else "")
         options: dict[str, Any] = {"name": title.replace("{}", "network")} if title else {}
         if self.machine:
-            options["scheduling_strategy"] = NodeAffinitySchedulingStrategy(self.machine, soft=True)
+            self.reservation = reserve_cpus(self.machine, CPUS_A_FLEET)
+            options |= actor_options(self.machine, self.reservation)
         return (
             ray.remote(NetworkActor)
-            .options(**PLACED, **options)
-            .remote(self.nodes_per_actor, self.placement, title)
+            .options(num_cpus=0, **options)
+            .remote(self.nodes_per_actor, self.placement, title, self.ray_calls)
         )
 
     def load(self) -> float:
@@ -102,8 +113,9 @@ class Fleet:
         lost = list(self.given.values())
         self.given, self.fresh, self.calls = {}, [], deque()
         self.restarts += 1
-        self.machine = ""  # its own may be gone
         self.close()
+        if self.machine not in {node["NodeID"] for node in machines()}:
+            self.machine = place_fleets(1)[0]
         self.network = self._start()
         return lost
 
@@ -115,6 +127,8 @@ class Fleet:
         """End the actors."""
         if ray.is_initialized():
             ray.kill(self.network)
+        release_cpus(self.reservation)
+        self.reservation = None
 
 
 class Fleets:
@@ -122,9 +136,32 @@ class Fleets:
     number of runs; `close` ends the actors."""
 
     def __init__(
-        self, number: int = 0, nodes_per_actor: int = 1, placement: str = "pack", title: str = ""
+        self,
+        number: int = 0,
+        nodes_per_actor: int = 1,
+        placement: str = "pack",
+        title: str = "",
+        ray_calls: bool = False,
     ) -> None:
         """`number` 0: as many as the cluster's processors allow."""
+        self.asked = number, nodes_per_actor, placement, title
+        self.ray_calls = ray_calls
+
+    def fit_to(self, jobs: list[Job]) -> None:
+        """Limit the actors that will start to what `jobs` need and to what fits into memory.
+
+        The engine `mixed` calls this, because its user did not ask for hundreds of processes.
+        """
+        number, nodes_per_actor, placement, title = self.asked
+        hosts = max(scenario.hosts for _, scenario, _ in jobs)
+        memory = sum(float(node["Resources"].get("memory", 0)) for node in machines())
+        most_actors = max(FEWEST_ACTORS, int(memory / 2 / ACTOR_BYTES))
+        if hosts > nodes_per_actor * most_actors:
+            nodes_per_actor = -(-hosts // most_actors)
+            note = f"{hosts} node actors do not fit into memory, so each actor hosts up to"
+            print(f"capray: note: {note} {nodes_per_actor} nodes.", file=sys.stderr, flush=True)
+        fitting = most_actors // -(-hosts // nodes_per_actor)
+        number = number or min(len(place_fleets()), fitting, -(-len(jobs) // JOBS_A_FLEET))
         self.asked = number, nodes_per_actor, placement, title
 
     @cached_property
@@ -136,9 +173,10 @@ class Fleets:
             # the names of an earlier sweep of this process may not be free yet
             title += " {}" + (f" sweep {turn}" if turn > 1 else "")
         several = title and len(places) > 1
+        titles = [f"{title} fleet {i}" if several else title for i in range(len(places))]
         return [
-            Fleet(nodes_per_actor, placement, title + (f" fleet {i}" if several else ""), machine)
-            for i, machine in enumerate(places)
+            Fleet(nodes_per_actor, placement, fleet_title, machine, self.ray_calls)
+            for fleet_title, machine in zip(titles, places)
         ]
 
     def run(
@@ -154,7 +192,7 @@ class Fleets:
 
     def close(self) -> None:
         """End the actors."""
-        for fleet in vars(self).get("fleets", ()):  # none were started before they were asked for
+        for fleet in vars(self).pop("fleets", ()):
             fleet.close()
 
 
@@ -191,8 +229,8 @@ class FleetRun:
         """At most `in_flight` at once, over all fleets; `then` is applied to each record here."""
         self.fleets = fleets
         # clusters of one size together, the largest first, of each size the costliest
-        first = lambda job: (-job[1].hosts, -estimate_trial_cost(job[1]), job[0])
-        self.waiting = deque(sorted(jobs, key=first))
+        priority = lambda job: (-job[1].hosts, -estimate_trial_cost(job[1]), job[0])
+        self.waiting = deque(sorted(jobs, key=priority))
         self.share = max(1, in_flight // len(fleets))
         self.then = then
         self.sites = sites
@@ -247,7 +285,8 @@ class FleetRun:
         self.failures += 1
         if self.failures >= STARTS * len(self.fleets):
             raise InputError(
-                f"engine: the actors do not stay alive ({first_line(error)}); what was finished is kept"
+                f"engine: The Ray actors keep dying ({first_line(error)}). The finished trials are "
+                "kept, and the same command resumes the sweep."
             )
         time.sleep(0.1 * self.failures)
         for job in fleet.restart():

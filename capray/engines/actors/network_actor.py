@@ -22,7 +22,7 @@ import ray
 from capray.engines.actors.channels import Carrier, HostsDied, open_channel, probe_actors
 from capray.engines.actors.node_actor import NodeActor
 from capray.engines.interactive_trial import InteractiveTrial
-from capray.engines.ray_cluster import current_machine, node_actor_scheduling
+from capray.engines.ray_cluster import current_machine, node_actor_options
 from capray.engines.trial_jobs import Job, relax_gc
 from capray.errors import InputError
 from capray.record.record import Record
@@ -32,8 +32,6 @@ from capray.simulation.host_turn_scheduler import Over, TrialBatch
 from capray.simulation.net.network import Network
 from capray.simulation.windowed import WindowedTrial, decode_reports, encode
 
-# a byte: Ray pays no heed to where an actor should be that asks for nothing at all
-PLACED: dict[str, Any] = {"num_cpus": 0, "memory": 1}
 # a trial that was in flight at so many deaths of a node actor may be what kills them: it is given
 # back
 SUSPECT = 3
@@ -71,7 +69,13 @@ class NetworkActor(InteractiveTrial):
     trials in flight. A plain class, made an actor by `ray.remote`. Interactive use: `open`,
     `advance`, `call`, `partition`, `heal`, `close`."""
 
-    def __init__(self, nodes_per_actor: int = 1, placement: str = "pack", title: str = "") -> None:
+    def __init__(
+        self,
+        nodes_per_actor: int = 1,
+        placement: str = "pack",
+        title: str = "",
+        ray_calls: bool = False,
+    ) -> None:
         """`placement`: node actors on this actor's machine (`pack`) or over all (`spread`).
         `title`: what they are called in Ray's dashboard, {} for the node; empty: they have no
         names."""
@@ -79,6 +83,7 @@ class NetworkActor(InteractiveTrial):
         self.nodes_per_actor = nodes_per_actor
         self.placement = placement
         self.title = title
+        self.ray_calls = ray_calls
         self.machine = current_machine()
         self.hosts: list[Any] = []
         self.starts: Counter[int] = Counter()  # of each of them
@@ -115,13 +120,8 @@ class NetworkActor(InteractiveTrial):
             name += f" ({self.starts[host]})"
         name = self.title.replace("{}", name)
         options: dict[str, Any] = {"name": name} if self.title else {}
-        return (
-            ray.remote(NodeActor)
-            .options(
-                **PLACED, scheduling_strategy=node_actor_scheduling(self.placement, host), **options
-            )
-            .remote(name)
-        )
+        options |= node_actor_options(self.placement, host)
+        return ray.remote(NodeActor).options(num_cpus=0, **options).remote(name)
 
     def __repr__(self) -> str:
         return self.title.replace("{}", "network") or "network"
@@ -149,8 +149,8 @@ class NetworkActor(InteractiveTrial):
         while not ended and (self.waiting or self.flight.trials):
             try:
                 self._take_on(in_flight)
-                self.carrier = self.carrier or open_channel(self.hosts)
-                ended = [self._end(*one) for one in _fly(self.flight, self.carrier)]
+                self.carrier = self.carrier or open_channel(self.hosts, self.ray_calls)
+                ended = [self._end(*over) for over in _fly(self.flight, self.carrier)]
             except HostsDied:
                 ended = self._mend()
         return ended
@@ -201,7 +201,7 @@ class NetworkActor(InteractiveTrial):
 
     def _opened(self) -> WindowedTrial:
         if self.trial is None:
-            raise InputError("no trial is open; call open(scenario, seed) first")
+            raise InputError("No trial is open. Call open(scenario, seed) first.")
         return self.trial
 
     def _network(self) -> Network:

@@ -78,6 +78,9 @@ class Study(NamedTuple):
     beside: tuple[str, ...] = ()
     columns: tuple[str, ...] = ()
     engine: str = "mixed"  # unless another one is asked for
+    # The trials that the engine `mixed` runs on node actors by default. A study with very many or
+    # very large points sets "sample", because a trial takes about four times as long on actors.
+    on_actors: str = "first-seed"
 
     @property
     def is_any_sweep(self) -> bool:

@@ -221,4 +221,5 @@ STUDY = Study(
         *("event", "setting", "measure", "published", "simulated", "low", "high", "least", "most"),
         *("within", "why", "trials"),
     ),
+    on_actors="sample",
 )

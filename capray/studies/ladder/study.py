@@ -453,4 +453,5 @@ STUDY = Study(
     answers=lambda sweep, rows: [cell.answer() for cell in build_ladder_cells(rows)],
     page=page,
     seeds={"ci": 2, "default": 6, "full": 40},
+    on_actors="sample",
 )

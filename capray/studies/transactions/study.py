@@ -108,4 +108,5 @@ STUDY = Study(
     page=page,
     seeds={"ci": 2, "default": 16, "full": 64},
     columns=("setting", "measure", "published", "simulated", "least", "most", "within", "why"),
+    on_actors="sample",
 )

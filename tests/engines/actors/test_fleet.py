@@ -231,7 +231,7 @@ def test_a_dead_machine_is_told_once(
     alive.pop()
     roll.call()
     roll.call()
-    said = "capray: note: the machine b.example has died; its trials run again\n"
+    said = "capray: note: The machine b.example has died, so its trials will run again.\n"
     assert capsys.readouterr().err == said
 
 

@@ -73,7 +73,7 @@ def threads(monkeypatch: pytest.MonkeyPatch) -> Iterator[Threads]:
     threads = Threads()
     for module in (channels, network_actor, node_actor):
         monkeypatch.setattr(module, "ray", threads)
-    monkeypatch.setattr(network_actor, "node_actor_scheduling", lambda *_: None)
+    monkeypatch.setattr(network_actor, "node_actor_options", lambda *_: {})
     yield threads
 
 
@@ -102,7 +102,7 @@ def run(network: Any, some: list[Any]) -> None:
 def test_trials_ride_together_and_larger_clusters_get_more_actors(
     carrier: Any, nodes_per_actor: int, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(network_actor, "open_channel", carrier)
+    monkeypatch.setattr(network_actor, "open_channel", lambda hosts, _: carrier(hosts))
     network = network_actor.NetworkActor(nodes_per_actor)
     run(network, jobs(6))
     run(network, jobs(2, largest=5))
@@ -113,7 +113,7 @@ def test_trials_ride_together_and_larger_clusters_get_more_actors(
 def test_a_node_actor_that_dies_is_replaced_and_its_trials_begin_again(
     carrier: Any, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(network_actor, "open_channel", carrier)
+    monkeypatch.setattr(network_actor, "open_channel", lambda hosts, _: carrier(hosts))
     rounds, served = iter(range(1_000_000)), node_actor.serve_turn
 
     def dies_once(actor: Any, order: bytes) -> bytes:

@@ -1,0 +1,174 @@
+"""A sweep runs the first seed of every point on actors, and counts where its trials ran.
+
+These tests replace Ray's runs with runs in this process. `test_actors.py` uses the real Ray.
+"""
+
+from __future__ import annotations
+
+import random
+from collections.abc import Callable, Iterator
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from capray.engines import engine
+from capray.engines.trial_jobs import (
+    Site,
+    actor_key,
+    pick_cross_checked_jobs,
+    reconcile_outcomes,
+    run_local,
+)
+from capray.errors import InputError, TrialFailure, TrialsFailed
+from capray.scenario.scenario import Scenario
+from capray.sweep.grid import Grid, Sweep, Variant
+from capray.sweep.ran_on import RAN_ON_FILE, describe_where_trials_ran
+from capray.sweep.results import Results
+from capray.sweep.run import run_sweep
+
+
+def small(seeds: int = 3) -> Sweep:
+    grid = Grid(nodes=(3,), durations=("0s", "200ms"), base={"workload": {"rate": 2, "keys": 1}})
+    variants = (Variant(label="register", policy="abd"),)
+    return Sweep(name="small", variants=variants, grids=(grid,), seeds=seeds, after_us=200_000)
+
+
+def fake_ray(
+    monkeypatch: pytest.MonkeyPatch, alter_on_actors: Callable[[Any], Any] = lambda row: row
+) -> list[int]:
+    """Run tasks on machine a and actors on machine b. Return the seeds that ran on actors."""
+    seeds: list[int] = []
+
+    def run_on_ray(_: Any, jobs: Any, on_actors: Any, then: Any, sites: Any) -> Iterator[Any]:
+        for ending in run_local(jobs, then):
+            sites[ending[0]] = Site("tasks", frozenset("a"))
+            yield ending
+        for job, (key, row, _) in zip(on_actors, run_local(on_actors, then)):
+            seeds.append(job[2])
+            sites[actor_key(key)] = Site("actors", frozenset("b"))
+            yield actor_key(key), alter_on_actors(row), 1
+
+    monkeypatch.setattr(engine, "_ray_is_up", lambda: True)
+    monkeypatch.setattr(engine.Engine, "_connect", lambda _: True)
+    monkeypatch.setattr(engine.Engine, "_run_on_ray", run_on_ray)
+    return seeds
+
+
+def counts(directory: Path) -> tuple[int, ...]:
+    """Return the trials on actors, in tasks and local, the machines, and the compared trials."""
+    manifest = Results(directory).manifest()
+    assert sum(manifest["ran_on"].values()) == manifest["trials"]
+    places = [manifest["ran_on"][kind] for kind in ("actors", "tasks", "local")]
+    return *places, manifest["machines"], manifest["cross_checked"]
+
+
+def test_the_first_seed_of_every_point_runs_on_actors_and_the_digest_ignores_that(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    seeds = fake_ray(monkeypatch)
+    digest, _ = run_sweep(small(), tmp_path / "mixed")
+    assert seeds == [0, 0] and counts(tmp_path / "mixed") == (2, 4, 0, 2, 2)
+    assert run_sweep(small(), tmp_path / "local", "local")[0] == digest
+    assert counts(tmp_path / "local") == (0, 0, 6, 1, 0)
+    run_sweep(small(), tmp_path / "sample", engine.EngineConfig(on_actors="sample"))
+    assert counts(tmp_path / "sample") == (1, 5, 0, 2, 1)
+
+
+def test_a_sweep_that_stops_after_the_preview_resumes_on_the_actors(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def interrupt(_: Any) -> None:
+        raise KeyboardInterrupt
+
+    fake_ray(monkeypatch, interrupt)
+    with pytest.raises(KeyboardInterrupt):
+        run_sweep(small(), tmp_path)
+    with (tmp_path / RAN_ON_FILE).open("a") as file:
+        file.write('{"key":"regis')
+    seeds = fake_ray(monkeypatch)
+    run_sweep(small(), tmp_path)
+    assert seeds == [0, 0] and counts(tmp_path) == (2, 4, 0, 2, 2)
+    assert len((tmp_path / "trials.jsonl").read_text().splitlines()) == 6
+    run_sweep(small(seeds=4), tmp_path, "local")
+    assert counts(tmp_path) == (2, 4, 2, 2, 2)
+
+
+def test_rows_of_an_earlier_release_count_under_the_engine_of_their_manifest(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    run_sweep(small(seeds=1), tmp_path, "local")
+    (tmp_path / RAN_ON_FILE).unlink()
+    fake_ray(monkeypatch)
+    run_sweep(small(), tmp_path, "tasks")
+    assert counts(tmp_path) == (0, 4, 2, 1, 0)
+
+
+def test_a_row_that_the_actors_contradict_is_removed_and_its_trial_fails(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    fake_ray(monkeypatch, lambda row: {**row, "record": "other"})
+    with pytest.raises(TrialsFailed, match="2 of 6 trials failed.*different results"):
+        run_sweep(small(), tmp_path)
+    assert sorted(row["seed"] for row in Results(tmp_path).rows()) == [1, 1, 2, 2]
+
+
+def test_a_sweep_finishes_locally_if_ray_does_not_start_in_time(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> None:
+    ray_cluster = pytest.importorskip("capray.engines.ray_cluster")
+
+    def time_out(*_: Any) -> None:
+        raise ray_cluster.RayStartTimeout("timed out")
+
+    monkeypatch.setattr(engine, "_ray_is_up", lambda: False)
+    monkeypatch.setattr(ray_cluster, "start_ray", time_out)
+    run_sweep(small(), tmp_path / "mixed")
+    assert counts(tmp_path / "mixed") == (0, 0, 6, 1, 0)
+    assert capsys.readouterr().err.count("run locally without Ray") == 1
+    with pytest.raises(InputError, match="timed out"):
+        run_sweep(small(), tmp_path / "actors", "actors")
+
+
+def test_a_missing_dashboard_is_refused_before_anything_is_written(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(engine, "DASHBOARD_MODULES", ("a_module_that_is_not_installed",))
+    with pytest.raises(InputError, match="extra `cluster`"):
+        run_sweep(small(), tmp_path / "out", engine.EngineConfig(dashboard=True))
+    assert not (tmp_path / "out").exists()
+
+
+def test_nan_is_not_a_disagreement_but_nan_against_a_number_is() -> None:
+    def row(value: str) -> dict[str, Any]:
+        return {"record": "cd", "ratio": float(value), "parts": [1, float(value)]}
+
+    assert not isinstance(reconcile_outcomes(row("nan"), row("nan")), TrialFailure)
+    assert isinstance(reconcile_outcomes(row("nan"), row("2")), TrialFailure)
+
+
+def test_choosing_a_sample_leaves_the_global_random_generator_alone() -> None:
+    state = random.getstate()
+    assert pick_cross_checked_jobs([(seed, Scenario(policy="abd"), seed) for seed in range(40)])
+    assert random.getstate() == state
+
+
+@pytest.mark.parametrize(
+    ("manifest", "sentence"),
+    [
+        ({"engine": "mixed"}, ""),
+        (
+            {"ran_on": {"actors": 0, "tasks": 0, "local": 1}, "machines": 1},
+            "1 trial ran locally without Ray, on 1 machine.",
+        ),
+        (
+            {"ran_on": {"actors": 7, "tasks": 9, "local": 2}, "machines": 3, "cross_checked": 7},
+            (
+                "7 trials ran on Ray node actors, 9 in Ray tasks and 2 locally without Ray, on 3 "
+                "machines; 7 trials ran both with and without actors and agreed."
+            ),
+        ),
+    ],
+)
+def test_the_sentence_for_users(manifest: dict[str, Any], sentence: str) -> None:
+    assert describe_where_trials_ran(manifest) == sentence
