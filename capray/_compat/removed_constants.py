@@ -54,6 +54,7 @@ VALUES: dict[str, dict[str, object]] = {
     "capray.commands.support.narrate_story": {"FEW": 60},
     "capray.commands.terminal.wrap_and_progress": {"LONGEST": 100},
     "capray.commands.terminal.single_trial_table": {
+        "LONG_US": 1_000_000,
         "MORE": "{page}  All: --all",
         "NO_BREAK": "\xa0",
     },
@@ -167,6 +168,7 @@ VALUES: dict[str, dict[str, object]] = {
         "ACROSS": 2.7,
     },
     "capray.report.figures.static.headline_dots": {
+        "NO_BREAK": "\xa0",
         "HALF": 50,
         "TWO": "Some were told something out of date",
         "ONE": "One truth, but some got no answer",

@@ -12,7 +12,7 @@ import msgspec
 
 from capray.errors import InputError
 from capray.record.record import FaultWindow
-from capray.scenario.clients import ClientGroup
+from capray.scenario.remote_clients import ClientGroup
 from capray.scenario.scenario import from_dict
 from capray.scenario.workload import LEADER, Workload
 from capray.sweep.grid import Point, Sweep, points, raw_scenario, sweep_of

@@ -185,7 +185,9 @@ class DotsDrawing(Drawing):
     def caption(self) -> None:
         """State the cluster and the workload below the figure."""
         self.y += 6
-        for line in wrap(theme.make_units_nonbreaking(describe_setup(self.cut)), self.width // 7):
+        for line in wrap(
+            theme.make_units_nonbreaking(describe_setup(self.cut)), self.form.width // 7
+        ):
             self.y += 16
             self.text(0, line, 12, "faint")
         self.y += 4
