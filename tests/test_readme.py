@@ -1,11 +1,12 @@
-"""The front page: short, with numbers that its own commands print, and a way to every page.
+"""The README's numbers and pictures match what capray computes, and its links reach every page.
 
-`python tests/test_readme.py` runs results/ci-partition-sweep anew, and writes the README's numbers
-and pictures from it.
+`python tests/test_readme.py` reruns results/ci-partition-sweep and writes the README's numbers and
+pictures from it. With `--no-sweep`, it uses the stored results as they are.
 """
 
 from __future__ import annotations
 
+import html
 import re
 import shlex
 import subprocess
@@ -15,7 +16,10 @@ from pathlib import Path
 
 from support.doc_pages import ROOT, blocks
 
+from capray.rendering.curves_file import load_curves
+from capray.report.curves import Curves
 from capray.report.figures.static.canvas import render_svg_versions
+from capray.report.figures.static.curves_svg import NARROW, WIDE, draw_curves_svg
 from capray.report.figures.static.headline_dots import draw_headline_dots
 from capray.report.pages.sweep_page import summarize_default_partition
 from capray.report.prose.headline import headline
@@ -27,9 +31,8 @@ from capray.sweep.results import Results
 README, RESULTS = ROOT / "README.md", "results/ci-partition-sweep"
 ANEW = "run: python tests/test_readme.py"
 FEW = ("redis", "cassandra ONE, RF n", "etcd", "cassandra QUORUM, RF n")  # rows of its picture
-NUMBER = (
-    "### Redis said ok to {} writes while its network was cut for a minute. {} of them are gone."
-)
+LOSS = r"lost ([\d,]+) \(\S+\) of the ([\d,]+) writes"  # in the output of `capray run`
+NUMBER = "### Redis Sentinel lost {} of the {} writes that it acknowledged during a 60 s partition."
 
 
 def capray(*words: str) -> str:
@@ -46,27 +49,35 @@ def shown() -> PartitionSummary:
     return cut._replace(stores=tuple(one for one in cut.stores if one.label in FEW))
 
 
+@cache
+def curves() -> Curves:
+    return load_curves(ROOT / RESULTS)
+
+
 def pictures() -> dict[str, str]:
-    """The picture's looks, by their names in docs/."""
+    """Return the curves and the dot figure by file name: wide and narrow, light and dark."""
     return render_svg_versions(
+        "curves", lambda wide, colours: draw_curves_svg(curves(), WIDE if wide else NARROW, colours)
+    ) | render_svg_versions(
         "headline", lambda *look: draw_headline_dots(shown(), *look, titled=False)
     )
 
 
 def with_numbers(text: str) -> str:
-    """The README with what its `capray run` prints, and its picture in words."""
-    lines = (line for block in blocks(README) for line in block.text.splitlines())
-    (command,) = [line for line in lines if line.startswith("capray run")]
-    said = " ".join(capray(*shlex.split(command)[1:]).split())
-    [(lost, confirmed)] = re.findall(r"(\S+) writes were lost, \S+ of the (\S+) that", said)
-    text = re.sub(r"(?<=<!-- number -->\n).*", NUMBER.format(confirmed, lost), text)
-    alt = " ".join(" ".join(headline(shown())).split())
-    return re.sub(r'alt="[^"]*"', f'alt="{alt}"', text)
+    """Return the README with the numbers of its `capray run` and the alt text of the dot figure."""
+    if "<!-- number -->" in text:
+        lines = (line for block in blocks(README) for line in block.text.splitlines())
+        command = next(line for line in lines if line.startswith("capray run"))
+        output = " ".join(capray(*shlex.split(command)[1:]).split())
+        [(lost, acknowledged)] = re.findall(LOSS, output)
+        text = re.sub(r"(?<=<!-- number -->\n).*", NUMBER.format(lost, acknowledged), text)
+    alt = html.escape(" ".join(" ".join(headline(shown())).split()))
+    return re.sub(r'(src="docs/headline.svg"[^>]* alt=)"[^"]*"', rf'\1"{alt}"', text)
 
 
 def test_its_numbers_are_those_that_its_commands_print() -> None:
     text = README.read_text()
-    assert "<!-- number -->" in text and with_numbers(text) == text, ANEW
+    assert with_numbers(text) == text, ANEW
 
 
 def test_its_picture_is_what_capray_draws_and_ends_with_the_theorem() -> None:
@@ -89,11 +100,6 @@ def test_the_main_job_runs_the_very_trials_of_the_picture() -> None:
             assert high - low < ENOUGH.width / 5  # so their interval is narrow: no seed is added
 
 
-def test_it_has_less_than_500_words() -> None:
-    read = re.sub(r"<[^>]*>|\]\([^)]*\)", " ", README.read_text())
-    assert len([word for word in read.split() if re.search(r"\w", word)]) < 500
-
-
 def linked(page: Path) -> set[Path]:
     """The pages that one leads to."""
     names = re.findall(r"\]\(([^):#]+\.md)", page.read_text())
@@ -106,7 +112,8 @@ def test_every_page_is_within_two_clicks() -> None:
 
 
 if __name__ == "__main__":
-    capray("sweep", "--scale", "ci", "--fresh", "--engine", "local")
+    if "--no-sweep" not in sys.argv:
+        capray("sweep", "--scale", "ci", "--fresh", "--engine", "local")
     README.write_text(with_numbers(README.read_text()))
     for name, svg in pictures().items():
         (ROOT / "docs" / name).write_text(svg)

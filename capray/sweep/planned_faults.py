@@ -5,8 +5,8 @@ The rows of a sweep hold neither, so captions and headlines get them from this m
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
-from typing import Any, NamedTuple
+from collections.abc import Sequence
+from typing import NamedTuple
 
 import msgspec
 
@@ -15,19 +15,7 @@ from capray.record.record import FaultWindow
 from capray.scenario.remote_clients import ClientGroup
 from capray.scenario.scenario import from_dict
 from capray.scenario.workload import LEADER, Workload
-from capray.sweep.grid import Point, Sweep, points, raw_scenario, sweep_of
-
-
-def planned_workloads(manifest: Mapping[str, Any]) -> set[Workload]:
-    """Return the distinct workloads of a sweep, or an empty set if they are not known."""
-    if manifest.get("kind") != "sweep":
-        return set()
-    sweep = sweep_of(dict(manifest))
-    tables = [raw_scenario(sweep, point, 0).get("workload", {}) for point in points(sweep)]
-    try:
-        return {msgspec.convert(table, Workload) for table in tables}
-    except msgspec.ValidationError:
-        return set()
+from capray.sweep.grid import Point, Sweep, raw_scenario
 
 
 class OfferedLoad(NamedTuple):

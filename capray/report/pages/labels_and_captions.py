@@ -29,20 +29,22 @@ class MeasureColumn(NamedTuple):
 SUMMARY = tuple(
     MeasureColumn(*one)
     for one in (
-        ("answered", "availability_during", "share"),
-        ("on the smaller side", "availability_during_minority", "share"),
-        ("on the larger side", "availability_during_majority", "share"),
-        ("at the worst machine", "availability_worst_node_during", "share"),
-        ("reads out of date", "stale_share_ordered_during", "share"),
-        ("reads out of date, at least", "stale_share_during", "share"),
-        ("out of date by up to", "staleness_max_ordered_us", "us"),
-        ("out of date by at least", "staleness_max_us", "us"),
-        ("writes lost", "lost_writes", "count"),
+        ("availability", "availability_during", "share"),
+        ("availability, minority side", "availability_during_minority", "share"),
+        ("availability, majority side", "availability_during_majority", "share"),
+        ("availability, worst node", "availability_worst_node_during", "share"),
+        ("timed out", "unanswered_share_during", "share"),
+        ("stale reads", "stale_share_ordered_during", "share"),
+        ("stale reads (lower bound)", "stale_share_during", "share"),
+        ("maximum staleness", "staleness_max_ordered_us", "us"),
+        ("maximum staleness (lower bound)", "staleness_max_us", "us"),
+        ("lost writes", "lost_writes", "count"),
+        ("seconds of writes lost", "lost_write_time_us", "us"),
         ("writes never visible", "never_visible_writes", "count"),
         ("conflicts", "conflicts", "count"),
-        ("copies alike after", "convergence_us", "us"),
-        ("changes of leader", "leader_changes", "count"),
-        ("without a leader", "no_leader_us", "us"),
+        ("time to converge", "convergence_us", "us"),
+        ("leader changes", "leader_changes", "count"),
+        ("time without a leader", "no_leader_us", "us"),
     )
 )
 # What a history alone says, and what says it by the store's own order: that stands in its place.
@@ -79,38 +81,42 @@ class Caption(NamedTuple):
 
 CAPTIONS = {
     "times": Caption(
-        "How long the cut was felt",
-        "The time from the cut to the first answer to what was asked after it, and the longest time "
-        "without an answer, both on the largest side, under the longest cut that was swept. No mark: "
-        "no answer came before the cut had healed.",
+        "Failover time by timeout",
+        "The plot shows the time from the start of the partition to the first successful request, "
+        "and the longest outage. Both are measured on the largest side during the longest "
+        "partition of the sweep. A missing marker means that no request succeeded before the "
+        "partition healed.",
         ("failover_read_us", "failover_write_us", "gap_read_us", "gap_write_us"),
     ),
     "signature": Caption(
         "Consistency and availability",
-        "Every database has two marks: a small one before the cut, a large one during it. Further right: "
-        "fewer reads were out of date. Further up: the machine that was served worst answered more of "
-        "its clients. Hollow: not every run told one truth. The theorem says that no large, filled "
-        "mark stands in the upper right corner.",
+        "Each configuration has a small marker for the healthy network and a large marker for the "
+        "partition. Markers further right had fewer stale reads, and markers further up had a "
+        "higher availability at their worst node. A hollow marker means that at least one trial "
+        "was not linearizable. The CAP theorem rules out a large filled marker in the upper right "
+        "corner.",
         ("stale_share_ordered_during", "availability_worst_node_during", "linearizable"),
     ),
     "lengths": Caption(
-        "Any measure, by the length of the cut",
-        "Mean over seeds with its 95% interval; the menu chooses the measure. What a cut leaves behind "
-        "counts in the measures of the whole run. Of a measure that some runs do not have, such as the "
-        "time to converge, the mean is over the others.",
+        "Every metric by partition duration",
+        "The menu chooses the metric, and the legend shows further configurations. Each point is "
+        "a mean over seeds with its 95% confidence interval. If a metric has no value in some "
+        "trials, such as the time to converge, the mean covers only the other trials.",
         ("availability_during", "stale_share_ordered_during", "lost_writes", "convergence_us"),
     ),
     "sizes": Caption(
-        "Any measure, by the number of machines",
-        "The same, in clusters of every size that was swept.",
+        "Every metric by cluster size",
+        "The menu chooses the metric, and the legend shows further configurations. Each point is "
+        "a mean over seeds with its 95% confidence interval.",
         ("availability_during", "stale_share_ordered_during", "lost_writes", "convergence_us"),
     ),
     "allowed": Caption(
-        "Where each copy lies",
-        "With fewer copies than machines, a machine can answer for a key only if it reaches enough of "
-        "that key's copies. The pale lines are the most that any protocol could answer, the thin ones "
-        "what was measured, writes dashed. The distance is the protocol's own: time-outs, asking "
-        "the wrong copy, waiting before the next try.",
+        "Availability limits from replica placement",
+        "If the replication factor is smaller than the cluster, a node can serve a key only if it "
+        "reaches enough replicas of that key. The pale lines show the highest availability that "
+        "any protocol could reach. The thin lines show the measured availability of reads (solid) "
+        "and writes (dashed). The gap comes from the protocol, for example from timeouts or from "
+        "asking an unreachable replica.",
         (
             "availability_during_read",
             "availability_during_write",

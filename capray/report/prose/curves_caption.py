@@ -2,15 +2,15 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Mapping, Sequence
 from typing import Any
 
 from capray.errors import InputError
 from capray.report.curve_axes import DURATION, NODES, CurveAxis
-from capray.report.plot_series import BROKE, Row
+from capray.report.plot_series import BROKE, WORKLOAD, Row
 from capray.sweep.partition_side_sizes import side_sizes
-from capray.sweep.planned_faults import planned_workloads
-from capray.theme import format_duration, join_names
+from capray.theme import join_names
 
 AXIS_NAMES = {DURATION: "partition duration", NODES: "cluster size"}
 LEADERLESS = {"cassandra", "dynamo", "abd", "crdt", "write-all"}
@@ -30,7 +30,7 @@ def describe_curves(
         ),
         _describe_partition(rows),
         "The trials also contain other faults." if any(BROKE in row for row in rows) else "",
-        _describe_workload(manifest),
+        _describe_workload(rows),
         _describe_seeds([len({row["seed"] for row in point}) for point in points]),
     ]
     return " ".join(sentence for sentence in sentences if sentence)
@@ -38,7 +38,7 @@ def describe_curves(
 
 def _fixed_values(axis: CurveAxis) -> str:
     return join_names(
-        [f"a {value}" if value.endswith(" s partition") else value for value in axis.fixed]
+        [re.sub(r"^(\S+ s) partition$", r"a partition of \1", value) for value in axis.fixed]
     )
 
 
@@ -84,21 +84,15 @@ def _isolates_leader(shape: str, nodes: int) -> bool:
     return shape == "leader-minority" or ("leader" in first_side and 2 * len(first_side) < nodes)
 
 
-def _describe_workload(manifest: Mapping[str, Any]) -> str:
-    """Describe the workload if all trials have the same."""
-    workloads = {
-        (workload.rate, workload.read_share, workload.keys, workload.deadline_us)
-        for workload in planned_workloads(manifest)
-    }
-    if len(workloads) != 1:
-        return ""
-    rate, read_share, keys, deadline_us = workloads.pop()
-    if not rate:
-        return ""
-    return (
-        f"Each node's client sends {rate:g} requests/s ({read_share:.0%} reads, "
-        f"{keys} {'key' if keys == 1 else 'keys'}, {format_duration(deadline_us)} timeout)."
-    )
+def _describe_workload(rows: Sequence[Row]) -> str:
+    workloads = list(dict.fromkeys(row[WORKLOAD] for row in rows if WORKLOAD in row))
+    if len(workloads) > 2:
+        return "The workload differs between the points."
+    if len(workloads) == 2:
+        return (
+            f"Depending on the point, the workload is either ({workloads[0]}) or ({workloads[1]})."
+        )
+    return f"The workload is {workloads[0]}." if workloads else ""
 
 
 def _describe_seeds(counts: Sequence[int]) -> str:

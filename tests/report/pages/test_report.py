@@ -137,12 +137,21 @@ def test_the_page_says_what_was_run(text: str) -> None:
         "d1" * 16,
         "capray sweep two.toml --seeds 3",
         "<dd class='engine'>local</dd>",
-        "3 set-ups of 3 databases, 54 runs",
-        "no cut, 2s, 20s",
+        "3 configurations of 3 databases, 54 trials",
+        "no partition, 2s, 20s",
         "majority, leader-minority",
     ):
         assert said in text
     assert "two <b>sides" not in text and "two &lt;b&gt;sides" in text
+
+
+def test_the_page_says_where_the_trials_ran(
+    rows: list[dict[str, Any]], manifest: dict[str, Any], tmp_path: Path
+) -> None:
+    finished = {**manifest, "ran_on": {"actors": 18, "tasks": 36, "local": 0}, "machines": 2}
+    sweep_page.write_report(rows, manifest, [], tmp_path / "r.html", at_last=lambda: finished)
+    page = (tmp_path / "r.html").read_text()
+    assert "</h1><p class=kicker id=subtitle>18 trials ran on Ray node actors" in page
 
 
 def test_the_page_needs_nothing_from_anywhere(text: str) -> None:
@@ -179,8 +188,8 @@ def test_every_column_of_figures_and_summary_is_defined_and_every_figure_links_t
         found = definition_of(name)
         assert found is not None and f"id='def-{found.measure}'" in text, name
     drawn = re.findall(r"data-figure='data-(\w+)'", text)
-    assert drawn == ["signature", "lengths", "sizes"]
-    for name in ("theorem", "longer", "numbers", "lengths", "sizes"):
+    assert drawn == ["curves", "signature", "lengths", "sizes"]
+    for name in ("theorem", "numbers", "lengths", "sizes"):
         section = text[text.index(f"<section id={name}>") :]
         assert "data-rows=" in section[: section.index("</section>")]
     assert len({one.measure for one in DEFINITIONS}) == len(DEFINITIONS)
@@ -210,9 +219,9 @@ def test_the_numbers_are_those_of_the_cut_that_the_page_speaks_of_with_intervals
     line = next(one for one in section.split("<tr>") if one.startswith("<td class=w>ap"))
     cells = [re.sub("<[^>]+>", "|", cell) for cell in re.findall(r"<td class=n>(.*?)</td>", line)]
     assert "of 5 nodes partitioned for 20 s" in section
-    assert cells[0] == "|0 of 3 runs|"
+    assert cells[0] == "|0 of 3 trials|"
     assert "41%||[39%, 43%]|" in cells  # 0.40, 0.41, 0.42: s = 0.01, t(2) = 4.3027
-    assert len(cells) == 5 and "more measures</summary>" in section
+    assert len(cells) == 5 and "more metrics</summary>" in section
     pick = {"label": "ap", "nodes": "5", "duration": "20s"}
     assert html_json(json.dumps({"pick": pick})) in line
 
@@ -224,14 +233,14 @@ def html_json(plain: str) -> str:
 def test_the_theorem_is_held_against_the_rows(
     rows: list[dict[str, Any]], manifest: dict[str, Any], text: str, tmp_path: Path
 ) -> None:
-    assert "Of 6 databases and sizes, cut 36 times for longer than a client\nwaits, none" in text
+    assert "This covers 6\ncombinations of configuration and cluster size, in 36 trials" in text
     magic = [
         {**row, "linearizable": "valid", "stale_share_during": 0.0} if row["label"] == "ap" else row
         for row in rows
     ]
     sweep_page.write_report(magic, manifest, [], tmp_path / "magic.html")
     assert (
-        "Answered everybody and told one truth, although cut: ap (3 nodes), ap (5 nodes)"
+        "available and linearizable during a\npartition: ap (3 nodes), ap (5 nodes)"
         in (tmp_path / "magic.html").read_text()
     )
 
@@ -323,9 +332,12 @@ def test_a_thousand_trials_of_four_hundred_columns_stay_under_ten_megabytes(wide
     page = wide.read_text()
     # room for what TRIAL_BYTES and TABLE_BYTES really are, were neither packed well
     assert wide.stat().st_size < 10_000_000 - report_table.TABLE_BYTES
-    assert re.search(r" \d+ columns that do not fit are in the directory's table.csv", page)
+    assert re.search(r" \d+ columns do not fit here, and are in table.csv", page)
     data = extract_embedded_data(page)
-    assert "Left out for size: " in page and sum(name.startswith("timeline-") for name in data) < 6
+    assert (
+        "to keep the page small: " in page
+        and sum(name.startswith("timeline-") for name in data) < 6
+    )
     kept = data["rows"]["columns"]
     assert {"label", "seed", "availability_during", "linearizable", "replay", "record"} <= set(kept)
 
@@ -403,7 +415,7 @@ def test_the_page_of_one_uncut_trial_says_that_nothing_was_tested(tmp_path: Path
         [],
         tmp_path / "one.html",
     )
-    assert "the theorem was not put to the test" in (tmp_path / "one.html").read_text()
+    assert "do not test the CAP theorem" in (tmp_path / "one.html").read_text()
 
 
 def test_the_page_of_one_trial_begins_with_its_sentence_and_its_timeline(
@@ -421,7 +433,7 @@ def test_the_page_of_one_trial_begins_with_its_sentence_and_its_timeline(
         "<h1 id=heading>cp, with 1 of 3 nodes partitioned for 2 s: every trial was linearizable"
         in text
     )
-    assert "<p class=kicker>1 set-up of 1 database, 1 run</p>" in text
+    assert "<p class=kicker>1 configuration of 1 database, 1 trial, simulated</p>" in text
     order = re.findall(r"<section id=(\w+)", text)
     assert order[:4] == ["answer", "single", "theorem", "numbers"] and order[-1] == "run"
     assert text.index("pause leader: never began.") < text.index("id=timeline")
@@ -441,8 +453,8 @@ def test_two_results_are_overlaid_with_the_table_of_their_differences(
     table = compare_rows(rows, later, ["availability_during", "stale_share"], 0.0)
     write_comparison(rows, later, "monday", "tuesday <i>", table, tmp_path / "both.html")
     page = (tmp_path / "both.html").read_text()
-    assert "4 are told apart" in page and "<i>" not in page
-    assert "<h1 id=heading>4 of " in page
+    assert "4 differ significantly" in page and "<i>" not in page
+    assert "<h1 id=heading>Of " in page
     assert extract_embedded_data(page)["rows"]["columns"]["label"]["words"][:2] == [
         "ap [monday]",
         "ap [tuesday <i>]",
@@ -495,7 +507,7 @@ def test_the_page_opens_without_a_script_error(opened: Browser) -> None:
     errors, drawn = opened.js(
         "const said = document.documentElement.dataset; return [said.errors, said.drawn]"
     )
-    assert errors == "0" and drawn == "0"
+    assert errors == "0" and drawn == "1"
     assert opened.errors() == []
 
 
@@ -505,7 +517,7 @@ DRAWN = "return [...document.querySelectorAll('.plot')].filter(box => box.queryS
 def test_the_answer_waits_for_no_script_and_the_rest_is_made_when_it_comes_near(
     opened: Browser,
 ) -> None:
-    assert opened.js(DRAWN) == []
+    assert opened.js(DRAWN) == ["fig-curves"]
     shown = "return document.querySelectorAll('#dots path').length > 5"
     assert opened.js(shown)
     assert (
@@ -519,14 +531,14 @@ def test_the_answer_waits_for_no_script_and_the_rest_is_made_when_it_comes_near(
         reached(opened, f"fig-{name}")
     opened.js("document.getElementById('trials').scrollIntoView()")
     assert opened.until("return document.querySelectorAll('#pickers select').length") == 4
-    assert opened.js("return document.documentElement.dataset.drawn") == "3"
+    assert opened.js("return document.documentElement.dataset.drawn") == "4"
     seen = [(old, new) for old, new in zip(before, opened.js(heights)) if old]
     assert len(seen) >= 3 and all(old == new > 200 for old, new in seen)
     assert opened.errors() == []
 
 
 def test_one_length_and_one_size_are_chosen_for_all_that_the_page_says(opened: Browser) -> None:
-    """The sentence, its proof, the figure, the panels and the numbers."""
+    """The sentence, its proof, the figure and the numbers."""
     said = "return ['heading', 'proof', 'dots', 'numbers-at'].map(id => document.getElementById(id).textContent)"
     before = opened.js(said)
     assert "a 20 s network" in before[0] and "of 5 nodes partitioned for 20 s" in before[3]
@@ -550,7 +562,7 @@ def test_a_length_that_a_size_was_not_cut_for_cannot_be_chosen_and_comes_back(
     choose = "const menu = document.getElementById('size'); menu.value = '{}'; menu.onchange(); "
     state = "const l = document.getElementById('length'); return [l.value, [...l.options].filter(o => o.disabled).map(o => o.value), document.getElementById('instead').textContent]"
     assert browser.js(choose.format(3) + state) == [
-        *("2s", ["20s"], "20 seconds was not measured there.")
+        *("2s", ["20s"], "This cluster size has no trials with a partition of 20 s.")
     ]
     assert browser.js(choose.format(5) + state) == ["20s", [], ""]
 
@@ -558,7 +570,8 @@ def test_a_length_that_a_size_was_not_cut_for_cannot_be_chosen_and_comes_back(
 def test_a_click_on_a_database_shows_it_second_by_second(opened: Browser) -> None:
     for label in ("server", "cp"):
         opened.point(
-            *opened.middle(f"document.querySelector('#dots [data-store={label}]')"), click=True
+            *opened.middle(f"document.querySelector('#dots-narrow [data-store={label}]')"),
+            click=True,
         )
         opened.until(
             f"return document.getElementById('strips').textContent.startsWith('{label}: ')"
@@ -573,6 +586,7 @@ def test_a_click_on_a_database_shows_it_second_by_second(opened: Browser) -> Non
 def test_all_is_drawn_before_the_page_is_printed(opened: Browser) -> None:
     opened.cdp("Page.printToPDF", pageRanges="1")
     assert opened.js(DRAWN) == [
+        "fig-curves",
         "timeline",
         "spacetime",
         *(f"fig-{name}" for name in ("signature", "lengths", "sizes")),
@@ -613,7 +627,7 @@ def test_a_telephone_shows_figures_whole(browser: Browser, page: Path) -> None:
     try:
         drawn_in(browser, page)
         browser.js("document.getElementById('closer').open = true")
-        for name in ("timeline", "spacetime", "fig-signature", "fig-lengths"):
+        for name in ("fig-curves", "timeline", "spacetime", "fig-signature", "fig-lengths"):
             reached(browser, name)
             wide = (
                 f"const box = document.getElementById('{name}');"
@@ -623,6 +637,24 @@ def test_a_telephone_shows_figures_whole(browser: Browser, page: Path) -> None:
             assert browser.js(wide) == [400, 0, 0], name
     finally:
         browser.cdp("Emulation.clearDeviceMetricsOverride")
+
+
+PLACES = ("fig-curves", "dots-narrow")
+
+
+def test_the_curves_are_in_view_beside_the_dots_and_the_keyboard_toggles_a_line(
+    opened: Browser,
+) -> None:
+    box = "document.getElementById('{}').getBoundingClientRect()"
+    curves, dots = (opened.js(f"return {box.format(name)}.toJSON()") for name in PLACES)
+    assert curves["bottom"] < 700 and dots["top"] < 300 and curves["right"] <= dots["left"]
+    hidden = (
+        "return document.getElementById('fig-curves').data.filter(t => !t.visible).map(t => t.name)"
+    )
+    opened.js("document.querySelector('.legend button').focus()")
+    opened.press("Enter")
+    assert set(opened.until(hidden + ".join()").split(",")) == {"cp"}
+    assert opened.errors() == []
 
 
 def test_hover_legend_and_menu_work(opened: Browser) -> None:
@@ -646,9 +678,8 @@ def test_hover_legend_and_menu_work(opened: Browser) -> None:
 
 
 def test_a_click_on_a_point_shows_its_trials(opened: Browser) -> None:
-    """In the small panels as in the large figures."""
-    opened.js("document.getElementById('longer').scrollIntoView()")
-    opened.point(*opened.middle("document.querySelectorAll('#panels circle')[1]"), click=True)
+    point = "document.querySelectorAll('#fig-curves .points path')[1]"
+    opened.point(*opened.middle(point), click=True)
     said = opened.until(
         "const t = document.getElementById('matching').textContent; return t.startsWith('3 of 54') && t"
     )

@@ -43,24 +43,24 @@ def told(first: list[dict[str, Any]], second: list[dict[str, Any]]) -> NarratedC
 @pytest.mark.parametrize(
     ("changes", "said"),
     [
-        ({}, "old and new: no difference that these runs can show."),
+        ({}, "There is no significant difference between old and new."),
         (
             {"stale_share_ordered_during": 0, "availability_during_minority": 0.01},
             (
-                "new instead of old: no read was out of date any more, but nobody on the side with 2"
-                " machines got an answer."
+                "With new instead of old, stale reads fell from 40% to 0%, but availability on the"
+                " minority side fell from 90% to 1%."
             ),
         ),
         (
             {"stale_share_ordered_during": 0.8, "lost_writes_during": 7},
             (
-                "new instead of old: 80% instead of 40% of reads were out of date and 7 instead of 0"
-                " writes were lost."
+                "With new instead of old, stale reads rose from 40% to 80% and lost writes rose"
+                " from 0 to 7.01."
             ),
         ),
         (
             {"latency_p99_us": 9000},
-            "new instead of old: the slowest 1% of answers came after 9 ms instead of 2 ms.",
+            "With new instead of old, p99 latency rose from 2 ms to 9 ms.",
         ),
     ],
 )
@@ -70,10 +70,10 @@ def test_what_changed_is_said_in_a_sentence(changes: dict[str, float], said: str
 
 def test_the_table_has_the_sentence_s_numbers_and_their_ranges() -> None:
     found = told(rows(), rows(availability_during_minority=0.3))
-    assert "30% instead of 90% of requests on the side with 2 machines" in found.said
+    assert "on the minority side fell from 90% to 30%" in found.said
     [change] = found.changes
-    assert change[:4] == ("answered, 2 machines", "90%", "30%", "\u221260")
-    assert change.between == "\u221260 to \u221260" and found.same == len(WELL) - 1
+    assert change[:4] == ("availability, minority", "90%", "30%", "\u221260 pp")
+    assert change.between == "\u221260 pp to \u221260 pp" and found.same == len(WELL) - 1
     assert found.cut is not None and [store.name for store in found.cut.stores] == ["old", "new"]
 
 
@@ -81,17 +81,17 @@ def test_of_many_points_the_one_that_changed_is_told() -> None:
     first = [*rows("a"), *rows("b"), *rows("b", "20s")]
     second = [*rows("a"), *rows("b", latency_p99_us=4000), *rows("b", "20s")]
     found = told(first, second)
-    assert found.said.startswith("b: new instead of old: the slowest 1%")
-    assert found.ran.endswith("Nothing changed at the 2 other points.")
+    assert found.said.startswith("For b, with new instead of old, p99 latency")
+    assert found.ran.endswith("The results do not differ at the 2 other points.")
 
 
 def test_what_reads_alike_is_no_change() -> None:
     """Four runs tell 2,001 us from 2,000 apart, and nobody cares."""
     slower = {"latency_p99_us": 2001, "availability_during_minority": 0.3}
     found = told(rows(), rows(**slower))
-    assert [change.name for change in found.changes] == ["answered, 2 machines"]
+    assert [change.name for change in found.changes] == ["availability, minority"]
     found = told(rows(), rows(latency_p99_us=2001))
-    assert found.said == "old and new: what differs is too small to matter."
+    assert found.said == "The differences between old and new are too small to matter."
     assert (found.cut, found.changes, found.same) == (None, [], len(WELL))
 
 
@@ -115,4 +115,4 @@ def test_two_databases_are_called_by_their_names() -> None:
     runs = [{"spec": {"scenario": {"policy": policy}}} for policy in ("etcd", "zookeeper")]
     assert name_compared_results((runs[0], runs[1]), ("old", "new")) == ("etcd", "ZooKeeper")
     other = [row | {"policy": "zookeeper"} for row in rows(stale_share_ordered_during=0.1)]
-    assert told(rows(), other).ran.startswith("5 machines, cut for 9 s")
+    assert told(rows(), other).ran.startswith("This compares 5 nodes with a partition of 9 s")
