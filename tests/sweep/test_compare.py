@@ -180,13 +180,13 @@ def test_the_command_prints_a_table_and_serves_as_a_gate(
     two: tuple[Path, Path], monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     status, out, err = call(monkeypatch, capsys, "compare", *two, "--all")
-    assert status == 1 and "3 paired" in out and "1 told apart" in err
-    assert out.splitlines()[0] == "1 of 1 differ, 1 for the worse"
+    assert status == 1 and "3 paired" in out and "1 differ significantly" in err
+    assert out.splitlines()[0] == "Significant differences: 1 of 1 values, 1 for the worse."
     status, out, _ = call(monkeypatch, capsys, "compare", two[0], two[0], "--all")
-    assert (status, out.splitlines()[0]) == (0, "nothing differs: 1 compared")
+    assert (status, out.splitlines()[0]) == (0, "None of the 1 compared values differs significantly.")
     status, out, err = call(monkeypatch, capsys, "compare", *two)
     assert (status, err) == (1, "")
-    assert out.startswith("b instead of a: 47% instead of 87% of requests got an answer.\n")
+    assert out.startswith("With b instead of a, availability fell from 87% to 47%.\n")
     assert call(monkeypatch, capsys, "compare", *two, "--threshold", "availability=0.9")[0] == 0
     assert call(monkeypatch, capsys, "compare", *two, "--worse")[0] == 1
     assert call(monkeypatch, capsys, "compare", *two[::-1], "--worse")[0] == 0  # better is fine
@@ -230,7 +230,7 @@ def test_a_gate_with_nothing_to_judge_says_no(
     manifest = json.loads((part / "manifest.json").read_text())
     (part / "manifest.json").write_text(json.dumps({**manifest, "digest": ""}))
     status, _, said = call(monkeypatch, capsys, "compare", part, part, "--worse")
-    assert status == 1 and "not complete" in said
+    assert status == 1 and "incomplete" in said
 
 
 def test_a_gate_says_no_where_what_it_judges_never_came(

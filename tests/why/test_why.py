@@ -139,7 +139,7 @@ def test_where_the_schedule_decides_the_fault_is_named() -> None:
     assert found is not None and not found.by_luck and found.end == "unanswered"
     assert found.turn is not None and [one.at for one in found.turn] == [2 * S - 1, 2 * S]
     assert explain_bad_outcome(found)[1] == (
-        "It was certain from 2 s on: 1 of 3 machines, the leader, was cut off for 1 s."
+        "It was certain from 2 s on: 1 of 3 nodes, the leader, was isolated for 1 s."
     )
 
 
@@ -211,7 +211,7 @@ def test_a_stage_marks_the_turn_of_its_own_steps_alone(tmp_path: Path) -> None:
     assert stage.show().turns == []
     stage.turns = find_decisive_moments(stage)
     [turn] = stage.show().turns
-    assert turn.at == S and turn.says.endswith("was cut off for 3 s (A).")
+    assert turn.at == S and turn.says.endswith("was isolated for 3 s (A).")
     assert stage.show(["1s cut A|B for 1s"]).turns == []
 
 

@@ -96,12 +96,12 @@ def recorded(ops: list[Operation]) -> Record:
 def test_a_trial_is_told_in_the_voice_of_all_others() -> None:
     lost = recorded(history())
     assert describe_trial(summarize_trial(lost)).endswith(
-        "2 writes were lost, 100% of the 2 that it confirmed; everybody got an answer."
+        "2 writes were lost, 100% of the 2 acknowledged; all requests succeeded."
     )
     assert measure(lost)["divergence_final"] is None
     kept = recorded([appended(0, 3, 0), polled(0, 4, 0), polled(1, 20, 0, final=True)])
     assert describe_trial(summarize_trial(kept)).endswith(
-        "everybody got an answer, and nothing was out of date."
+        "all requests succeeded, and no read was stale."
     )
 
 

@@ -104,7 +104,7 @@ def test_times_are_drawn_in_seconds_over_the_longest_cut() -> None:
     drawn = plot_outage_vs_timeout(rows, S)
     assert drawn is not None
     [writes] = drawn["data"]
-    assert writes["name"].startswith("first write") and writes["x"] == [1.0, 4.0]
+    assert writes["name"].startswith("failover time for writes") and writes["x"] == [1.0, 4.0]
     assert {one[2] for one in writes["customdata"]} == {"20s"}
     assert plot_outage_vs_timeout(rows, 30 * S) is None
 

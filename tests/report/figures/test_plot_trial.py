@@ -4,6 +4,7 @@ one was lost."""
 from __future__ import annotations
 
 import pytest
+from msgspec.structs import replace
 from support.operations import operation
 
 from capray.errors import InputError
@@ -86,23 +87,23 @@ def test_the_timeline_has_a_stroke_for_each_operation_in_its_nodes_lane_and_its_
     figure = timeline(record)
     counts = {trace.name.split(" (")[0]: len(trace.x) // 3 for trace in figure.data}
     assert counts == {
-        "read answered": 2,
-        "write answered": 2,
-        "read out of date": 1,
-        "write ok, but lost": 0,
-        "refused": 1,
-        "no answer": 1,
+        "successful read": 2,
+        "acknowledged write": 2,
+        "stale read": 1,
+        "lost write": 0,
+        "rejected": 1,
+        "timed out": 1,
     }
-    stale = next(trace for trace in figure.data if "out of date" in trace.name)
+    stale = next(trace for trace in figure.data if "stale" in trace.name)
     assert stale.x[0] == 1.5 and 0 < stale.y[0] < 1  # node 2 is alone on its side: the first lane
     assert "overwritten 399ms before" in stale.text[0]
     assert lane_order(record) == [2, 0, 1] and side_names_by_node(record) == {
-        2: "smaller side",
-        0: "larger side",
-        1: "larger side",
+        2: "minority",
+        0: "majority",
+        1: "majority",
     }
     assert (
-        "1 reads out of date" in figure.layout.title.text
+        "1 stale reads" in figure.layout.title.text
         and "isolate 2 | 0,1 from 1s to 2s" in figure.layout.title.text
     )
     assert any(
@@ -131,7 +132,7 @@ def test_the_timeline_draws_divergence_only_where_versions_are_known(record: Rec
     assert all(2.9 < at < 12 for at, share in zip(curve.x, curve.y) if share)
     drawn = spacetime(real)
     assert any(
-        "dropped" in trace.name or "held up" in trace.name for trace in drawn.data if trace.name
+        "dropped" in trace.name or "delayed" in trace.name for trace in drawn.data if trace.name
     )
 
 
@@ -150,11 +151,11 @@ def test_messages_go_from_lifeline_to_lifeline_and_the_lost_ones_say_why(record:
     assert set(by_name) == {
         "write (1)",
         "ack (1)",
-        "held up by the cut, arrives later (1)",
-        "dropped: it met the cut (1)",
+        "delayed by the partition (1)",
+        "dropped: blocked by the partition (1)",
     }
-    said = by_name["dropped: it met the cut (1)"].text[0]
-    assert "dropped: it met the cut" in said and "Put (write) n0 -&gt; n2" in said
+    said = by_name["dropped: blocked by the partition (1)"].text[0]
+    assert "dropped: blocked by the partition" in said and "Put (write) n0 -&gt; n2" in said
 
 
 def test_a_window_without_messages_is_refused_in_one_line(record: Record) -> None:
@@ -186,3 +187,10 @@ def test_a_client_on_a_machine_of_its_own_has_a_line_for_its_messages() -> None:
     }
     figure = spacetime(simulate(from_dict(scenario)), (2_900_000, 3_100_000))
     assert figure.layout.yaxis.ticktext == ("n0", "n1", "n2", "n3, a client")
+
+
+def test_a_read_that_timed_out_is_not_shown_as_rejected(record: Record) -> None:
+    read = next(op for op in record.history if op.f == "read" and not op.final)
+    timed_out = replace(read, type="fail", result=None, deadline=read.complete)
+    figure = timeline(replace(record, history=(timed_out,)))
+    assert [trace.name for trace in figure.data if len(trace.x)] == ["timed out (1)"]

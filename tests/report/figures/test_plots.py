@@ -323,7 +323,7 @@ def test_every_measure_is_drawn_against_what_was_swept_one_at_a_time(
     served = visible(figures["lengths"])
     assert [trace.name for trace in served] == ["ap", "cp"]
     assert list(served[1].y) == [pytest.approx(1.0), 0.6, 0.6, 0.6]
-    assert list(figures["lengths"].layout.xaxis.ticktext) == ["no cut", "0.5s", "2s", "20s"]
+    assert list(figures["lengths"].layout.xaxis.ticktext) == ["no partition", "0.5s", "2s", "20s"]
     assert [data[:3] for data in served[1].customdata] == [
         ["cp", 5, duration] for duration in ("0s", "0.5s", "2s", "20s")
     ]
@@ -376,8 +376,8 @@ def test_what_ring_and_cut_allow_stands_beside_what_was_measured(
     bounded = [{**r, **allowed} if r["label"] == "ap" and r["duration_us"] else r for r in own]
     [panel] = draw_bound_panels(bounded, ["2s", "20s"])
     said = re.findall("<title>([^<]+)", panel)
-    assert said[1:3] == [f"{n} seconds: 80% of reads could be answered, 4 trials" for n in (2, 20)]
-    assert said[3:] == [f"{n} seconds: 75% of reads answered, 4 trials" for n in (2, 20)]
+    assert said[1:3] == [f"{n} seconds: 80% of reads could succeed, 4 trials" for n in (2, 20)]
+    assert said[3:] == [f"{n} seconds: 75% of reads succeeded, 4 trials" for n in (2, 20)]
 
 
 def test_a_store_that_was_swept_at_one_length_has_a_dash_there() -> None:

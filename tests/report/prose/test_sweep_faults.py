@@ -33,7 +33,7 @@ def sweep(faults: list[dict[str, Any]], length: str = "0s", **more: Any) -> Swee
     ("faults", "said"),
     [
         ([POWER], "2 of 5 nodes without power for 2 s"),
-        ([{"kind": "pause", **WHEN}], "the leader of 5 nodes standing still for 2 s"),
+        ([{"kind": "pause", **WHEN}], "the leader of 5 nodes paused for 2 s"),
         ([{"kind": "slow", "nodes": [2], "at": "1s"}], "1 of 5 nodes slow"),
         ([{"shape": "isolate", **WHEN}], "1 of 5 nodes partitioned for 2 s"),
         ([{"shape": "bridge", **WHEN}], "a partial partition of 5 nodes for 2 s"),

@@ -63,7 +63,7 @@ def record(faults: list[FaultWindow], **served: tuple[int, int]) -> Record:
 
 
 ALL = (0, 30)
-FIRST = "2 of 5 machines were cut off for 20 s: "
+FIRST = "2 of 5 nodes were isolated for 20 s: "
 
 
 def down(kind: str, *nodes: int, until: int = 25) -> FaultWindow:
@@ -76,44 +76,44 @@ def down(kind: str, *nodes: int, until: int = 25) -> FaultWindow:
         (
             [CUT],
             {"read": ALL, "write": ALL},
-            FIRST + "everybody got an answer, and nothing was out of date.",
+            FIRST + "all requests succeeded, and no read was stale.",
         ),
         (
             [CUT],
             {"read": (0, 5), "write": (0, 5)},
             FIRST
-            + "nothing was out of date, but nobody on the side with 2 machines got an answer.",
+            + "no read was stale, but no request on the side with 2 nodes succeeded.",
         ),
         (
             [CUT],
             {"read": ALL, "write": (0, 5)},
-            FIRST + "nothing was out of date, but only 80% of requests got an answer.",
+            FIRST + "no read was stale, but only 80% of requests succeeded.",
         ),
         (
             [down("crash-host", 0)],
             {"read": (0, 5), "write": (0, 5)},
             (
-                "1 of 5 machines lost power for 20 s: the 4 others answered 75% of requests, "
-                "and nothing was out of date."
+                "1 of 5 nodes lost power for 20 s: the other 4 nodes served 75% of requests, "
+                "and no read was stale."
             ),
         ),
         (
             [down("crash-process", 0, until=8), down("crash-process", 1, until=9)],
             {"read": ALL, "write": ALL},
             (
-                "2 of 5 machines crashed, one after another, within 4 s: "
-                "everybody got an answer, and nothing was out of date."
+                "2 of 5 nodes crashed, one after another, within 4 s: "
+                "all requests succeeded, and no read was stale."
             ),
         ),
         (
             [CUT, down("pause", 3, until=35)],
             {"read": ALL, "write": ALL},
-            "2 things broke within 30 s: everybody got an answer, and nothing was out of date.",
+            "2 faults occurred within 30 s: all requests succeeded, and no read was stale.",
         ),
         (
             [],
             {"read": ALL, "write": ALL},
-            "5 machines, nothing broke: everybody got an answer, and nothing was out of date.",
+            "5 nodes ran without faults: all requests succeeded, and no read was stale.",
         ),
     ],
 )
@@ -127,7 +127,7 @@ def test_every_kind_of_fault_has_its_words_and_one_of_ones_own_its_name() -> Non
     assert set(WORDS) == set(KINDS)
     mine = down("storms:Storm", 0, until=9)
     said = describe_trial(summarize_trial(record([mine], read=ALL, write=ALL)))
-    assert said.startswith("Storm struck 1 of 5 machines for 4 s: ")
+    assert said.startswith("The fault Storm hit 1 of 5 nodes for 4 s: ")
 
 
 @cache
@@ -148,8 +148,8 @@ def test_writes_that_were_answered_and_lost_are_counted_and_orange() -> None:
     """The old primary of Redis goes on until the cut has healed, and then forgets all of it."""
     trial = summarize_trial(of_policy("redis"))
     said, svg = describe_trial(trial), draw_trial(trial, "a store")
-    assert said.startswith("2 of 5 machines, the leader among them, were cut off for 40 s: ")
-    assert f"{trial.rows.main.lost} writes were lost" in said and "ok, but lost" in svg
+    assert said.startswith("2 of 5 nodes, including the leader, were isolated for 40 s: ")
+    assert f"{trial.rows.main.lost} writes were lost" in said and "stale or lost" in svg
 
 
 def test_every_fault_is_shown_and_said_above_the_requests() -> None:
@@ -160,8 +160,8 @@ def test_every_fault_is_shown_and_said_above_the_requests() -> None:
     raw = {"policy": "etcd", "nodes": 3, "duration": "12s", "faults": faults}
     svg = draw_trial(summarize_trial(simulate(from_dict(raw), 1)), "etcd")
     assert svg.count('opacity=".07"') == 2
-    assert re.findall(r">(the network is cut|healed|while paused|over)<", svg) == [
-        *("the network is cut", "healed", "while paused", "over")
+    assert re.findall(r">(network partition|healed|while paused|over)<", svg) == [
+        *("network partition", "healed", "while paused", "over")
     ]
 
 
@@ -200,7 +200,7 @@ def test_updates_that_others_wrote_over_are_in_the_sentence() -> None:
     scenario = {"policy": "zookeeper", "nodes": 3, "duration": "9s", "workload": workload}
     found = simulate({**scenario, "clients": [{"count": 6}]}, 1)
     lost = measure(found)["lost_updates"]
-    assert lost > 1 and f"{lost} updates were lost to others" in describe_trial(
+    assert lost > 1 and f"{lost} updates were overwritten unread" in describe_trial(
         summarize_trial(found)
     )
 
