@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
 
-from capray.report.figures.interactive.style import COLOURS, DASHES, MARKERS, LineStyle
+from capray.report.figures.interactive.style import DASHES, MARKERS, LineStyle
 from capray.theme import LINES
 
 MOST_SHOWN = 6  # lines that a panel opens with
@@ -21,7 +21,12 @@ CORE_LABELS = (  # the configurations of the built-in partition sweep that are s
     "etcd",
     "rdbms, server in minority",
 )
-GREY = "#6e7781"
+# These replace the theme's darkest colours, so that one palette works on light and dark pages.
+GREY, WINE, INDIGO = "#6e7781", "#b03a72", "#7060d0"
+PALETTE = tuple(
+    {"black": GREY, "wine": WINE, "indigo": INDIGO}.get(name, colour)
+    for name, colour in LINES.items()
+)
 # For each policy: text that the label contains, and the style. The first match applies.
 PREFERRED_STYLES: dict[str, dict[str, LineStyle]] = {
     "cassandra": {
@@ -44,10 +49,10 @@ PREFERRED_STYLES: dict[str, dict[str, LineStyle]] = {
         "": LineStyle(LINES["olive"], "bowtie", "dash"),
     },
     "patroni": {
-        "async": LineStyle(LINES["wine"], "cross", "solid"),
-        "standby in majority": LineStyle(LINES["indigo"], "bowtie", "dash"),
-        "sync": LineStyle(LINES["indigo"], "hourglass", "dot"),
-        "": LineStyle(LINES["wine"], "cross", "solid"),
+        "async": LineStyle(WINE, "cross", "solid"),
+        "standby in majority": LineStyle(INDIGO, "bowtie", "dash"),
+        "sync": LineStyle(INDIGO, "hourglass", "dot"),
+        "": LineStyle(WINE, "cross", "solid"),
     },
 }
 
@@ -71,7 +76,7 @@ def assign_configuration_styles(policies: Mapping[str, str]) -> dict[str, LineSt
 
 def _unused_style(used: list[LineStyle]) -> LineStyle:
     """Return a style made of the colour and the marker that are used least."""
-    colour = min(COLOURS, key=[style.colour for style in used].count)
+    colour = min(PALETTE, key=[style.colour for style in used].count)
     marker = min(MARKERS, key=[style.marker for style in used].count)
     turn = len(used) % len(DASHES)
     candidates = [LineStyle(colour, marker, dash) for dash in (*DASHES[turn:], *DASHES[:turn])]

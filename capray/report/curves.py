@@ -154,13 +154,16 @@ def build_lines(rows: Sequence[Row]) -> list[CurveLine]:
     for row in rows:
         label = line_label(row)
         swept_values = row["label"].removeprefix(label)
-        name = str(row.get("name") or row["label"]).removesuffix(swept_values)
-        names.setdefault(label, {})[name] = None
+        if row.get("name"):
+            names.setdefault(label, {})[row["name"].removesuffix(swept_values)] = None
         policies[label] = str(row.get("policy", ""))
     styles, shown = assign_configuration_styles(policies), select_initial_labels(policies)
     return [
         CurveLine(
-            label, merge_names_across_sizes(list(names[label])), styles[label], label in shown
+            label,
+            merge_names_across_sizes([*names.get(label, [label])]),
+            styles[label],
+            label in shown,
         )
         for label in dict.fromkeys([*shown, *policies])
     ]

@@ -180,10 +180,10 @@ def test_the_command_prints_a_table_and_serves_as_a_gate(
     two: tuple[Path, Path], monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     status, out, err = call(monkeypatch, capsys, "compare", *two, "--all")
-    assert status == 1 and "3 paired" in out and "1 differ significantly" in err
+    assert status == 1 and "3 paired" in out and "Significant differences: 1 of" in err
     assert out.splitlines()[0] == "Significant differences: 1 of 1 values, 1 for the worse."
     status, out, _ = call(monkeypatch, capsys, "compare", two[0], two[0], "--all")
-    assert (status, out.splitlines()[0]) == (0, "None of the 1 compared values differs significantly.")
+    assert (status, out.splitlines()[0]) == (0, "No value differs significantly (1 compared).")
     status, out, err = call(monkeypatch, capsys, "compare", *two)
     assert (status, err) == (1, "")
     assert out.startswith("With b instead of a, availability fell from 87% to 47%.\n")
@@ -224,7 +224,7 @@ def test_a_gate_with_nothing_to_judge_says_no(
     other = [{**row, "key": f"other|{row['key']}", "label": "other"} for row in good]
     whole, part = directory(tmp_path / "a", [*good, *other]), directory(tmp_path / "b", good)
     status, _, said = call(monkeypatch, capsys, "compare", whole, part, "--worse")
-    assert status == 1 and "not passed: the second result has no trials of other" in said
+    assert status == 1 and "not passed: the second result has no trials for other" in said
     assert call(monkeypatch, capsys, "compare", part, whole, "--worse")[0] == 0
     assert call(monkeypatch, capsys, "compare", whole, part)[0] == 0  # what both have is alike
     manifest = json.loads((part / "manifest.json").read_text())

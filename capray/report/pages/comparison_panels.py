@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from html import escape
 
+from capray.report.configuration_styles import GREY
 from capray.report.curve_axes import CurveAxis, find_curve_axes, line_label
 from capray.report.curves import (
     CurveLine,
@@ -28,7 +29,6 @@ from capray.report.plot_series import Row
 from capray.report.prose.curves_caption import AXIS_NAMES, describe_curves
 from capray.report.summary_by_database import default_size_and_duration
 from capray.sweep.user_measures import GRID
-from capray.theme import LIGHT
 
 WIDTH, HEIGHT = 240, 202  # pixels of a panel
 AREA = PlotArea(left=56, top=38, width=174, height=112)
@@ -65,7 +65,7 @@ def render_comparison_panels(
     configurations = build_lines(results[0])
     legend = "".join(
         f"<span>{line_sample_svg(line)}{escape(line.name)}</span>"
-        for line in _both_lines(CurveLine("", "", LineStyle(LIGHT["ink"], "circle", "")), names)
+        for line in _both_lines(CurveLine("", "", LineStyle(GREY, "circle", "")), names)
     )
     figures = [_figure(axis, metrics, configurations, names, legend) for axis in axes]
     folded = (

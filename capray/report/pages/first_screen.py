@@ -16,7 +16,7 @@ from capray.report.figures.static.headline_dots import draw_headline_dots, draw_
 from capray.report.pages.html import collapsible_section, embed_json
 from capray.report.pages.summary_table import render_summary_table
 from capray.report.plot_series import Row, deadline_of, labels
-from capray.report.prose.headline import headline, spell_out_duration
+from capray.report.prose.headline import format_partition_duration, headline
 from capray.report.summary_by_database import (
     PartitionSummary,
     default_size_and_duration,
@@ -83,7 +83,7 @@ class SweepOverview(NamedTuple):
         every = [own, *([one for at, one in self.cuts if at == size] for size in sizes)]
         return MENUS.format(
             lengths="".join(
-                _option(one, spell_out_duration(one), one == length, one not in own)
+                _option(one, format_partition_duration(one), one == length, one not in own)
                 for one in merge_durations(every)
             ),
             sizes="".join(_option(str(one), f"{one} nodes", one == nodes) for one in sizes),
@@ -98,7 +98,7 @@ class SweepOverview(NamedTuple):
         by_size: dict[int, dict[str, Any]] = {}
         for (nodes, length), pieces in self.pieces.items():
             at = by_size.setdefault(nodes, {"lengths": {}})
-            at["lengths"][length] = {"said": spell_out_duration(length), "pieces": pieces}
+            at["lengths"][length] = {"said": format_partition_duration(length), "pieces": pieces}
         return embed_json("cuts", by_size)
 
 

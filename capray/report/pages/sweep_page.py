@@ -279,7 +279,10 @@ def add_display_names(rows: Sequence[Row], manifest: Mapping[str, Any]) -> list[
     names, broke = {}, describe_sweep_faults(manifest)
     workloads = describe_sweep_workloads(manifest)
     for nodes in {row.get("nodes") or 0 for row in rows}:
-        by_label = _names(manifest, nodes)
+        # Only configurations that ran at this size can be confused with each other.
+        present = {str(row.get("label")) for row in rows if (row.get("nodes") or 0) == nodes}
+        every_name = _names(manifest, nodes)
+        by_label = {label: name for label, name in every_name.items() if label in present}
         called = list(by_label.values())
         names[nodes] = {label: name for label, name in by_label.items() if called.count(name) == 1}
 

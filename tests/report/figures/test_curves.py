@@ -103,6 +103,12 @@ def test_the_core_configurations_are_shown_first_and_keep_their_colours() -> Non
     assert alone["my etcd"].colour == LINES["blue"]
 
 
+def test_a_name_that_depends_on_the_cluster_size_is_given_for_all_sizes() -> None:
+    rows = [row | {"name": f"Store, RF={row['nodes']}"} for row in grid() if row["nodes"] > 3]
+    curves = load_curves(rows + trials("mine", 3, 8))
+    assert [line.name for line in curves.lines] == ["Store, RF=n"]
+
+
 def test_files_need_no_extra_and_a_label_stays_text(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

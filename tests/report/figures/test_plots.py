@@ -376,8 +376,8 @@ def test_what_ring_and_cut_allow_stands_beside_what_was_measured(
     bounded = [{**r, **allowed} if r["label"] == "ap" and r["duration_us"] else r for r in own]
     [panel] = draw_bound_panels(bounded, ["2s", "20s"])
     said = re.findall("<title>([^<]+)", panel)
-    assert said[1:3] == [f"{n} seconds: 80% of reads could succeed, 4 trials" for n in (2, 20)]
-    assert said[3:] == [f"{n} seconds: 75% of reads succeeded, 4 trials" for n in (2, 20)]
+    assert said[1:3] == [f"{n} s: 80% of reads could succeed, 4 trials" for n in (2, 20)]
+    assert said[3:] == [f"{n} s: 75% of reads succeeded, 4 trials" for n in (2, 20)]
 
 
 def test_a_store_that_was_swept_at_one_length_has_a_dash_there() -> None:

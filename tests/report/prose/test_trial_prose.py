@@ -81,8 +81,7 @@ def down(kind: str, *nodes: int, until: int = 25) -> FaultWindow:
         (
             [CUT],
             {"read": (0, 5), "write": (0, 5)},
-            FIRST
-            + "no read was stale, but no request on the side with 2 nodes succeeded.",
+            FIRST + "no read was stale, but no request on the side with 2 nodes succeeded.",
         ),
         (
             [CUT],

@@ -37,6 +37,7 @@ def plot_curves_figure(curves: Curves, narrow: bool = False) -> dict[str, Any]:
     layout = page_layout("", height, legend=False)
     common = layout.pop("xaxis") | {"automargin": False, "showline": True, "fixedrange": True}
     layout |= {"margin": {"l": LEFT, "r": 8, "t": 0, "b": 0}, "annotations": []}
+    layout["paper_bgcolor"] = layout["plot_bgcolor"] = "rgba(0,0,0,0)"  # The page may be dark.
     gap = (LEFT + 10) / (width - LEFT)
     cell = (1 + gap) / across
     data = []

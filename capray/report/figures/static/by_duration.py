@@ -15,7 +15,7 @@ from typing import NamedTuple
 from capray.report.figures.interactive.style import format_estimate_briefly
 from capray.report.figures.static.canvas import PAGE, Drawing, wrap_evenly
 from capray.report.plot_series import Estimate, Row, estimate, names_by_label
-from capray.report.prose.headline import spell_out_duration
+from capray.report.prose.headline import format_partition_duration
 from capray.report.summary_by_database import DatabaseSummary, PartitionSummary
 from capray.theme import LIGHT
 
@@ -131,7 +131,7 @@ def draw_panel(place: PanelSubject, lines: Sequence[PanelLine], colours: Mapping
         figure.parts += [_spot(x, length, one, place, line) for x, length, one in spots]
     measured = {length for line in lines for length in line.points}
     if len(measured) == 1 < len(place.lengths):
-        said = f"only measured at {spell_out_duration(measured.pop())}"
+        said = f"only measured at {format_partition_duration(measured.pop())}"
         figure.text(LEFT, said, 11, "faint", down=TOP - 5)
     every = -(-LABEL // step)
     for i, (length, x) in enumerate(places.items()):
@@ -164,9 +164,7 @@ def _spot(x: float, length: str, estimate: Estimate, place: PanelSubject, line: 
     """What a point says, and which trials it shows."""
     wanted = {"pick": {"label": place.label, "nodes": str(place.nodes), "duration": length}}
     trials = f"{estimate.trials} trial{'s' * (estimate.trials != 1)}"
-    said = (
-        f"{spell_out_duration(length)}: {format_estimate_briefly(estimate)} {line.said}, {trials}"
-    )
+    said = f"{format_partition_duration(length)}: {format_estimate_briefly(estimate)} {line.said}, {trials}"
     return (
         f'<circle cx="{x:.1f}" cy="{_height(estimate.mean):.1f}" r="7" fill="transparent" '
         f'data-rows="{escape(json.dumps(wanted))}"><title>{escape(said)}</title></circle>'

@@ -24,7 +24,7 @@ from capray.report.curves import (
 )
 from capray.report.figures.interactive.style import LineStyle, format_estimate_briefly
 from capray.report.figures.static.canvas import Drawing
-from capray.theme import DARK, LIGHT
+from capray.theme import LIGHT
 
 WIDE, NARROW = 960, 380  # pixels
 MARGIN, LEFT, RIGHT, BELOW = 12, 58, 12, 50  # pixels around the figure and around a plot area
@@ -127,8 +127,7 @@ def _draw_legend(figure: Drawing, lines: Sequence[CurveLine]) -> None:
         width = 36 + len(line.name) * 13 * LETTER
         if x + width > figure.width:
             x, figure.y = MARGIN, figure.y + 20
-        style = _style_on(line.style, figure.colours)
-        figure.parts.append(draw_line_sample(style, x, figure.y - 4.5))
+        figure.parts.append(draw_line_sample(line.style, x, figure.y - 4.5))
         figure.text(x + 33, line.name)
         x += width + 8
     figure.y += 8
@@ -168,7 +167,7 @@ def draw_curve_panel(
         figure.text(x_of(tick), tick.text, 11, anchor="middle", down=bottom + 17)
     _write_axis_titles(figure, panel, area)
     for line in lines:
-        style, divisor = _style_on(line.style, figure.colours), panel.metric.divisor
+        style, divisor = line.style, panel.metric.divisor
         corners, marks = [], ""
         for point in _points(panel, line):
             x, (mean, low, high, _) = x_of(point.tick), point.estimate
@@ -196,21 +195,6 @@ def _write_axis_titles(figure: Drawing, panel: Panel, area: PlotArea) -> None:
         f'<text transform="{place}" font-size="11" text-anchor="middle" '
         f'fill="{figure.colours["ink"]}">{escape(panel.metric.unit)}</text>'
     )
-
-
-def _style_on(style: LineStyle, colours: Mapping[str, str]) -> LineStyle:
-    """Lighten a colour that would be too dark to see on the dark background."""
-    if colours["paper"] != DARK["paper"]:
-        return style
-    return style._replace(colour=lighten_for_dark_paper(style.colour))
-
-
-def lighten_for_dark_paper(colour: str) -> str:
-    """Mix a colour (`#rrggbb`) with as much white as it needs to stand out from a dark page."""
-    red, green, blue = channels = [int(colour[at : at + 2], 16) for at in (1, 3, 5)]
-    brightness = 0.299 * red + 0.587 * green + 0.114 * blue
-    white = max(0.0, (130 - brightness) / (255 - brightness))
-    return "#" + "".join(f"{round(value + (255 - value) * white):02x}" for value in channels)
 
 
 def _stroke(path: str, style: LineStyle) -> str:
