@@ -3,13 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
-from difflib import get_close_matches
 from pathlib import Path
 from typing import Any
 
 from capray.atomic_write import write_file
 from capray.errors import invalid_value, require_writable
-from capray.measures.measure import current_name
 from capray.report.curve_axes import line_label
 from capray.report.curves import (
     AVAILABILITY,
@@ -17,7 +15,7 @@ from capray.report.curves import (
     Curves,
     build_curves,
     curves_as_csv,
-    metric_for,
+    require_metric,
 )
 from capray.report.figures.files import resolve_file_format, write_svg_or_html
 from capray.report.figures.static.curves_svg import draw_curves_svg
@@ -88,7 +86,7 @@ def load_curves(
     for label in labels:
         if label not in known_labels:
             raise invalid_value("labels", label, "one of " + "; ".join(known_labels))
-    chosen = [metric_for(_numeric_column(name, rows)) for name in metrics]
+    chosen = [require_metric(name, rows) for name in metrics]
     default_title = join_names([metric.title for metric in chosen]) if chosen else TITLE
     curves = build_curves(rows, manifest, chosen, title or default_title, labels)
     if not curves.panels:
@@ -109,11 +107,3 @@ def _read(results: ResultsSource) -> tuple[list[Row], Mapping[str, Any]]:
         given = str(results.path) if isinstance(results, Results) else type(results).__name__
         raise invalid_value("results", given, "a directory or rows with at least one trial")
     return rows, manifest
-
-
-def _numeric_column(name: str, rows: Sequence[Row]) -> str:
-    numeric = {key for row in rows for key, value in row.items() if isinstance(value, int | float)}
-    if current_name(name) not in numeric:
-        similar = get_close_matches(name, sorted(numeric), 4) or ["availability_during"]
-        raise invalid_value("metrics", name, "a column with numbers, such as " + ", ".join(similar))
-    return current_name(name)

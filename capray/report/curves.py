@@ -9,9 +9,11 @@ from __future__ import annotations
 
 import math
 from collections.abc import Mapping, Sequence
+from difflib import get_close_matches
 from typing import Any, NamedTuple
 
-from capray.measures.measure import definition_of
+from capray.errors import invalid_value
+from capray.measures.measure import current_name, definition_of
 from capray.report.configuration_styles import (
     CORE_LABELS,
     assign_configuration_styles,
@@ -123,6 +125,15 @@ def metric_for(column: str) -> Metric:
     how = "us" if column.endswith("_us") else "count" if definition is None else definition.how
     title = METRIC_TITLES.get(column, column.removesuffix("_us"))
     return Metric(column, title, {"us": "seconds", "share": "%"}.get(how, ""), how)
+
+
+def require_metric(name: str, rows: Sequence[Row]) -> Metric:
+    """Return the metric that a user named. Raise InputError if the rows have no numbers for it."""
+    numeric = {key for row in rows for key, value in row.items() if isinstance(value, int | float)}
+    if current_name(name) not in numeric:
+        similar = get_close_matches(name, sorted(numeric), 4) or [AVAILABILITY.column]
+        raise invalid_value("metrics", name, "a column with numbers, such as " + ", ".join(similar))
+    return metric_for(current_name(name))
 
 
 def build_curves(

@@ -253,7 +253,7 @@ def test_a_gate_says_no_where_what_it_judges_never_came(
 
     before, now = results("a", 900, 5000), results("b", None, None)
     status, said = gate(before, now, measure="latency_p99_us")
-    assert status == 1 and "the second result has no latency_p99_us of other" in said
+    assert status == 1 and "the second result has no latency_p99_us for other" in said
     assert gate(now, before, measure="latency_p99_us")[0] == 0
     assert gate(before, now, measure="staleness_max_us")[0] == 0  # nothing is stale any more
 

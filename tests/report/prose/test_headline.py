@@ -436,5 +436,5 @@ def test_a_panel_has_the_loss_and_says_where_there_is_one_length_only() -> None:
     loser, slow = draw_duration_panels(
         [summarize_partition(short, 5, "2s", S), cut_of(LOSER, SLOW)]
     )
-    assert "only measured at 20 seconds" in loser and "25% of acknowledged writes" in loser
+    assert "only measured at 20 s" in loser and "25% of acknowledged writes" in loser
     assert "only measured" not in slow and "lost" not in slow
