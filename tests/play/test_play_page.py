@@ -449,7 +449,8 @@ def test_on_a_phone_the_caption_says_that_both_were_told_yes(
 def test_the_sides_of_a_partition_do_not_touch_and_nodes_are_named_by_their_text(
     browser: Browser, tmp_path: Path, nodes: int, cut: str
 ) -> None:
-    stage = build_stage_from_dict({"policy": "abd", "nodes": nodes, "steps": f"1s cut {cut}"})
+    steps = f"1s cut {cut}\n2s read x at A"
+    stage = build_stage_from_dict({"policy": "abd", "nodes": nodes, "steps": steps})
     (tmp_path / "page.html").write_text(render_player_page(stage.show()), encoding="utf-8")
     browser.open((tmp_path / "page.html").as_uri())
     browser.until("return Boolean(globalThis.page?.shown)")

@@ -87,7 +87,7 @@ def _plan_job(exercise: Exercise, code: str, seed: int, schedules: int) -> _Job:
     """Divide the schedules between hidden checks and the search, and remove the solution."""
     hidden = []
     if exercise.solution and schedules > 1:
-        about = map(tuple, (exercise.claims, exercise.faults, exercise.sizes))
+        about = tuple(exercise.claims), tuple(exercise.faults), tuple(exercise.sizes)
         hidden = _generate_once(exercise.solution, *about, seed, schedules // 2)
     return _Job(exercise.without_solution(), code, seed, hidden, schedules - len(hidden))
 

@@ -114,11 +114,12 @@ def _files_in(argument: str, skip: Path | None) -> list[Path]:
 
 def _answers_in(exercises: Sequence[Exercise], source: str, text: str) -> Iterator[StudentAnswer]:
     """Yield one answer for each link in `text`, or the text itself if it is code."""
-    for fields in _link_fields(text) or [None]:
-        student = fields.get("name", "") if fields else ""
+    links = _link_fields(text)
+    for fields in links or [{}]:
+        student = fields.get("name", "")
         try:
-            code = text if fields is None else _unpack_code(fields)
-            exercise = _find_exercise(exercises, code, fields.get("do", "") if fields else "")
+            code = _unpack_code(fields) if links else text
+            exercise = _find_exercise(exercises, code, fields.get("do", ""))
         except _UnreadableAnswer as problem:
             yield StudentAnswer(source, student, problem=str(problem))
         else:

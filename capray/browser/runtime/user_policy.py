@@ -84,7 +84,9 @@ def load_policy_from_code(code: str) -> str:
         copies.run(vars(module))
         LOOPS.leave_line()
         for part in reversed(tree.body):
-            policy = vars(module).get(part.name) if isinstance(part, ast.ClassDef) else None
+            if not isinstance(part, ast.ClassDef):
+                continue
+            policy = vars(module).get(part.name)
             if isinstance(policy, type) and issubclass(policy, Replica):
                 copies.isolate(policy, part.name)
                 return _accepted(policy, part.lineno)

@@ -7,6 +7,7 @@ May not know: how questions travel, what a page shows.
 
 from __future__ import annotations
 
+import time
 import tomllib
 from collections.abc import Callable
 from typing import Any
@@ -134,18 +135,21 @@ class Worker:
     def _break(self, policy: str, nodes: int, asked: WorkerRequest) -> Outcome:
         claims = asked.claims or claims_of(policy)
         outcome = Outcome(tried=0, survived=0, claims=claims)
-        progress = "Schedules tried:"
+        ends = time.monotonic() + asked.seconds
 
         def tell(tried: int, search: Any) -> None:
-            outcome.tried = tried
-            self.tell("Broken. Making it small…" if search.found else f"{progress} {tried}")
+            outcome.tried = max(outcome.tried, tried)
+            news = f"Schedules tried: {outcome.tried}"
+            if time.monotonic() > ends and outcome.tried < LEAST_SCHEDULES:
+                news = f"This device is slow. {news} of {LEAST_SCHEDULES}"
+            self.tell("Broken. Making it small…" if search.found else news)
 
-        how = {"budget": f"{asked.seconds}s", "faults": asked.faults, "seed": asked.seed}
-        breach = search_counterexample(policy, claims, nodes, tell=tell, **how)
-        if not breach and outcome.tried < LEAST_SCHEDULES:
-            progress = f"This device is slow. Of {LEAST_SCHEDULES} schedules, it has tried"
-            how["schedules"] = LEAST_SCHEDULES
-            breach = search_counterexample(policy, claims, nodes, tell=tell, **how)
+        # The first schedules have no time limit, so a slow device finds and minimizes the same
+        # counterexample as a fast device. The second search repeats them and then continues.
+        how = {"faults": asked.faults, "seed": asked.seed, "tell": tell}
+        breach = search_counterexample(policy, claims, nodes, schedules=LEAST_SCHEDULES, **how)
+        if not breach and (left_s := int(ends - time.monotonic())) > 0:
+            breach = search_counterexample(policy, claims, nodes, budget=f"{left_s}s", **how)
         if breach:
             outcome.told, outcome.says = breach
         outcome.survived = outcome.tried - bool(breach)

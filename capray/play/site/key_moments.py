@@ -37,7 +37,7 @@ class MomentOutcome(NamedTuple):
     """What one database's people were told, with a smaller line below it. `kind`: OK, WRONG (out of
     date, lost, two at once), NONE (refused, no answer), or empty; `at`: when its machines are
     shown. If there are too many requests to show values, `answered` has the number of requests
-    that each machine answered until the next moment."""
+    that each machine answered until the next step."""
 
     told: str = ""
     small: str = ""
@@ -72,14 +72,10 @@ def moments_of(shown: PlayerData) -> list[Moment]:
         key = scene.key or key
         cells = [_cell(film, scene, key, after) for film in films]
         moments.append(Moment(scene.at, *_words(scene), key, cells))
-    moments = sorted([*moments, *_between(films, moments)], key=lambda moment: moment.at)
+    steps = [*(moment.at for moment in moments), shown.until]
     return [
-        _with_answer_counts(
-            moment,
-            films,
-            min((one.at for one in moments if one.at > moment.at), default=shown.until),
-        )
-        for moment in moments
+        _with_answer_counts(moment, films, next((at for at in steps if at > moment.at), moment.at))
+        for moment in sorted([*moments, *_between(films, moments)], key=lambda moment: moment.at)
     ]
 
 

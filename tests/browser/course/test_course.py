@@ -140,6 +140,7 @@ def test_a_check_is_generated_against_an_answer_that_only_rejects_requests(folde
     assert "expect ok" in read_exercise(folder).checks[-1]
 
 
+@pytest.mark.skipif(not FULL, reason="several searches: with CAPRAY_FULL=1")
 def test_other_faults_are_tried_before_a_wrong_answer_is_given_up(tmp_path, monkeypatch):
     monkeypatch.setattr("capray.browser.course.exercise.SCHEDULES", 1)
     monkeypatch.setattr("capray.browser.course.exercise.FURTHER_SCHEDULES", 8)

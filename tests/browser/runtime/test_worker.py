@@ -115,7 +115,9 @@ def test_a_slow_device_is_not_told_that_its_code_never_ends(ask, monkeypatch):
 def test_a_search_tries_a_minimum_of_schedules_however_little_time_it_has(ask, monkeypatch):
     monkeypatch.setattr("capray.browser.runtime.worker.LEAST_SCHEDULES", 3)
     clock = itertools.count(step=100)
-    monkeypatch.setattr("capray.searching.api.time", SimpleNamespace(monotonic=clock.__next__))
+    monkeypatch.setattr(
+        "capray.browser.runtime.worker.time", SimpleNamespace(monotonic=clock.__next__)
+    )
     found = ask("/break", {"code": MENDED}, faults=["cut"], seconds=1)[1]
     assert (found["tried"], found["survived"]) == (3, 3)
 
