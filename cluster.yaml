@@ -1,18 +1,24 @@
-# A Ray cluster for capray on machines that one can reach by ssh: `ray up cluster.yaml`, then see docs/results.md.
-# For a cloud, only `provider` changes (type: aws, gcp, azure; Ray's documentation has each one's fields).
+# A Ray cluster for capray on machines that you can reach with ssh. Fill in the addresses and the ssh
+# user, and run `ray up cluster.yaml`.
+#
+# For a cloud (`type: aws`, `gcp` or `azure`), replace `provider` as Ray's documentation describes,
+# and move `min_workers` into the worker's entry under `available_node_types`. For a cloud, Ray
+# ignores a `min_workers` at the top level, and its default worker type keeps no machine running.
 cluster_name: capray
 provider:
   type: local
-  head_ip: 192.0.2.1            # the machine that the sweep's driver runs on
+  head_ip: 192.0.2.1            # The sweep's driver runs on this machine.
   worker_ips: [192.0.2.2, 192.0.2.3]
 auth:
   ssh_user: ubuntu
   ssh_private_key: ~/.ssh/id_ed25519
-min_workers: 2                  # all of them, always: capray's actors ask for no processors, so Ray would not start machines for them
+# Keep all workers running, because capray plans its actors for the machines that are up.
+min_workers: 2
 max_workers: 2
 file_mounts:
   ~/capray: .
-  # All machines show one another this token: `ray get-auth-token --generate` makes it. Ray asks for one wherever a local run has left one.
+  # The machines authenticate to each other with this token. Create it with
+  # `ray get-auth-token --generate`.
   ~/.ray/auth_token: ~/.ray/auth_token
 rsync_exclude: [.venv, results]
 setup_commands:

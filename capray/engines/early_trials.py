@@ -1,11 +1,9 @@
-"""Trials that run before Ray is up: its start takes seconds, and half of a machine.
+"""Run a sweep's first trials in forked child processes, before Ray is up.
 
-Decides: which trials run then, and when Ray starts: when every point has its first answer, or after
-MOST_S.
-May not know: Ray.
-
-Each processor has a child of this process. When Ray is up they are killed: a trial that one of them
-was at is done anew there, as if nothing had been.
+Starting Ray takes several seconds and half of a small machine, which would delay the first figure.
+So one child per CPU runs trials at once. Ray starts when every point has its first result, or after
+`MOST_S`. The children are killed as soon as Ray is up, and the caller reruns any trial that they
+left unfinished. The children are forked only on Linux.
 """
 
 from __future__ import annotations
@@ -25,17 +23,21 @@ from threading import Thread
 
 from capray.engines.trial_jobs import Ending, Job, Then, attempt_trial, relax_gc
 
-LATER = 10  # how nice the children are: Ray's start comes first
-MOST_S = 15.0  # then Ray starts, however many points there are
+LATER = 10  # The children's niceness, which gives Ray's start priority.
+MOST_S = 15.0  # Ray starts after this many seconds even if some points have no result yet.
 NUMBER = struct.Struct("I")
-Pipe = tuple[Connection, Connection]  # to read, and to write
+Pipe = tuple[Connection, Connection]  # The end for reading and the end for writing.
 
 
 def run_while_ray_starts(
     jobs: list[Job], then: Then | None, start: Callable[[], object]
 ) -> Iterator[Ending]:
-    """Do jobs in their order, and yield what became of each. When those of the first seed are done,
-    call `start`, and go on until it is; not where no job is left."""
+    """Run `jobs` in order in child processes, and yield each job that finishes before Ray is up.
+
+    `start` starts Ray. It is called when the jobs of the first seed have finished, unless no job is
+    left. No job runs here without `then`, because whole records are too large to send to the
+    parent.
+    """
     count = len(os.sched_getaffinity(0)) if sys.platform == "linux" else 0
     if then is None or len(jobs) <= count:
         start()
@@ -43,7 +45,8 @@ def run_while_ray_starts(
     first, left = {key for key, _, seed in jobs if seed == jobs[0][2]}, len(jobs)
     ended: SimpleQueue[Ending] = SimpleQueue()
     context, latest = multiprocessing.get_context("fork"), time.monotonic() + MOST_S
-    with TemporaryFile(buffering=0) as numbers:  # of jobs: who reads one has the next
+    # The children share this file's position, so each job number is read only once.
+    with TemporaryFile(buffering=0) as numbers:
         numbers.write(b"".join(map(NUMBER.pack, range(len(jobs)))))
         numbers.seek(0)
         pipes = [context.Pipe(duplex=False) for _ in range(count)]
@@ -57,7 +60,7 @@ def run_while_ray_starts(
         try:
             for child in children:
                 child.start()
-            for reader in readers:  # no child may be forked beside a thread
+            for reader in readers:  # Threads start last, because forking with threads is unsafe.
                 reader.start()
             for _, far in pipes:
                 far.close()
@@ -75,7 +78,7 @@ def run_while_ray_starts(
                 start()
         finally:
             for child in children:
-                if child.pid is not None:  # else it could not be started
+                if child.pid is not None:  # A child without a pid was never started.
                     child.kill()
                     child.join()
     for reader in readers:
@@ -85,25 +88,27 @@ def run_while_ray_starts(
 
 
 def _work(jobs: list[Job], then: Then, numbers: int, at: int, pipes: list[Pipe]) -> None:
-    """A child: do the next job that no other has, and tell what became of it."""
+    """Run jobs in child number `at` until none is left, and send each result to the parent."""
     signal.signal(signal.SIGINT, signal.SIG_IGN)
-    for near, _ in pipes:  # else it would wait for a reader for ever once its parent is gone
+    # With these ends open, a child would block forever after its parent's death.
+    for near, _ in pipes:
         near.close()
-    told = pipes[at][1]
-    nobody = os.open(os.devnull, os.O_RDWR)
-    for stream in (0, 1, 2):  # as in a Ray task: what a policy prints is not shown
-        os.dup2(nobody, stream)
+    results = pipes[at][1]
+    null_device = os.open(os.devnull, os.O_RDWR)
+    for stream in (0, 1, 2):  # A policy's own output is hidden, as in a Ray task.
+        os.dup2(null_device, stream)
     os.nice(LATER)
     relax_gc()
     while number := os.read(numbers, NUMBER.size):
         key, scenario, seed = jobs[NUMBER.unpack(number)[0]]
-        told.send((key, attempt_trial(scenario, seed, then), 0))
+        results.send((key, attempt_trial(scenario, seed, then), 0))
 
 
-def _read(told: Connection, ended: SimpleQueue[Ending]) -> None:
-    """Take what a child tells, as long as it lives."""
+def _read(results: Connection, ended: SimpleQueue[Ending]) -> None:
+    """Put the results that one child sends into the queue `ended`, until the child exits."""
     try:
         while True:
-            ended.put(told.recv())
-    except (EOFError, OSError, UnpicklingError):  # it was killed, perhaps as it told
-        told.close()
+            ended.put(results.recv())
+    # The child has exited, perhaps in the middle of a message.
+    except (EOFError, OSError, UnpicklingError):
+        results.close()

@@ -1,9 +1,8 @@
-"""An interactive cluster for a notebook or a REPL: the engine of the trials, driven by hand, one
-call at a time.
+"""`capray.Cluster`, an interactive cluster for a notebook or a REPL.
 
-Decides: how a person's calls become requests, faults and steps of virtual time.
-May not know: policies. Nothing happens by itself: there is no load, and virtual time moves only in
-`write`, `read` and `advance`. Both engines leave the same record.
+The class turns method calls into the requests, faults and time steps of one trial. The trial has no
+background workload, and virtual time passes only in `write`, `read`, `delete` and `advance`. The
+engines `local` and `actors` produce the same record.
 """
 
 from __future__ import annotations
@@ -25,14 +24,14 @@ from capray.scenario.workload import LEADER, Workload
 from capray.simulation.net.network import Network
 from capray.simulation.trial import Trial
 
-# about 200 days of virtual time: an interactive cluster does not end by itself
+# About 200 days of virtual time, because an interactive cluster must not end by itself.
 FOREVER_US = 1 << 44
 CRASHES = ("crash-process", "crash-host")
-STEP_US = 1_000  # time moves in such steps while an answer is awaited
+STEP_US = 1_000  # Virtual time advances in steps of this size while a client waits.
 
 
 class LocalInteractiveTrial(InteractiveTrial):
-    """One trial driven by hand, in this process: the engine `local`."""
+    """An interactive trial that runs in this process, for the engine `local`."""
 
     def __init__(self, scenario: Scenario, seed: int) -> None:
         self.trial = Trial(scenario, seed)
@@ -51,20 +50,24 @@ class LocalInteractiveTrial(InteractiveTrial):
         return None if request in client.open else client.history[-1]
 
     def peek(self, node: int, key: str) -> Any:
-        """What a replica holds; None where its process is down."""
+        """Return the value that the replica on `node` holds for `key`, or None if its process is
+        down.
+        """
         return self.trial.nodes[node].peek(key)
 
     def record(self, end: int) -> Record:
-        """All that happened up to `end`; the trial goes on."""
+        """Return the trial's record up to virtual time `end`. The trial stays open."""
         return self.trial.record(end)
 
     def close(self) -> Any:
-        """Nothing to end."""
+        """Do nothing, because a local trial has no actors to stop."""
 
 
 class ActorInteractiveTrial:
-    """The same on actors of its own: each call is the network actor's. `address`: of a running Ray
-    cluster; None starts one here."""
+    """An interactive trial on Ray actors, which forwards every call to its own network actor.
+
+    `address` names a running Ray cluster. If it is None, Ray starts on this machine.
+    """
 
     def __init__(self, scenario: Scenario, seed: int, address: str | None = None) -> None:
         import ray
@@ -82,31 +85,45 @@ class ActorInteractiveTrial:
         return lambda *given: self.ray.get(method.remote(*given))
 
     def close(self) -> None:
-        """End the actors."""
+        """Stop the network actor and its node actors."""
         if self.ray.is_initialized():
             self.ray.kill(self.network)
 
 
 class Cluster:
-    """A replicated store to play with.
+    """A simulated database cluster that you drive step by step, in virtual time.
+
+    Every node has a client beside it. An operation's `type` is `ok`, `fail`, or `info` if its
+    outcome is unknown.
+
+    Args:
+        policy: The model of a replication protocol. `capray policies` lists the names.
+        nodes: The number of nodes, which are numbered from 0.
+        link: The network links: a preset's name, a `Link`, or a table as in a scenario file.
+        disk: The disks' latency: a preset's name, a distribution, or a table as in a scenario file.
+        seed: The seed of all random choices.
+        engine: `local` runs in this process, and `actors` runs each node as a Ray actor.
+        deadline: A client's timeout, such as `"1s"` or a number of microseconds.
+        cut_mode: What a network partition does to messages. By default the policy decides.
+        address: The address of a running Ray cluster for `actors`. None starts Ray on this machine.
+        scenario: Further scenario fields: `members`, `service_us`, `clock_offset_us`,
+            `clock_drift_ppm` and `trace_us`.
+        **settings: The policy's settings.
+
+    Raises:
+        InputError: If an argument is not accepted, here or in any method.
 
     >>> cluster = Cluster("cassandra", nodes=5, replication_factor=5, read_consistency="ONE")
-    >>> cluster.write(0, "x", 1).type  # a client beside node 0: ok, fail, or info (nobody knows)
+    >>> cluster.write(0, "x", 1).type  # The client beside node 0 writes.
     'ok'
-    >>> cluster.partition("0,1|2,3,4").write(4, "x", 2).type  # or a shape: isolate-leader, ring, ...
+    >>> cluster.partition("0,1|2,3,4").write(4, "x", 2).type
     'ok'
-    >>> cluster.advance("1s").data("x")  # what each replica holds
+    >>> cluster.advance("1s").data("x")  # The two sides now hold different values.
     {0: 1, 1: 1, 2: 2, 3: 2, 4: 2}
-    >>> cluster.read(0, "x").result  # stale
+    >>> cluster.read(0, "x").result  # This is a stale read.
     1
     >>> cluster.heal().advance("30s").data("x")
     {0: 2, 1: 2, 2: 2, 3: 2, 4: 2}
-
-    `policy` and its settings are those of `capray policies`; `link` and `disk` a preset's name, the
-    thing itself, or a table as in a scenario; `deadline` how long a client waits for an answer; `cut_mode` what a cut does
-    to messages; further scenario fields (`service_us`, `clock_offset_us`) go in `scenario`.
-    `engine`: `local` (this process) or `actors` (each node a Ray actor; `address` of a running Ray
-    cluster, or None to start one here). Raises InputError, one line, for anything that cannot be.
     """
 
     def __init__(
@@ -151,14 +168,23 @@ class Cluster:
             self.engine = ActorInteractiveTrial(self.scenario, seed, address)  # type: ignore[assignment]
         else:
             raise invalid_value("engine", engine, "local or actors")
-        self.active: dict[int, Fault] = {}  # faults that were begun by hand and not ended
+        self.active: dict[int, Fault] = {}  # The faults that have begun and not ended, by number.
         self.since: dict[int, int] = {}
         self.engine.advance(0)
 
     # ---- what a client does ----------------------------------------------------------------------
     def write(self, node: int, key: str, value: Any) -> Operation:
-        """A client beside `node` writes. Time passes until it is answered, or its deadline is over:
-        then the operation is `info`."""
+        """Write a value, and advance virtual time until the write is answered or times out.
+
+        Args:
+            node: The node whose client writes.
+            key: The key to write.
+            value: Any value except None.
+
+        Returns:
+            The finished operation. Its `type` is `info` after a timeout, because the write may
+            still take effect.
+        """
         if value is None:
             raise invalid_value(
                 "value", value, "anything but None, which means that a key has no value"
@@ -166,23 +192,44 @@ class Cluster:
         return self._ask(node, "write", key, value)
 
     def read(self, node: int, key: str) -> Operation:
-        """A client beside `node` reads: `result` has the value (None: the key has none).
-        Unanswered, it is `fail`."""
+        """Read a key, and advance virtual time until the read is answered or times out.
+
+        Args:
+            node: The node whose client reads.
+            key: The key to read.
+
+        Returns:
+            The finished operation, whose `result` is the value, or None if the key has no value.
+            Its `type` is `fail` after a timeout.
+        """
         return self._ask(node, "read", key, None)
 
     def delete(self, node: int, key: str, element: Any = None) -> Operation:
-        """A client beside `node` deletes the key; of a set (crdt's or-set) it removes `element`.
-        Raises InputError where the policy's clients cannot."""
+        """Delete a key, or remove an element from a set such as the or-set of the `crdt` policy.
+
+        Args:
+            node: The node whose client deletes.
+            key: The key to delete, or the key of the set.
+            element: The element to remove. It must be None if the key is not a set.
+
+        Returns:
+            The finished operation.
+
+        Raises:
+            InputError: If the policy's clients cannot delete.
+        """
         f = self.scenario.policy_class.deletes(self.scenario.policy_settings)
         if f not in ("delete", "remove"):
             raise invalid_value(
-                "delete", key, f"no key: {self.scenario.policy}'s clients, as set, cannot delete"
+                "delete",
+                key,
+                f"no key, because {self.scenario.policy} cannot delete with these settings",
             )
         if (f == "remove") != (element is not None):
             raise invalid_value(
                 "element",
                 element,
-                "an element of the set" if f == "remove" else "None: the key is no set",
+                "an element of the set" if f == "remove" else "None, because the key is not a set",
             )
         return self._ask(node, f, key, element)
 
@@ -195,15 +242,28 @@ class Cluster:
 
     # ---- time ------------------------------------------------------------------------------------
     def advance(self, duration: str | int) -> Cluster:
-        """Let virtual time pass: `5s`, `200ms`, or microseconds."""
+        """Advance virtual time.
+
+        Args:
+            duration: A duration such as `"5s"` or `"200ms"`, or a number of microseconds.
+
+        Returns:
+            This cluster, so that calls can be chained.
+        """
         self.now += duration_us(duration, "advance")
         self.engine.advance(self.now)
         return self
 
     # ---- what goes wrong -------------------------------------------------------------------------
     def begin(self, fault: Fault) -> int:
-        """Any fault begins now (its `at_us` and `for_us` are ignored). Returns its number, for
-        `end`."""
+        """Start any fault now. The fault lasts until `end` is called.
+
+        Args:
+            fault: The fault, whose start time, duration and trigger are ignored.
+
+        Returns:
+            The fault's number, which `end` takes.
+        """
         scenario, changes = self.scenario, self.scenario.policy_class.member_changes
         fault = _lasting(fault).numbered(scenario.nodes, scenario.regions)
         for problem in [
@@ -212,31 +272,45 @@ class Cluster:
         ]:
             raise InputError(problem)
         number = self.engine.begin_fault(self.now, fault)
-        if LEADER in fault.numbers:  # whoever leads now
+        if LEADER in fault.numbers:  # Record which node is the leader at this moment.
             fault = msgspec.structs.replace(fault, nodes=self.engine.struck(number))
         self.active[number], self.since[number] = fault, self.now
         self.engine.advance(self.now)
         return number
 
     def end(self, number: int) -> None:
-        """A fault ends now."""
+        """End a fault now.
+
+        Args:
+            number: The number that `begin` returned.
+
+        Raises:
+            InputError: If no active fault has this number.
+        """
         if self.active.pop(number, None) is None:
             raise invalid_value(
                 "fault",
                 number,
-                "the number of a fault under way: "
+                "the number of an active fault: "
                 + (", ".join(map(str, self.active)) or "there is none"),
             )
         self.engine.end_fault(self.now, number)
         self.engine.advance(self.now)
 
     def partition(self, groups: str) -> Cluster:
-        """Cut the network: groups (`0,1|2,3,4`) or a shape's name.  Cuts add up until `heal`."""
+        """Partition the network. Several partitions add up until `heal` is called.
+
+        Args:
+            groups: The sides, such as `"0,1|2,3,4"`, or a topology such as `"isolate-leader"`.
+
+        Returns:
+            This cluster, so that calls can be chained.
+        """
         self.begin(Fault(shape=groups))
         return self
 
     def heal(self) -> Cluster:
-        """End every cut."""
+        """End every network partition, and return this cluster."""
         for number in [
             number for number, fault in self.active.items() if fault.kind == "partition"
         ]:
@@ -244,25 +318,55 @@ class Cluster:
         return self
 
     def crash(self, node: int, host: bool = False) -> Cluster:
-        """The process on `node` dies (its peers notice at once), or with `host` the whole machine
-        (they see only silence; unsynced data is lost)."""
+        """Crash a node's process or its whole host.
+
+        Args:
+            node: The node to crash.
+            host: If false, only the process dies, and its peers notice at once. If true, the host
+                dies, so its peers see only silence and data that was not synced to disk is lost.
+
+        Returns:
+            This cluster, so that calls can be chained.
+        """
         return self._strike(node, "crash-host" if host else "crash-process", "up", *CRASHES)
 
     def restart(self, node: int) -> Cluster:
-        """Boot the crashed process or machine again, from its journal."""
+        """Restart a crashed node from the data on its disk.
+
+        Args:
+            node: A node that `crash` has stopped.
+
+        Returns:
+            This cluster, so that calls can be chained.
+        """
         return self._end_of(node, "a crashed node", *CRASHES)
 
     def pause(self, node: int) -> Cluster:
-        """Stop the process (as SIGSTOP, or a long garbage collection): it is silent, and nothing is
-        lost."""
+        """Pause a node's process, as SIGSTOP or a long garbage collection would. No data is lost.
+
+        Args:
+            node: The node to pause.
+
+        Returns:
+            This cluster, so that calls can be chained.
+        """
         return self._strike(node, "pause", "not paused", "pause")
 
     def resume(self, node: int) -> Cluster:
-        """The paused process goes on."""
+        """Resume a paused node.
+
+        Args:
+            node: A node that `pause` has stopped.
+
+        Returns:
+            This cluster, so that calls can be chained.
+        """
         return self._end_of(node, "a paused node", "pause")
 
     def _strike(self, node: int, kind: str, state: str, *kinds: str) -> Cluster:
-        """A fault of this node's begins, unless one of these kinds is under way there."""
+        """Start a fault of `kind` on `node`. Raises InputError if one of `kinds` is active
+        there.
+        """
         if self._under_way(node, *kinds) is not None:
             raise invalid_value("node", node, f"a node that is {state}")
         self._check(node)
@@ -292,28 +396,36 @@ class Cluster:
 
     # ---- what there is to see --------------------------------------------------------------------
     def data(self, key: str) -> dict[int, Any]:
-        """What each replica holds for `key` right now; None where it holds nothing or its process
-        is down."""
+        """Look at every replica's value for a key, without sending a request.
+
+        Args:
+            key: The key to look at.
+
+        Returns:
+            The value by node. The value is None if the replica has no value or its process is down.
+        """
         return {node: self.engine.peek(node, key) for node in range(self.scenario.nodes)}
 
     @property
     def roles(self) -> dict[int, str]:
-        """The newest role that each node announced (`leader`, `follower`, ...), for policies that
-        have roles."""
+        """The latest role that each node has announced, such as `leader`, if the policy has
+        roles.
+        """
         return dict(sorted(self.engine.roles().items()))
 
     @property
     def history(self) -> list[Operation]:
-        """Every operation so far, by its invocation: what the checkers take."""
+        """All operations so far in the order of their invocation, which is what the checkers
+        take.
+        """
         return self.record().history
 
     def record(self) -> Record:
-        """All that the cluster left up to now, as a trial's record: history, faults, versions,
-        counters."""
+        """Return the trial's record up to now, with its history, faults, versions and counters."""
         return self.engine.record(self.now)
 
     def close(self) -> None:
-        """End the actors, where there are any."""
+        """Stop the cluster's Ray actors, if it has any. Leaving a `with` block does the same."""
         self.engine.close()
 
     def __enter__(self) -> Self:
@@ -323,12 +435,11 @@ class Cluster:
         self.close()
 
     def __repr__(self) -> str:
-        parts = [
-            f"{self.scenario.policy}, {self.scenario.nodes} node{'s' if self.scenario.nodes > 1 else ''}, at {show_us(self.now)}"
-        ]
+        size = f"{self.scenario.nodes} node{'s' if self.scenario.nodes > 1 else ''}"
+        parts = [f"{self.scenario.policy}, {size}, at {show_us(self.now)}"]
         leaders = [str(node) for node, role in self.roles.items() if role == "leader"]
         if leaders:
-            parts.append(f"leading: {', '.join(leaders)}")
+            parts.append(f"leader: {', '.join(leaders)}")
         parts += [_describe(fault, self.since[number]) for number, fault in self.active.items()]
         outcomes = [operation.type for operation in self.history]
         parts.append(
@@ -337,20 +448,20 @@ class Cluster:
                 for kind in ("ok", "fail", "info")
                 if kind in outcomes
             )
-            or "nothing asked yet"
+            or "no operations yet"
         )
         return f"<Cluster {'; '.join(parts)}>"
 
 
 def _lasting(fault: Fault) -> Fault:
-    """The same fault from now on, until it is ended by hand."""
+    """Return `fault` without its start time, duration and trigger."""
     now = {"on_role": "", "on": "", "nth": 1, "on_node": None}
     return msgspec.structs.replace(fault, at_us=0, for_us=0, **now)
 
 
 def _describe(fault: Fault, since: int) -> str:
     what = {
-        "partition": f"cut {fault.shape}",
+        "partition": f"partition {fault.shape}",
         "crash-process": "down",
         "crash-host": "host down",
         "pause": "paused",

@@ -20,22 +20,24 @@ class InteractiveTrial:
         raise NotImplementedError
 
     def advance(self, until: int) -> None:
-        """Run everything up to and including `until` (virtual microseconds)."""
+        """Run the trial up to and including the virtual time `until`, in microseconds."""
         raise NotImplementedError
 
     def call(self, node: int, at: int, f: str, key: str, value: Any) -> int:
-        """A client of `node` asks at `at`.  Returns the request's id."""
+        """Submit a request from the client of `node` at virtual time `at`, and return its id."""
         raise NotImplementedError
 
     def finished(self, node: int, request: int) -> Operation | None:
-        """The operation of the newest request, once it is over."""
+        """Return the operation of the newest request, or None while `request` is still open."""
         raise NotImplementedError
 
     def ask(
         self, at: int, node: int, f: str, key: str, value: Any, step: int
     ) -> tuple[int, Operation]:
-        """`call`, then let time pass in steps until the client has its answer or gives up. Returns
-        when that is, and the operation."""
+        """Submit a request, and advance by `step` microseconds at a time until the request ends.
+
+        Returns the virtual time that was reached, and the operation.
+        """
         request = self.call(node, at, f, key, value)
         while (operation := self.finished(node, request)) is None:
             at += step
@@ -43,17 +45,17 @@ class InteractiveTrial:
         return at, operation
 
     def begin_fault(self, at: int, fault: Fault) -> int:
-        """A fault begins now.  Returns its index, for `end_fault`."""
+        """Start `fault` at virtual time `at`, and return the index that `end_fault` takes."""
         return self._network().begin(at, fault)
 
     def struck(self, index: int) -> tuple[int, ...]:
-        """The nodes that a fault has struck."""
+        """Return the nodes that the fault with this index has affected."""
         return self._network().windows[index].nodes
 
     def end_fault(self, at: int, index: int) -> None:
-        """A fault ends now."""
+        """End the fault with this index at virtual time `at`."""
         self._network().end_fault(at, index)
 
     def roles(self) -> dict[int, str]:
-        """The newest role that each node announced."""
+        """Return the latest role that each node has announced."""
         return dict(self._network().roles)

@@ -1,11 +1,9 @@
-"""Classes of the user's own, as bytes that any process understands.
+"""Send a user's own classes and functions to Ray workers that cannot import them.
 
-A policy that stands in a notebook's cell, or beside a study, is found by its name in that process
-alone. So where a scenario goes to another process, such a class goes with it, and all of the user's
-code that it needs.
-
-Decides: which classes travel so: those that are neither capray's nor installed.
-May not know: what a class is for, Ray's actors and tasks.
+Pickle refers to a class by its module and name, which fails for a policy that is defined in a
+notebook or in a script. This module pickles such code by value, together with all the user's code
+that it needs. capray's own code and installed packages still travel by name. Importing the module
+changes how every `Scenario` is pickled, so that its policy and its custom faults go along.
 """
 
 from __future__ import annotations
@@ -28,10 +26,11 @@ from capray.scenario.fault_kinds import KINDS
 from capray.scenario.faults import RECEIVED, load_user_fault_kind
 from capray.scenario.scenario import Scenario
 
-INSTALLED: Final = {"site-packages", "dist-packages"}  # folders' names
+# The names of the folders that hold installed packages.
+INSTALLED: Final = {"site-packages", "dist-packages"}
 PYTHON: Final = Path(sysconfig.get_path("stdlib")).resolve()
 STRUCT: Final = type(msgspec.Struct)
-FIELD: Final = {  # what msgspec.field takes -> where a FieldInfo has it
+FIELD: Final = {  # Maps each argument of `msgspec.field` to its attribute in a FieldInfo.
     "name": "encode_name",
     "default": "default",
     "default_factory": "default_factory",
@@ -40,7 +39,9 @@ _packed: dict[Any, bytes] = {}
 
 
 def is_user_module(module: ModuleType | None) -> bool:
-    """Whether a module is the user's: a notebook, a script, a file that is not installed."""
+    """Return whether `module` is the user's own code: a notebook, a script or an uninstalled
+    file.
+    """
     if module is None or module.__name__ == "__main__":
         return True
     file = getattr(module, "__file__", None)
@@ -51,8 +52,10 @@ def is_user_module(module: ModuleType | None) -> bool:
 
 
 def pack(one: Any) -> bytes:
-    """A class or a function as bytes; empty for one that every process finds by its name. Raises
-    InputError where it holds what cannot travel."""
+    """Pickle a user's class or function by value. Return empty bytes if any process can import it.
+
+    Raises InputError if the class or function refers to something that cannot be pickled.
+    """
     if one not in _packed:
         own = is_user_module(sys.modules.get(one.__module__))
         _packed[one] = _by_value(one) if own else b""
@@ -61,14 +64,14 @@ def pack(one: Any) -> bytes:
 
 @lru_cache(maxsize=64)
 def unpack(data: bytes) -> Any:
-    """What `pack` made these bytes of."""
+    """Restore the class or function that `pack` turned into `data`."""
     one = pickle.loads(data)
-    _packed[one] = data  # from here it travels on as it came
+    _packed[one] = data  # If this process forwards the object, it reuses the same bytes.
     return one
 
 
 class PortableFunction:
-    """A function of the user's own, which goes to other processes as bytes."""
+    """A wrapper that makes pickle send a user's function by value."""
 
     def __init__(self, function: Any) -> None:
         self.function = function
@@ -81,13 +84,17 @@ class PortableFunction:
 
 
 def make_portable(function: Any) -> Any:
-    """A function in a form that every process understands."""
-    own = function is not None and is_user_module(sys.modules.get(function.__module__))
-    return PortableFunction(function) if own else function
+    """Wrap `function` in a `PortableFunction` if it is the user's own, and otherwise return it as
+    is.
+    """
+    is_users = function is not None and is_user_module(sys.modules.get(function.__module__))
+    return PortableFunction(function) if is_users else function
 
 
 def _sent(scenario: Scenario) -> tuple[Any, ...]:
-    """How pickle makes a scenario anew: its fields, its policy, and faults of the user's own."""
+    """Reduce a scenario for pickle to its fields, its packed policy and its packed custom
+    faults.
+    """
     kinds = {fault.kind for fault in scenario.faults} - KINDS.keys()
     faults = {kind: pack(load_user_fault_kind(kind)) for kind in kinds}
     return _received, (msgspec.structs.asdict(scenario), pack(scenario.policy_class), faults)
@@ -103,35 +110,35 @@ def _received(fields: dict[str, Any], policy: bytes, faults: dict[str, bytes]) -
     return scenario
 
 
-copyreg.pickle(Scenario, _sent)  # from now on
+copyreg.pickle(Scenario, _sent)
 
 
-def _by_value(one: Any) -> bytes:
+def _by_value(definition: Any) -> bytes:
     from ray import cloudpickle
 
-    own = {
+    user_modules = {
         module.__name__: module for module in list(sys.modules.values()) if is_user_module(module)
     }
-    own.pop("__main__", None)  # goes by value anyhow
-    for module in own.values():
+    user_modules.pop("__main__", None)  # cloudpickle always pickles `__main__` by value.
+    for module in user_modules.values():
         cloudpickle.register_pickle_by_value(module)
     try:
         written = BytesIO()
-        _pickler()(written).dump(one)
+        _pickler()(written).dump(definition)
     except (pickle.PicklingError, TypeError, AttributeError) as error:
-        said = f"{one.__module__}:{one.__qualname__}"
+        name = f"{definition.__module__}:{definition.__qualname__}"
         raise InputError(
-            f"{said!r} cannot go to another process ({error}); --engine local needs none"
+            f"{name!r} cannot go to another process ({error}). Use --engine local instead."
         ) from None
     finally:
-        for module in own.values():
+        for module in user_modules.values():
             cloudpickle.unregister_pickle_by_value(module)
     return written.getvalue()
 
 
 @cache
 def _pickler() -> Any:
-    """Ray's pickler, which also takes apart what msgspec adds: structs would lose their fields."""
+    """Return a subclass of Ray's pickler that preserves the fields of msgspec struct classes."""
     from ray import cloudpickle
 
     class Pickler(cloudpickle.CloudPickler):  # type: ignore[misc]
@@ -147,8 +154,11 @@ def _pickler() -> Any:
 
 
 def _parts(struct: Any) -> tuple[Any, ...]:
-    """How pickle makes a struct's class anew: its fields first, then what hangs on it, which may
-    name the class itself."""
+    """Reduce a msgspec struct class for pickle.
+
+    The fields are restored first and the other attributes afterwards, because those attributes may
+    refer to the class itself.
+    """
     inherited = {
         name for base in struct.__bases__ for name in getattr(base, "__struct_fields__", ())
     }
@@ -157,14 +167,16 @@ def _parts(struct: Any) -> tuple[Any, ...]:
     fields = [
         (
             (field.name, kinds[field.name]),
-            {name: getattr(field, of) for name, of in FIELD.items()},
+            {name: getattr(field, attribute) for name, attribute in FIELD.items()},
         )
         for field in msgspec.structs.fields(struct)
         if field.name in own or field.name not in inherited
     ]
     config = struct.__struct_config__
     options = {name: getattr(config, name) for name in dir(config) if name[0] != "_"}
-    options["kw_only"] = any(one[0] not in struct.__match_args__ for one, _ in fields)
+    options["kw_only"] = any(
+        declaration[0] not in struct.__match_args__ for declaration, _ in fields
+    )
     rest = {
         name: value
         for name, value in struct.__dict__.items()
@@ -184,9 +196,11 @@ def _make(
     namespace: dict[str, Any],
     options: dict[str, Any],
 ) -> type:
-    given = [(*one, msgspec.field(**how)) for one, how in fields]
+    definitions = [
+        (*declaration, msgspec.field(**field_options)) for declaration, field_options in fields
+    ]
     return msgspec.defstruct(
-        name, given, bases=bases, module=module, namespace=namespace, **options
+        name, definitions, bases=bases, module=module, namespace=namespace, **options
     )
 
 

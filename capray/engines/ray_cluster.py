@@ -1,8 +1,8 @@
-"""The Ray cluster itself: started or found, its machines, its head's death.
+"""Start or join a Ray cluster, watch its machines, and place actors on them.
 
-Decides: which cluster this process belongs to, how often a start is tried, which capray the workers
-import, how long a silent head is waited for, on which machine a node actor stands.
-May not know: what the actors do.
+`start_ray` retries a local start that times out, and makes the workers import the same capray as
+the driver. Afterwards a thread watches the cluster's head node and ends the process with a clear
+message if the head dies, because every Ray call would hang otherwise.
 """
 
 from __future__ import annotations
@@ -30,26 +30,30 @@ from ray.util.scheduling_strategies import (
 from capray.engines import pickle_by_value  # noqa: F401 (registers how a scenario is pickled)
 from capray.errors import InputError, invalid_value
 
-HEAD_GONE_S = 30.0  # half of what Ray waits (gcs_rpc_server_reconnect_timeout_s)
+HEAD_GONE_S = 30.0  # Half of Ray's gcs_rpc_server_reconnect_timeout_s.
 LOOK_EVERY_S = 5.0
-# A raylet that asks its own object store a moment too early asks again only after this: a second,
-# unless told otherwise.
+# A raylet that contacts its object store too early waits a second by default before it tries again.
+# These variables shorten that wait.
 QUICKLY = {
     "RAY_raylet_client_connect_timeout_milliseconds": "50",
     "RAY_raylet_client_num_connect_attempts": "600",
 }
-TRIES = 4  # to start Ray, which gives up after half a minute
-PAUSE_S = 2.0  # before the second; each next one is twice as long
+TRIES = 4  # The attempts to start Ray, each of which times out after 30 s.
+PAUSE_S = 2.0  # The pause before the second attempt. Each later pause is twice as long.
 # A bundle of a placement group admits 1,000 actors, and replaced actors leave it late.
 MOST_IN_GROUP = 900
-HERE = str(Path(__file__).parents[2])  # the folder that this capray is in
-_joined = ""  # the control store of the cluster that `start_ray` joined
-_asking = threading.Lock()  # held while Ray is left: to ask it something then would start it anew
+HERE = str(Path(__file__).parents[2])  # The folder that contains this copy of the package.
+_joined = ""  # The address of the control store (GCS) of the cluster that `start_ray` joined.
+# This lock is held during Ray's shutdown, because a Ray call at that time would restart Ray.
+_asking = threading.Lock()
 
 
 def start_ray(address: str | None = None, dashboard: bool = False) -> None:
-    """Connect to the Ray cluster at `address` (`auto`: the running one), or start one on this
-    machine. Raises InputError where none answers."""
+    """Connect to the Ray cluster at `address`, or start Ray on this machine if `address` is None.
+
+    The address `auto` finds a running cluster. `dashboard` starts Ray's dashboard with a local Ray.
+    The call does nothing if Ray is already connected, and raises InputError if it cannot connect.
+    """
     with _asking:
         if ray.is_initialized():
             return
@@ -61,7 +65,7 @@ def start_ray(address: str | None = None, dashboard: bool = False) -> None:
     try:
         if address is None:
             os.environ.update({**QUICKLY, **os.environ})
-            # not a cluster that happens to run here
+            # The address "local" starts a new Ray even if another cluster runs on this machine.
             options |= {"address": "local", "include_dashboard": dashboard}
             context = _start_with_retries(
                 lambda: ray.init(job_config=SameCaprayJobConfig(), **options)
@@ -73,7 +77,7 @@ def start_ray(address: str | None = None, dashboard: bool = False) -> None:
             if not address.startswith("ray://"):
                 options["job_config"] = SameCaprayJobConfig()
             ray.init(address=address, **options)
-    except Exception as error:  # noqa: BLE001  Ray raises bare Exceptions too, where a machine is too busy to start it
+    except Exception as error:  # noqa: BLE001 (Ray raises a bare Exception on a timeout.)
         raise _refusal(address, _cause(error)[:160]) from None
     if not (address or "").startswith("ray://"):
         global _joined
@@ -150,7 +154,7 @@ def _print_dashboard_address(address: str | None) -> None:
 
 
 def _refusal(address: str | None, cause: str) -> InputError:
-    """Why there is no cluster, and what else the user can do."""
+    """Return the error that says why Ray is unavailable and what the user can do instead."""
     home = os.path.expanduser("~")
     if os.path.join(home, ".ray") in cause:
         accepts = f"a writable folder, because Ray stores its token there ({cause})"
@@ -166,8 +170,10 @@ def _refusal(address: str | None, cause: str) -> InputError:
 
 
 def leave_ray() -> None:
-    """Leave the cluster that `start_ray` joined, which stops one that it started. Ray waits over a
-    second for its processes to end: a thread does, and this process ends after it."""
+    """Disconnect from the cluster that `start_ray` joined, which stops Ray if capray started it.
+
+    Ray's shutdown takes over a second, so it runs in a thread, for which Python waits at exit.
+    """
     if _joined and _is_in(_joined):
         _asking.acquire()
         threading.Thread(target=_leave).start()
@@ -181,13 +187,17 @@ def _leave() -> None:
 
 
 def _is_in(gcs: str) -> bool:
-    """Whether this process is in that cluster still; a user's own program may have joined another."""
+    """Return whether this process is still connected to the cluster whose control store is
+    `gcs`.
+    """
     with _asking:
         return bool(ray.is_initialized() and ray.get_runtime_context().gcs_address == gcs)
 
 
 def _cause(error: Exception) -> str:
-    """What Ray complains of, in one line: the first, with the last where that announces it."""
+    """Return the first line of Ray's error, followed by its last line if the first ends in a
+    colon.
+    """
     lines = [line.strip() for line in str(error).splitlines() if line.strip()]
     if len(lines) > 1 and lines[0].endswith(":"):
         return f"{lines[0]} {lines[-1]}"
@@ -195,10 +205,12 @@ def _cause(error: Exception) -> str:
 
 
 def _watch_head(gcs: str) -> None:
-    """End this process with one line where the cluster's head (`host:port` of its control store)
-    has not answered for HEAD_GONE_S. Ray would do the same a minute after the death, with a line
-    about its own inside, and until then whatever asks the head hangs; so no error is raised into
-    it."""
+    """Exit with code 2 if the head's control store at `gcs` (host:port) is silent for
+    `HEAD_GONE_S`.
+
+    Ray would exit after a minute with a message about its internals. Until then every call to the
+    head hangs, so an exception could not reach the main thread.
+    """
     host, _, port = gcs.rpartition(":")
     heard = time.monotonic()
     while _is_in(gcs):
@@ -218,8 +230,9 @@ def _watch_head(gcs: str) -> None:
 
 
 def _knock(address: str) -> None:
-    """Ray itself waits minutes for an address where nobody listens. Raises OSError or ValueError at
-    once."""
+    """Raise OSError or ValueError if nothing listens at `address`. Ray itself would wait
+    minutes.
+    """
     host, _, port = address.removeprefix("ray://").rpartition(":")
     if address not in ("auto", "local") and host:
         socket.create_connection((host.strip("[]"), int(port)), timeout=10).close()
@@ -231,7 +244,7 @@ def current_machine() -> str:
 
 
 def machines() -> list[dict[str, Any]]:
-    """The cluster's living machines, as Ray describes them, in a fixed order."""
+    """Return Ray's descriptions of the cluster's live nodes, ordered by id."""
     return sorted(
         (machine for machine in ray.nodes() if machine["Alive"]),
         key=lambda machine: str(machine["NodeID"]),
@@ -239,14 +252,14 @@ def machines() -> list[dict[str, Any]]:
 
 
 class MachineMonitor:
-    """The machines of a cluster that were alive when it was last asked."""
+    """Tells the user when a machine of the Ray cluster has died."""
 
     def __init__(self) -> None:
-        self.alive: dict[str, str] = {}  # Ray's id -> address
+        self.alive: dict[str, str] = {}  # Each machine's address, by Ray's id.
         self.due = 0.0
 
     def call(self) -> None:
-        """Say which machines have died since; it asks once in LOOK_EVERY_S."""
+        """Print a note for each machine that has died, checking at most once in `LOOK_EVERY_S`."""
         if time.monotonic() < self.due or not _joined or not _is_in(_joined):
             return
         self.due = time.monotonic() + LOOK_EVERY_S
@@ -258,8 +271,10 @@ class MachineMonitor:
 
 
 def node_actor_scheduling(placement: str, number: int) -> Any:
-    """Where Ray should start the node actor of that number: on this process's machine (`pack`), or
-    on the machines in turn, this one last (`spread`)."""
+    """Return a scheduling strategy that names the machine for the node actor `number`.
+
+    `pack` chooses this process's machine. `spread` takes all machines in turn, and this one last.
+    """
     here = ray.get_runtime_context().get_node_id()
     if placement == "spread":
         others = [machine["NodeID"] for machine in machines() if machine["NodeID"] != here]
@@ -268,10 +283,10 @@ def node_actor_scheduling(placement: str, number: int) -> Any:
 
 
 def actor_options(machine: str, group: Any = None) -> dict[str, Any]:
-    """Return the Ray options that start an actor in the placement group `group`, or on `machine`."""
+    """Return the options that start an actor in the placement group `group`, or on `machine`."""
     if group is not None:
         return {"scheduling_strategy": PlacementGroupSchedulingStrategy(group, 0)}
-    # The actor requests one byte, because Ray ignores the affinity of an actor that requests nothing.
+    # Request one byte, because Ray ignores the affinity of an actor that requests nothing.
     return {"memory": 1, "scheduling_strategy": NodeAffinitySchedulingStrategy(machine, soft=True)}
 
 

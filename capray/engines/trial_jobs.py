@@ -1,8 +1,9 @@
-"""One trial, tried in this process, and what is made of its record: a job is done alike on every
-engine.
+"""Jobs and their outcomes, and the `local` engine. All engines share these definitions.
 
-Decides: that a trial which fails by itself ends with a `TrialFailure`, and stops no other.
-May not know: Ray, how many trials run at once.
+A job is a tuple (key, scenario, seed). Its outcome is the trial's record, or the result of applying
+the caller's function `then` to the record. An exception in a policy or in `then` becomes a
+`TrialFailure`, so that one trial cannot stop the others. The module also chooses the sample that
+the engine `mixed` runs twice, and compares the two outcomes. It must not import Ray.
 """
 
 from __future__ import annotations
@@ -21,22 +22,22 @@ from capray.record.record import Record
 from capray.scenario.scenario import Scenario
 from capray.simulation.trial import RARELY, Trial
 
-# on the actors, over all fleets: enough that a round's own cost hardly counts, at well under 1 MB a
-# trial and node
+# The trials that run on all fleets at once. With this many, a turn's overhead hardly counts. Each
+# trial needs well under 1 MB per node.
 DEFAULT_IN_FLIGHT = 512
 PARTS = 100
-# nodes: each is a process, which takes over a second of processor time to start
+# The most nodes of a sampled trial, because each node actor takes a second of CPU time to start.
 LARGEST: Final = 3
-# of a run's cost: so much of it goes both ways, if that is more than a trial of each policy
+# The fraction of a run's cost that the sample may have, unless one trial per policy costs more.
 COMPARED: Final = 0.06
 MOST_RIDERS: Final = 100
 
 
 Job = tuple[int, Scenario, int]  # (the caller's key, scenario, seed)
-Outcome = Any  # a trial's record (or what `then` makes of it), or its TrialFailure
-Ending = tuple[int, Outcome, int]  # (the job's key, outcome, rounds on the actors)
+Outcome = Any  # A record, the result of `then`, or a TrialFailure.
+Ending = tuple[int, Outcome, int]  # (the job's key, outcome, lookahead windows on the actors)
 Then = Callable[[Scenario, Record], Any]
-Tell = Callable[[int, int], None]  # how far a trial is: its virtual time, and that of its end
+Tell = Callable[[int, int], None]  # Receives a trial's virtual time and its end time.
 
 
 SITE_KINDS: Final = ("actors", "tasks", "local")
@@ -56,20 +57,23 @@ LOCAL: Final = Site("local")
 
 
 def actor_key(key: int) -> int:
-    """Return the negative key for the actors' copy of job `key`. The function is its own inverse."""
+    """Convert between a job's key and the negative key of the job's copy on the actors."""
     return -1 - key
 
 
 def relax_gc() -> None:
-    """Have this process collect garbage rarely."""
+    """Make garbage collection rare in this process, because trials create few reference cycles."""
     gc.set_threshold(*RARELY)
 
 
 def attempt_trial(
     scenario: Scenario, seed: int, then: Then | None = None, tell: Tell | None = None
 ) -> Outcome:
-    """A trial's record (or what `then` makes of it), or its TrialFailure. `scenario` must be
-    resolved. A `then` with a method `whole` runs the trial itself, to look into it on its way."""
+    """Run one trial of the resolved `scenario` in this process, and return its outcome.
+
+    If `then` has a method `whole`, that method runs the trial instead, so that it can inspect the
+    trial on the way. `tell` is called regularly with the trial's progress.
+    """
     try:
         if (whole := getattr(then, "whole", None)) is not None:
             return whole(scenario, seed)
@@ -81,22 +85,24 @@ def attempt_trial(
                     tell(trial.now, end)
             trial.advance(end)
         return apply_postprocess(scenario, trial.record(), then)
-    except (Exception, SystemExit) as error:  # noqa: BLE001 (a policy's own: whatever it raises is the trial's result, not the sweep's)
+    except (Exception, SystemExit) as error:  # noqa: BLE001 (A policy may raise anything.)
         return TrialFailure(error_text(error))
 
 
 def apply_postprocess(scenario: Scenario, record: Record, then: Then | None) -> Outcome:
-    """What `then` makes of a record, or the TrialFailure that it ended with."""
+    """Return `then(scenario, record)`, the record itself without `then`, or a TrialFailure."""
     try:
         return record if then is None else then(scenario, record)
-    except Exception as error:  # noqa: BLE001 (a record that cannot be measured must not stop the others)
+    except Exception as error:  # noqa: BLE001 (One failed measurement must not stop the rest.)
         return TrialFailure(error_text(error))
 
 
 def run_local(
     jobs: Iterable[Job], then: Then | None = None, tell: Tell | None = None
 ) -> Iterator[Ending]:
-    """Engine `local`: one trial after another in this process."""
+    """Run `jobs` one after another in this process, and yield each job. This is the `local`
+    engine.
+    """
     before = gc.get_threshold()
     relax_gc()
     try:
@@ -137,17 +143,21 @@ def _summarize(outcome: Outcome) -> str:
     return repr(outcome.reason[:160] if isinstance(outcome, TrialFailure) else outcome)
 
 
-# ---- which trials go first, and which both ways ---------------------------------------------------
+# ---- Cost estimates, and the sample that runs twice ----------------------------------------------
 def estimate_trial_cost(scenario: Scenario) -> float:
-    """What a trial is expected to cost: nodes x (operations and a heartbeat a second) x seconds;
-    only the proportions matter."""
+    """Estimate a trial's relative cost as nodes x (request rate + one heartbeat a second) x
+    duration.
+    """
     return scenario.hosts * (1.0 + scenario.workload.rate) * scenario.end_us
 
 
 def pick_cross_checked_jobs(jobs: list[Job], known: Collection[str] = ()) -> list[Job]:
-    """The trials that also run on the actors: one of each policy that is not `known` yet, and those that
-    ride along. Of each of its settings that is the cheapest with a fault, under the last seed; which
-    setting it is, differs from run to run. Large clusters are left out where there are smaller ones."""
+    """Choose a random sample of `jobs` that the engine `mixed` runs on node actors too.
+
+    The sample has one trial for each policy that is not in `known`. That trial has the last seed
+    and a randomly chosen configuration, and is the cheapest such trial with a fault. Clusters above
+    `LARGEST` nodes are skipped if there are smaller clusters. `_riding_along` adds more trials.
+    """
     last = max((seed for _, _, seed in jobs), default=0)
     largest = max(LARGEST, min((job[1].hosts for job in jobs), default=0))
     fitting = [job for job in jobs if job[2] == last and job[1].hosts <= largest]
@@ -157,19 +167,26 @@ def pick_cross_checked_jobs(jobs: list[Job], known: Collection[str] = ()) -> lis
     ):
         settings = msgspec.json.encode(job[1].settings, order="deterministic")
         chosen.setdefault(job[1].policy, {}).setdefault(settings, job)
-    ones = [_sampler.choice(list(of.values())) for name, of in chosen.items() if name not in known]
-    return ones + _riding_along(ones, jobs)
+    sample = [
+        _sampler.choice(list(by_settings.values()))
+        for name, by_settings in chosen.items()
+        if name not in known
+    ]
+    return sample + _riding_along(sample, jobs)
 
 
-def _riding_along(ones: list[Job], jobs: list[Job]) -> list[Job]:
-    """Further trials, drawn at random, that need no more actors and no more turns than these; as many as
-    COMPARED allows, and none of the first seed, whose answers are awaited."""
-    if not ones:
+def _riding_along(chosen: list[Job], jobs: list[Job]) -> list[Job]:
+    """Choose further random trials that are no larger and no longer than the `chosen` trials.
+
+    These trials need no additional actors or turns. The whole sample stays within the fraction
+    `COMPARED` of the run's cost. The first seed is excluded, because the user is waiting for it.
+    """
+    if not chosen:
         return []
-    hosts, end_us = max(job[1].hosts for job in ones), max(job[1].end_us for job in ones)
-    first, taken = min(seed for _, _, seed in jobs), {key for key, _, _ in ones}
+    hosts, end_us = max(job[1].hosts for job in chosen), max(job[1].end_us for job in chosen)
+    first, taken = min(seed for _, _, seed in jobs), {key for key, _, _ in chosen}
     left = COMPARED * sum(estimate_trial_cost(job[1]) for job in jobs) - sum(
-        estimate_trial_cost(job[1]) for job in ones
+        estimate_trial_cost(job[1]) for job in chosen
     )
     riders: list[Job] = []
     for job in _sampler.sample(jobs, len(jobs)):

@@ -1,11 +1,10 @@
-"""A policy that never ends must end its own trial only.
+"""Stop a trial whose policy loops forever, without stopping the other trials.
 
-Decides: when a trial is going nowhere: so much processor time of its thread, and no virtual time
-passed.
-May not know: policies, Ray. Processor time and not the wall's: a machine that is busy, or was
-asleep, is no fault of the policy's. A thread beside the trial's raises the error within it
-(PyThreadState_SetAsyncExc, CPython), so that any loop in Python ends, in a handler or of timers
-that are due at once. macOS does not tell one thread's time to another: there it is the process's.
+A trial is stuck if its thread uses `LIMIT_S` of CPU time while virtual time stands still. The
+watchdog measures CPU time and not wall-clock time, because a busy or suspended machine is not the
+policy's fault. A second thread raises `NeverEnds` inside the trial's thread with CPython's
+PyThreadState_SetAsyncExc, which interrupts any loop in Python. macOS does not expose another
+thread's CPU time, so the whole process's CPU time is used there.
 """
 
 from __future__ import annotations
@@ -17,35 +16,38 @@ import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 
-LIMIT_S = 60.0  # of processor time; a window takes milliseconds
+LIMIT_S = 60.0  # Seconds of CPU time. A normal window takes milliseconds.
 LOOK_EVERY_S = 1.0
 
 
 class NeverEnds(Exception):
-    """The trial used up its processor time without virtual time passing: a handler that loops, or
-    timers that are due at once for ever."""
+    """The trial used up its CPU time without virtual time passing.
+
+    The cause is a handler that loops forever, or timers that keep firing with no delay.
+    """
 
 
 def thread_cpu_time_s(thread: int) -> float:
-    """The processor time of a thread, in seconds; of the whole process where the system tells no
-    more."""
+    """Return the CPU time of `thread` in seconds, or that of the process if the system lacks it."""
     if not hasattr(time, "pthread_getcpuclockid"):
         return time.process_time()
     return time.clock_gettime(time.pthread_getcpuclockid(thread))
 
 
 def _nothing() -> object:
-    """No progress is looked at."""
+    """Report no progress. This is the default for a watchdog's `progress`."""
     return None
 
 
 class Watchdog:
-    """Watches the thread that calls `begin`, until it calls `end`."""
+    """Raises `NeverEnds` in a thread that makes no progress between `begin` and `end`."""
 
     def __init__(
         self, limit_s: float | None = None, progress: Callable[[], object] = _nothing
     ) -> None:
-        """`progress`: what changes as virtual time passes; the limit begins anew when it does."""
+        """Start the watchdog's thread. The limit restarts whenever the result of `progress`
+        changes.
+        """
         self.limit_s = LIMIT_S if limit_s is None else limit_s
         self.progress = progress
         self.thread: int | None = None
@@ -56,12 +58,12 @@ class Watchdog:
         threading.Thread(target=self._watch, daemon=True).start()
 
     def begin(self) -> None:
-        """What follows, in this thread, is watched."""
+        """Start watching the calling thread."""
         self.began = thread_cpu_time_s(threading.get_ident())
         self.thread = threading.get_ident()
 
     def end(self) -> None:
-        """It has ended.  Should the error be on its way already, it is raised here."""
+        """Stop watching. If the watchdog has just fired, this call may still raise `NeverEnds`."""
         with self.lock:
             self.thread = None
 
@@ -72,7 +74,7 @@ class Watchdog:
         self.end()
 
     def close(self) -> None:
-        """No more watching."""
+        """End the watchdog's thread."""
         self.closed.set()
 
     def _watch(self) -> None:
@@ -86,24 +88,25 @@ class Watchdog:
                 if seen != self.seen:
                     self.seen, self.began = seen, used
                 elif used - self.began > self.limit_s:
-                    # a round of the actors has windows of many trials: the next that never ends is
-                    # ended too
+                    # Restart the limit, because another trial in the same turn of a node actor may
+                    # be stuck too.
                     self.began = used
                     ctypes.pythonapi.PyThreadState_SetAsyncExc(
                         ctypes.c_ulong(thread), ctypes.py_object(NeverEnds)
                     )
 
 
-# Where there are no threads, as in a browser, this is told what to watch in place of a Watchdog.
+# A platform without threads, such as a browser, sets this function to replace the Watchdog.
 without_threads: Callable[[Callable[[], object]], None] | None = None
-_idle: list[Watchdog] = []  # a thread takes as long to start as a short trial does to run
+# Watchdogs are reused, because starting a thread costs as much as a short trial.
+_idle: list[Watchdog] = []
 if hasattr(os, "register_at_fork"):
-    os.register_at_fork(after_in_child=_idle.clear)  # threads do not go along
+    os.register_at_fork(after_in_child=_idle.clear)  # Threads do not survive a fork.
 
 
 @contextmanager
 def watch_for_stall(progress: Callable[[], object]) -> Iterator[None]:
-    """What is done within is watched (see Watchdog)."""
+    """Raise `NeverEnds` inside the `with` block if `progress` stops changing. See `Watchdog`."""
     if without_threads is not None:
         without_threads(progress)
         yield

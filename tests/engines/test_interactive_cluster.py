@@ -51,7 +51,7 @@ def test_the_minority_of_a_majority_register_waits_for_its_deadline_in_vain() ->
 def test_a_write_before_a_leader_is_elected_takes_as_long_as_it_takes() -> None:
     cluster = Cluster("zookeeper", nodes=3, deadline="30s")
     assert cluster.write(0, "x", 1).type == "ok" and cluster.now > 0
-    assert list(cluster.roles.values()).count("leader") == 1 and "leading: " in repr(cluster)
+    assert list(cluster.roles.values()).count("leader") == 1 and "leader: " in repr(cluster)
 
 
 def test_settings_are_the_policies_own() -> None:
@@ -97,7 +97,7 @@ def test_cuts_add_up_until_heal() -> None:
     cluster.partition("0|1,2,3,4").partition("0,1|2,3,4")
     assert (
         repr(cluster)
-        == "<Cluster abd, 5 nodes, at 0us; cut 0|1,2,3,4 since 0us; cut 0,1|2,3,4 since 0us; nothing asked yet>"
+        == "<Cluster abd, 5 nodes, at 0us; partition 0|1,2,3,4 since 0us; partition 0,1|2,3,4 since 0us; no operations yet>"
     )
     assert cluster.read(1, "x").type == "fail" and cluster.read(2, "x").type == "ok"
     cluster.heal().advance("10s")
@@ -124,7 +124,7 @@ def test_any_other_fault_by_its_number() -> None:
     cluster.end(number)
     with pytest.raises(
         InputError,
-        match="fault: 0 is not accepted; it takes the number of a fault under way: there is none",
+        match="fault: 0 is not accepted; it takes the number of an active fault: there is none",
     ):
         cluster.end(number)
 

@@ -35,12 +35,10 @@ class Wide(Message, frozen=True):
     masks: tuple[int, ...]
 
 
-MESSAGES = (Wide,)
-
-
 class SendsWideIntegers(Replica):
     """Answers each request with a digest of the wide integers that the node has received."""
 
+    MESSAGES = (Wide,)
     received = 0
 
     def on_start(self) -> None:
@@ -62,11 +60,13 @@ def test_any_policy_may_send_integers_of_more_than_64_bits() -> None:
     assert simulate_in_windows(scenario.resolved(), 3) == record
 
 
-def test_zookeeper_synchronizes_followers_whose_numbers_are_above_64() -> None:
-    """Only three of the machines are members, because an election among all takes seconds."""
-    scenario = large("zookeeper", 67, members=[0, 65, 66], duration="400ms", faults=[]).resolved()
+def test_zookeeper_adds_a_server_whose_number_is_above_64() -> None:
+    """The ensemble starts with three servers, because an election among 66 takes seconds."""
+    add = {"kind": "add", "nodes": [65], "at": "400ms"}
+    fields = {"members": 3, "faults": [add], "settings": {"reconfig_enabled": True}}
+    scenario = large("zookeeper", 66, **fields).resolved()
     record = simulate(scenario, 2)
-    assert any(operation.type == "ok" for operation in record.history)
+    assert any(65 in event.voters for event in record.members)
     assert simulate_in_windows(scenario, 2).digest() == record.digest()
 
 

@@ -1,11 +1,14 @@
-"""A node actor's turn: it gets its orders, and answers.
+"""Carry turns between the network actor and its node actors.
 
-Decides: how bytes travel between the network actor and its node actors.
-May not know: what they say.
-- On one machine they travel over Unix sockets. An actor that waits for its turn sleeps; one in a
-  compiled graph of Ray 2.60 burns a third of a core meanwhile.
-- Between machines a turn is a plain call of the actor: it needs no port but Ray's own, and a
-  machine's death ends it at once.
+In a turn, the network actor sends a node actor its orders (`ask`) and later reads the answer
+(`answer`). Both are opaque bytes here. There are two channels with the same methods:
+
+- `UnixSockets` is the default if all actors of a fleet are on one machine, because a trial needs
+  thousands of turns and a Ray call costs several times more than a write to a socket. Ray's
+  compiled graphs were rejected, because in Ray 2.60 an actor that waits in such a graph uses a
+  third of a CPU.
+- `RayCallChannel` sends every turn as a plain actor call. It is used between machines, where it
+  needs no port besides Ray's own and notices a machine's death at once, and with `--ray-calls`.
 """
 
 from __future__ import annotations
@@ -25,24 +28,27 @@ from ray.exceptions import GetTimeoutError, RayError, RayTaskError
 
 from capray.engines.ray_cluster import current_machine
 
-# a turn on a heavily loaded machine may take minutes; a dead actor is noticed at once all the same
+# A turn can take minutes on an overloaded machine. A dead actor is noticed without this timeout.
 PATIENCE_S: Final = 3600.0
 ALIVE_WITHIN_S: Final = 60.0
-LOOK_EVERY_S: Final = 1.0  # for actors that died before they were joined
-LONGEST_PATH: Final = 100  # of a Unix socket, bytes (Linux: 107)
-# At most this many node actors of one machine run at once, which fills a fleet's two CPUs. The other
-# node actors collect orders meanwhile, so that their turns are fewer and larger.
+# The interval of the checks for node actors that died before they connected.
+LOOK_EVERY_S: Final = 1.0
+LONGEST_PATH: Final = 100  # The longest socket path in bytes. Linux allows 107.
+# At most this many node actors of one machine run at once, which fills a fleet's two CPUs. The
+# other node actors collect orders meanwhile, so that their turns are fewer and larger.
 AT_ONCE: Final = 2
-LENGTH: Final = struct.Struct("!Q")  # of what follows it on a line
+LENGTH: Final = struct.Struct("!Q")  # The prefix that gives a message's length.
 
 
 class HostsDied(Exception):
-    """At least one node actor is dead: whatever its orders were, they are lost."""
+    """At least one node actor has died, and the orders that it was running are lost."""
 
 
 @contextmanager
 def _noticing_deaths() -> Iterator[None]:
-    """An actor's death becomes HostsDied; an error of ours goes on as it is."""
+    """Turn Ray's report of a dead actor into HostsDied. Exceptions from the actor's code pass
+    through.
+    """
     try:
         yield
     except RayTaskError:
@@ -52,7 +58,10 @@ def _noticing_deaths() -> Iterator[None]:
 
 
 def open_channel(hosts: list[Any], ray_calls: bool = False) -> Carrier:
-    """What carries orders to these node actors.  Raises HostsDied."""
+    """Open a channel to the node actors `hosts`. Raises HostsDied if a node actor is dead.
+
+    The channel uses Unix sockets if all the actors are on this machine, unless `ray_calls` is set.
+    """
     with _noticing_deaths():
         machines = ray.get([host.machine.remote() for host in hosts], timeout=PATIENCE_S)
     on_one_machine = set(machines) == {current_machine()}
@@ -63,40 +72,42 @@ def open_channel(hosts: list[Any], ray_calls: bool = False) -> Carrier:
 
 
 class RayCallChannel:
-    """Plain calls of node actors, wherever they are."""
+    """A channel that sends each turn as a plain Ray call, which works across machines."""
 
     def __init__(self, hosts: list[Any]) -> None:
         self.hosts = hosts
         self.machines: list[str] = []  # Ray's id of the machine of each node actor
-        self.at_once = len(hosts)  # actors that may be busy
+        self.at_once = len(hosts)  # The number of node actors that may run at once.
         self.calls: dict[int, Any] = {}
 
     def ask(self, host: int, orders: bytes) -> None:
-        """Send an actor that is not busy its orders.  Raises HostsDied."""
+        """Send `orders` to the idle node actor with the index `host`, without waiting for the
+        answer.
+        """
         self.calls[host] = self.hosts[host].serve.remote(orders)
 
     def answer(self, host: int) -> bytes:
-        """Wait for a busy actor's answer.  Raises HostsDied."""
+        """Wait for the answer of the node actor `host`. Raises HostsDied if the actor has died."""
         with _noticing_deaths():
             return bytes(ray.get(self.calls.pop(host), timeout=PATIENCE_S))
 
     def close(self) -> None:
-        """Afterwards the actors answer plain calls again."""
+        """Do nothing, because plain Ray calls hold no connection."""
 
 
 class FramedSocket:
-    """One end of a Unix socket, which carries whole messages."""
+    """One end of a Unix socket that carries whole messages, each preceded by its length."""
 
     def __init__(self, end: socket.socket) -> None:
         self.end = end
         self.reader = open(end.fileno(), "rb", 1 << 16, closefd=False)  # noqa: SIM115 (see `close`)
 
     def send(self, message: bytes) -> None:
-        """Raises OSError where the other end is closed."""
+        """Send one message. Raises OSError if the other end is closed."""
         self.end.sendall(LENGTH.pack(len(message)) + message)
 
     def receive(self) -> bytes:
-        """The next message. Raises EOFError where the other end is closed."""
+        """Wait for the next message and return it. Raises EOFError if the other end is closed."""
         head = self.reader.read(LENGTH.size)
         length = LENGTH.unpack(head)[0] if len(head) == LENGTH.size else 1
         message = self.reader.read(length)
@@ -105,21 +116,24 @@ class FramedSocket:
         return message
 
     def close(self) -> None:
-        """The other end reads that there is no more."""
+        """Close the socket, so that `receive` at the other end raises EOFError."""
         self.reader.close()
         self.end.close()
 
 
 def _wake_without_pushing() -> None:
-    """A thread that is sent something no longer takes the processor from its sender, who has more to
-    send: on two cores that saves an eighth of the time. Only Linux has this."""
+    """Keep this thread from preempting the sender whenever a message wakes the thread.
+
+    The sender usually has more to send, so Linux's batch scheduling saves an eighth of the time on
+    two cores. On other systems the function does nothing.
+    """
     with suppress(AttributeError, OSError):
         if os.sched_getscheduler(0) == os.SCHED_OTHER:
             os.sched_setscheduler(0, os.SCHED_BATCH, os.sched_param(0))
 
 
 def connect_framed_socket(path: str) -> FramedSocket:
-    """A line to who listens at `path`."""
+    """Connect a node actor to the network actor, which listens on the Unix socket at `path`."""
     _wake_without_pushing()
     with socket.socket(socket.AF_UNIX) as end:
         end.connect(path)
@@ -127,11 +141,13 @@ def connect_framed_socket(path: str) -> FramedSocket:
 
 
 class UnixSockets(RayCallChannel):
-    """A Unix socket to each of some node actors, all on this machine. While they stand, the actors
-    answer nothing else."""
+    """A channel with one Unix socket to each node actor, all of which must be on this machine.
+
+    Each node actor stays in one long Ray call, `attend`, and takes no other call until `close`.
+    """
 
     def __init__(self, hosts: list[Any]) -> None:
-        """Join them.  Raises HostsDied."""
+        """Make every node actor connect. Raises HostsDied if a node actor is dead."""
         super().__init__(hosts)
         _wake_without_pushing()
         self.at_once = AT_ONCE
@@ -150,7 +166,7 @@ class UnixSockets(RayCallChannel):
             shutil.rmtree(folder, ignore_errors=True)
 
     def _join(self, door: socket.socket) -> FramedSocket:
-        """The line to the actor that was asked to come."""
+        """Accept the connection of the node actor on which `attend` was just called."""
         while True:
             try:
                 end = door.accept()[0]
@@ -161,32 +177,34 @@ class UnixSockets(RayCallChannel):
             return FramedSocket(end)
 
     def _raise_if_dead(self, wait_s: float = 0.0) -> None:
-        """No actor stops attending by itself: what ended one is an error of ours, or its death."""
+        """Raise HostsDied or the actor's own exception if a call of `attend` fails within
+        `wait_s`.
+        """
         over, _ = ray.wait(self.serving, timeout=wait_s)
         with _noticing_deaths():
             ray.get(over)
 
     def _death(self) -> HostsDied:
-        """What to raise where a line is closed."""
+        """Wait until Ray says why a node actor closed its socket, and raise or return the error."""
         self._raise_if_dead(ALIVE_WITHIN_S)
         return HostsDied()
 
     def ask(self, host: int, orders: bytes) -> None:
-        """Send an actor that is not busy its orders.  Raises HostsDied."""
+        """Send `orders` to the idle node actor `host`. Raises HostsDied if the actor has died."""
         try:
             self.lines[host].send(orders)
         except OSError as error:
             raise self._death() from error
 
     def answer(self, host: int) -> bytes:
-        """Wait for a busy actor's answer.  Raises HostsDied."""
+        """Wait for the answer of the node actor `host`. Raises HostsDied if the actor has died."""
         try:
             return self.lines[host].receive()
         except (OSError, EOFError) as error:
             raise self._death() from error
 
     def close(self) -> None:
-        """Take the sockets down: the actors answer plain calls again."""
+        """Close the sockets, so that the node actors take plain Ray calls again."""
         for line in self.lines:
             line.close()
 
@@ -195,7 +213,7 @@ Carrier = RayCallChannel | UnixSockets
 
 
 def _private_folder() -> Path:
-    """A new folder that only this user may enter, with a path short enough for a socket's."""
+    """Create a folder that only this user can enter, with a path short enough for a Unix socket."""
     folder = Path(tempfile.mkdtemp(prefix="capray-"))
     if len(bytes(folder)) + 2 <= LONGEST_PATH:
         return folder
@@ -204,12 +222,14 @@ def _private_folder() -> Path:
 
 
 def probe_actors(hosts: list[Any]) -> list[bool]:
-    """Which of these actors still answer (no socket may stand to them)."""
-    out = []
+    """Return for each node actor whether it still answers. Close the channel before calling
+    this.
+    """
+    alive = []
     for call in [host.process_id.remote() for host in hosts]:
         try:
             ray.get(call, timeout=ALIVE_WITHIN_S)
-            out.append(True)
+            alive.append(True)
         except (RayError, GetTimeoutError):
-            out.append(False)
-    return out
+            alive.append(False)
+    return alive

@@ -1,14 +1,13 @@
-"""Fleets of actors side by side, from the driver: each a network actor and its node actors.
+"""Start fleets of actors from the driver, and distribute trials over the fleets.
 
-Decides: how many fleets there are and on which machines, which fleet is given which trial, what is
-run again when a process dies, and when a trial is given up.
-May not know: windows, messages, measures.
-- Trials wait in one queue, the largest clusters and the costliest first. The fleet with the least to
-  do is given the next (list scheduling, longest first: Graham 1969).
-- A fleet holds no more than its share of the trials in flight and answers when the driver asks, so
-  that what has ended and is not yet measured stays bounded.
-- A trial that processes died under again and again is run by itself, in a task: if that dies too, the
-  trial has failed.
+A fleet is one network actor with its node actors, and keeps about two CPUs busy, which it reserves
+(`reservation.py`). Trials wait in one queue, ordered by cluster size and then by estimated cost.
+The next trial goes to the fleet with the least work (longest-first list scheduling, Graham 1969).
+
+A fleet holds only its share of the trials in flight and answers only when the driver asks, which
+bounds the memory for records that have not been measured yet. A dead fleet is replaced. If actors
+die repeatedly during one trial, that trial runs alone in a Ray task, and fails if the task dies
+too.
 """
 
 from __future__ import annotations
@@ -43,11 +42,10 @@ from capray.errors import InputError, TrialFailure
 from capray.record.record import Record
 from capray.scenario.scenario import Scenario
 
-# what one fleet keeps busy: its network actor a little less than one, its node actors together a
-# little more
+# A network actor uses a little less than one CPU, and its node actors together a little more.
 CPUS_A_FLEET = 2
-CALLS = 2  # asked of a fleet at once, so that it need not wait for the driver
-STARTS = 5  # of a fleet, without any trial ending in between
+CALLS = 2  # With this many calls pending, a fleet does not have to wait for the driver.
+STARTS = 5  # The run fails if its fleets start this often each without finishing a trial.
 JOBS_A_FLEET = 8  # With fewer trials than this, starting another fleet costs more than it saves.
 ACTOR_BYTES = 80_000_000  # A node actor's process was measured at 60 to 80 MB of private memory.
 FEWEST_ACTORS = 10  # A fleet may always have this many node actors, whatever memory Ray reports.
@@ -57,7 +55,7 @@ _record_decoder = msgspec.msgpack.Decoder(Record)
 
 
 class Fleet:
-    """One network actor and its node actors, from the driver's side."""
+    """The driver's handle on one network actor and its node actors."""
 
     def __init__(
         self,
@@ -67,7 +65,12 @@ class Fleet:
         machine: str = "",
         ray_calls: bool = False,
     ) -> None:
-        """`machine`: the Ray id of the machine to start on; empty: wherever Ray likes."""
+        """Start the network actor on `machine`, which is Ray's id of a node, and reserve CPUs
+        there.
+
+        If `machine` is empty, Ray chooses the machine and no CPU is reserved. The other arguments
+        are those of `NetworkActor`.
+        """
         self.nodes_per_actor = nodes_per_actor
         self.placement = placement
         self.title = title
@@ -76,7 +79,7 @@ class Fleet:
         self.reservation: Any = None  # The placement group, if the fleet has one.
         self.restarts = 0
         self.given: dict[int, Job] = {}
-        self.fresh: list[Job] = []  # given, but not yet sent
+        self.fresh: list[Job] = []  # The jobs that are assigned but not sent yet.
         self.calls: deque[Any] = deque()
         self.network = self._start()
 
@@ -93,23 +96,24 @@ class Fleet:
         )
 
     def load(self) -> float:
-        """What it still has to do."""
+        """Return the estimated cost of the fleet's unfinished trials."""
         return sum(estimate_trial_cost(scenario) for _, scenario, _ in self.given.values())
 
     def take(self, job: Job) -> None:
-        """It is this fleet's to run."""
+        """Assign `job` to this fleet. The next call of `ask` sends the job to the network actor."""
         self.given[job[0]] = job
         self.fresh.append(job)
 
     def ask(self, in_flight: int) -> None:
-        """Send what is new, and keep CALLS calls under way as long as there is anything to do."""
+        """Send the newly assigned jobs, and keep `CALLS` calls pending while the fleet has work."""
         while self.given and len(self.calls) < CALLS:
             self.calls.append(self.network.work.remote(self.fresh, in_flight))
             self.fresh = []
 
     def restart(self) -> list[Job]:
-        """Its network actor is dead or out of reach: another one takes its place. Returns what it
-        had been given."""
+        """Replace the dead or unreachable network actor, and return the jobs that were lost with
+        it.
+        """
         lost = list(self.given.values())
         self.given, self.fresh, self.calls = {}, [], deque()
         self.restarts += 1
@@ -120,11 +124,11 @@ class Fleet:
         return lost
 
     def run(self, jobs: Iterable[Job], in_flight: int = DEFAULT_IN_FLIGHT) -> Iterator[Ending]:
-        """Run every job on this fleet alone."""
+        """Run all `jobs` on this fleet alone, and yield each job when it finishes."""
         return iter_finished_jobs(FleetRun([self], jobs, in_flight))
 
     def close(self) -> None:
-        """End the actors."""
+        """Stop the fleet's actors and release its CPUs."""
         if ray.is_initialized():
             ray.kill(self.network)
         release_cpus(self.reservation)
@@ -132,8 +136,7 @@ class Fleet:
 
 
 class Fleets:
-    """Several fleets side by side, over the cluster's machines by their processors. Serves any
-    number of runs; `close` ends the actors."""
+    """All the fleets of an engine. They serve any number of runs until `close` stops them."""
 
     def __init__(
         self,
@@ -143,7 +146,7 @@ class Fleets:
         title: str = "",
         ray_calls: bool = False,
     ) -> None:
-        """`number` 0: as many as the cluster's processors allow."""
+        """Plan `number` fleets, or as many as the cluster has CPUs for if `number` is 0."""
         self.asked = number, nodes_per_actor, placement, title
         self.ray_calls = ray_calls
 
@@ -166,11 +169,11 @@ class Fleets:
 
     @cached_property
     def fleets(self) -> list[Fleet]:
-        """Its fleets, whose actors start when they are first asked for."""
+        """Return the fleets, starting their network actors on first use."""
         number, nodes_per_actor, placement, title = self.asked
         places, turn = place_fleets(number), next(_opened)
         if title:
-            # the names of an earlier sweep of this process may not be free yet
+            # Ray may not have released the actor names of this process's previous sweep yet.
             title += " {}" + (f" sweep {turn}" if turn > 1 else "")
         several = title and len(places) > 1
         titles = [f"{title} fleet {i}" if several else title for i in range(len(places))]
@@ -186,37 +189,40 @@ class Fleets:
         then: Then | None = None,
         sites: dict[int, Site] | None = None,
     ) -> Iterator[Ending]:
-        """Run every job; yield (key, outcome, rounds) as each ends, in no fixed order. Raises
-        InputError where the actors do not stay alive."""
+        """Run all `jobs`, and yield (key, outcome, rounds) in the order in which they finish.
+
+        The arguments are those of `FleetRun`. Raises InputError if the actors keep dying.
+        """
         return iter_finished_jobs(FleetRun(self.fleets, jobs, in_flight, then, sites))
 
     def close(self) -> None:
-        """End the actors."""
+        """Stop the fleets that have been started."""
         for fleet in vars(self).pop("fleets", ()):
             fleet.close()
 
 
 def place_fleets(number: int = 0) -> list[str]:
-    """The machine (its Ray id) of each fleet: one for each CPUS_A_FLEET processors of a machine, at
-    least one in all; or so many as asked, each where most processors are left for it."""
-    processors = {
+    """Choose a machine for each of `number` fleets, and return Ray's ids of those machines.
+
+    Each fleet goes to the machine with the most CPUs per fleet. If `number` is 0, there is one
+    fleet for every `CPUS_A_FLEET` CPUs of a machine, and at least one fleet.
+    """
+    cpus = {
         str(machine["NodeID"]): float(machine["Resources"].get("CPU", 0)) for machine in machines()
     }
-    number = number or max(1, sum(int(count // CPUS_A_FLEET) for count in processors.values()))
-    fleets = dict.fromkeys(processors, 0)
-    out = []
+    number = number or max(1, sum(int(count // CPUS_A_FLEET) for count in cpus.values()))
+    fleets = dict.fromkeys(cpus, 0)
+    places = []
     for _ in range(number):
-        where = max(
-            processors, key=lambda machine: processors[machine] / (fleets[machine] + 1), default=""
-        )
-        if where:
-            fleets[where] += 1
-        out.append(where)
-    return out
+        chosen = max(cpus, key=lambda machine: cpus[machine] / (fleets[machine] + 1), default="")
+        if chosen:
+            fleets[chosen] += 1
+        places.append(chosen)
+    return places
 
 
 class FleetRun:
-    """Jobs on some fleets."""
+    """The state of a list of jobs that runs on fleets. `iter_finished_jobs` drives the run."""
 
     def __init__(
         self,
@@ -226,22 +232,26 @@ class FleetRun:
         then: Then | None = None,
         sites: dict[int, Site] | None = None,
     ) -> None:
-        """At most `in_flight` at once, over all fleets; `then` is applied to each record here."""
+        """Queue `jobs`, of which at most `in_flight` run at once on all the fleets together.
+
+        The driver applies `then` to each record. `sites` receives the place where each job ran.
+        """
         self.fleets = fleets
-        # clusters of one size together, the largest first, of each size the costliest
+        # The largest clusters go first, and within one size the most expensive trials.
         priority = lambda job: (-job[1].hosts, -estimate_trial_cost(job[1]), job[0])
         self.waiting = deque(sorted(jobs, key=priority))
         self.share = max(1, in_flight // len(fleets))
         self.then = then
         self.sites = sites
         self.deaths: dict[int, int] = {}
-        self.failures = 0  # of fleets, since a trial last ended
+        self.failures = 0  # The deaths of fleets since a trial last finished.
         self.alone = TaskRun([], 1, then, sites)
 
     def ask(self) -> list[Any]:
-        """Give each next trial to the fleet with the least to do that still has room. Returns the
-        calls under way."""
-        # a few more than it may run at once: it goes on without asking
+        """Assign waiting jobs to the least loaded fleets, and return the Ray calls that are
+        pending.
+        """
+        # A fleet gets a few spare jobs, so that it can continue without waiting for the driver.
         ahead = self.share + self.share // 8 + 1
         while self.waiting:
             roomy = [fleet for fleet in self.fleets if len(fleet.given) < ahead]
@@ -253,7 +263,10 @@ class FleetRun:
         return [fleet.calls[0] for fleet in self.fleets if fleet.calls] + self.alone.ask()
 
     def take(self, call: Any) -> Iterator[Ending]:
-        """The trials that have ended. Raises InputError where the actors do not stay alive."""
+        """Yield the trials that the completed Ray call `call` has finished.
+
+        Raises InputError if the actors keep dying.
+        """
         if call in self.alone.running:
             yield from self.alone.take(call)
             return
@@ -261,7 +274,7 @@ class FleetRun:
         try:
             answer = ray.get(fleet.calls.popleft())
         except RayTaskError:
-            raise  # ours, not a machine's
+            raise  # The actor's code raised an exception, so a restart would not help.
         except RayError as error:
             self._replace(fleet, error)
             return
@@ -281,7 +294,7 @@ class FleetRun:
         return apply_postprocess(scenario, _record_decoder.decode(record), self.then)
 
     def _replace(self, fleet: Fleet, error: RayError) -> None:
-        """A fleet is dead: start it anew, and run again what it had been given."""
+        """Restart the dead `fleet`, and queue its unfinished jobs again."""
         self.failures += 1
         if self.failures >= STARTS * len(self.fleets):
             raise InputError(

@@ -1,14 +1,13 @@
-"""The windowed loop with the network and every node as Ray actors.
+"""The network actor, through which every message between node actors passes.
 
-Decides: which actor hosts what, how many trials ride together, what is run again when a node actor
-dies.
-May not know: what a message says.
-- Actors are started once and serve any number of trials, of any cluster size.
-- While some node actors run their windows, the network judges what another has sent.
-- The network actor owns the node actors. A dead one is replaced, and the trials in flight are run
-  again from their beginning, to the same digest. With the network actor its whole fleet goes, and the
-  driver starts another (capray.engines.actors.fleets).
-- A trial that fails by itself (a policy raises) ends with the text of its error; the others go on.
+The network actor applies latency, packet loss and partitions (`simulation/net/transport.py`), and
+lets the nodes advance one window of virtual time at a time (`simulation/windowed.py`). It never
+decodes a message's body. While some node actors run their turns, it processes another's answer.
+
+The network actor starts and owns the node actors, which serve any number of trials of any cluster
+size. If a node actor dies, the network actor replaces it and reruns the trials in flight from their
+beginning, with identical results. If the network actor dies, the driver starts a new fleet
+(`fleets.py`). A trial whose policy raises an exception fails alone, and the other trials continue.
 """
 
 from __future__ import annotations
@@ -32,14 +31,16 @@ from capray.simulation.host_turn_scheduler import Over, TrialBatch
 from capray.simulation.net.network import Network
 from capray.simulation.windowed import WindowedTrial, decode_reports, encode
 
-# a trial that was in flight at so many deaths of a node actor may be what kills them: it is given
-# back
+# A trial that was in flight during this many deaths of actors is suspected of causing them.
 SUSPECT = 3
 
 
 class TrialResult(NamedTuple):
-    """A trial that is over: its record as MessagePack, or the text of its error; or it is given
-    back, since node actors died under it."""
+    """The end of one trial on a fleet: its record as MessagePack, or the text of its error.
+
+    `given_back` means that the trial has no result, because node actors kept dying while it ran.
+    `machines` holds Ray's ids of the machines on which the trial's actors ran.
+    """
 
     key: int
     record: bytes
@@ -50,8 +51,10 @@ class TrialResult(NamedTuple):
 
 
 def _fly(flight: TrialBatch, carrier: Carrier) -> list[Over]:
-    """Have the node actors take turns until trials are over. Not a method: every call of an actor
-    class's own passes Ray's tracing."""
+    """Give the node actors turns until at least one trial has finished, and return those trials.
+
+    This loop is not a method, because Ray wraps every method of an actor class for tracing.
+    """
     over: list[Over] = []
     while True:
         while len(flight.busy) < carrier.at_once:
@@ -65,9 +68,11 @@ def _fly(flight: TrialBatch, carrier: Carrier) -> list[Over]:
 
 
 class NetworkActor(InteractiveTrial):
-    """Carries every message between node actors; judges cuts, latencies and connections of all
-    trials in flight. A plain class, made an actor by `ray.remote`. Interactive use: `open`,
-    `advance`, `call`, `partition`, `heal`, `close`."""
+    """The network of all the trials in flight on one fleet. `ray.remote` makes it an actor.
+
+    Sweeps call `work`. To drive one trial step by step, call `open`, then `advance`, `call`,
+    `partition` or `heal`, and finally `close`.
+    """
 
     def __init__(
         self,
@@ -76,9 +81,15 @@ class NetworkActor(InteractiveTrial):
         title: str = "",
         ray_calls: bool = False,
     ) -> None:
-        """`placement`: node actors on this actor's machine (`pack`) or over all (`spread`).
-        `title`: what they are called in Ray's dashboard, {} for the node; empty: they have no
-        names."""
+        """Create a network actor, which starts its node actors when a trial needs them.
+
+        Args:
+            nodes_per_actor: The number of simulated nodes that each node actor hosts.
+            placement: `pack` keeps the node actors on this machine, and `spread` uses all machines.
+            title: The pattern for the actors' names in Ray, in which `{}` stands for `node 3` or
+                `network`. If the title is empty, the actors have no names.
+            ray_calls: Whether to send turns as plain Ray calls even within one machine.
+        """
         relax_gc()
         self.nodes_per_actor = nodes_per_actor
         self.placement = placement
@@ -86,17 +97,19 @@ class NetworkActor(InteractiveTrial):
         self.ray_calls = ray_calls
         self.machine = current_machine()
         self.hosts: list[Any] = []
-        self.starts: Counter[int] = Counter()  # of each of them
+        self.starts: Counter[int] = Counter()  # How often each node actor was started.
         self.carrier: Carrier | None = None
         self.waiting: deque[Job] = deque()
         self.flight = TrialBatch(0, nodes_per_actor)
-        # by key: how often a node actor died while the trial was in flight
+        # For each trial, how often a node actor died while the trial was in flight.
         self.deaths: Counter[int] = Counter()
-        self.trial: WindowedTrial | None = None  # the one that is driven by hand
+        self.trial: WindowedTrial | None = None  # The trial that `open` started.
 
     # ---- node actors -----------------------------------------------------------------------------
     def prepare(self, nodes: int) -> int:
-        """Start the node actors that clusters of `nodes` nodes need.  Returns how many there are."""
+        """Start enough node actors for a cluster of `nodes` nodes, and return how many there
+        are.
+        """
         wanted = -(-nodes // self.nodes_per_actor)
         if len(self.hosts) < wanted:
             self._take_down()
@@ -104,7 +117,7 @@ class NetworkActor(InteractiveTrial):
         return len(self.hosts)
 
     def _take_down(self) -> None:
-        """Have the node actors answer plain calls. Trials in flight wait to begin again."""
+        """Close the channel to the node actors, and queue the trials in flight to start again."""
         trials, self.flight = self.flight.trials.values(), TrialBatch(0, self.nodes_per_actor)
         self.waiting.extendleft((trial.slot, trial.scenario, trial.seed) for trial in trials)
         if self.carrier is not None:
@@ -116,7 +129,7 @@ class NetworkActor(InteractiveTrial):
         last = first + self.nodes_per_actor - 1
         name = f"node {first}" if first == last else f"nodes {first} to {last}"
         self.starts[host] += 1
-        if self.starts[host] > 1:  # Ray frees a dead actor's name late
+        if self.starts[host] > 1:  # Ray releases a dead actor's name only after a delay.
             name += f" ({self.starts[host]})"
         name = self.title.replace("{}", name)
         options: dict[str, Any] = {"name": name} if self.title else {}
@@ -127,23 +140,25 @@ class NetworkActor(InteractiveTrial):
         return self.title.replace("{}", "network") or "network"
 
     def process_id(self) -> int:
-        """The process that this actor is."""
+        """Return the id of this actor's operating system process."""
         return os.getpid()
 
     def host_processes(self) -> list[int]:
-        """Process ids of the node actors (tests kill them)."""
+        """Return the process ids of the node actors, so that tests can kill them."""
         self._take_down()
         return list(ray.get([host.process_id.remote() for host in self.hosts]))
 
     def state(self) -> dict[str, int]:
-        """Counts: hosts, replaced hosts."""
+        """Return the number of node actors (`hosts`) and of replaced node actors (`replaced`)."""
         return {"hosts": len(self.hosts), "replaced": self.starts.total() - len(self.hosts)}
 
     # ---- many trials -----------------------------------------------------------------------------
     def work(self, jobs: list[Job], in_flight: int) -> list[TrialResult]:
-        """Take on jobs; run them, at most `in_flight` trials at once, until at least one has
-        ended: those that have. The others stay in flight for the next call; the answer is empty
-        once there are none."""
+        """Queue `jobs`, run trials until at least one finishes, and return the finished trials.
+
+        At most `in_flight` trials run at once. Unfinished trials continue in the next call. The
+        result is empty only if no trial is left.
+        """
         self.waiting.extend(jobs)
         ended: list[TrialResult] = []
         while not ended and (self.waiting or self.flight.trials):
@@ -156,8 +171,10 @@ class NetworkActor(InteractiveTrial):
         return ended
 
     def _take_on(self, in_flight: int) -> None:
-        """Begin trials that wait, up to so many in flight. Where more node actors are needed, they
-        come once none is."""
+        """Start waiting trials until `in_flight` trials are running.
+
+        A trial that needs more node actors waits until the running trials have finished.
+        """
         if not self.flight.trials:
             hosts = self.prepare(max(scenario.hosts for _, scenario, _ in self.waiting))
             self.flight = TrialBatch(hosts, self.nodes_per_actor)
@@ -176,9 +193,11 @@ class NetworkActor(InteractiveTrial):
         return TrialResult(trial.slot, record, trial.failure, trial.rounds, machines=machines)
 
     def _mend(self) -> list[TrialResult]:
-        """A node actor is dead: start it anew, and begin again every trial in flight (the others'
-        last turn is lost with it), but for those that have seen so many deaths that one of them
-        may be the cause: they are given back."""
+        """Replace the dead node actors, and queue the trials in flight to start again.
+
+        Returns the trials that were in flight during `SUSPECT` deaths. These trials go back to the
+        driver, because one of them may be what kills the actors.
+        """
         self.deaths.update(self.flight.trials.keys())
         suspects = [key for key in self.flight.trials if self.deaths[key] >= SUSPECT]
         for key in suspects:
@@ -192,7 +211,7 @@ class NetworkActor(InteractiveTrial):
 
     # ---- one trial by hand: the interactive cluster on actors ------------------------------------
     def open(self, scenario: Scenario, seed: int) -> None:
-        """Begin one trial that is advanced by hand."""
+        """Start one trial that the caller drives step by step."""
         self.prepare(scenario.hosts)
         self._take_down()
         self.trial = WindowedTrial(scenario, seed, 0, plain=True)
@@ -208,12 +227,12 @@ class NetworkActor(InteractiveTrial):
         return self._opened().network
 
     def _host(self, node: int) -> Any:
-        """The actor that hosts a node."""
+        """Return the node actor that hosts `node`."""
         self._opened()
         return self.hosts[node // self.nodes_per_actor]
 
     def advance(self, until: int) -> None:
-        """Run everything up to and including `until` (virtual microseconds)."""
+        """Run the open trial up to and including the virtual time `until`, in microseconds."""
         trial = self._opened()
         trial.until = until
         while orders := trial.plan():
@@ -222,37 +241,41 @@ class NetworkActor(InteractiveTrial):
             trial.absorb([row[1:] for report in reports for row in report])
 
     def call(self, node: int, at: int, f: str, key: str, value: Any) -> int:
-        """A client of `node` asks at `at`.  Returns the request's id."""
+        """Submit a request from the client of `node` at virtual time `at`, and return its id."""
         request, report = ray.get(self._host(node).call.remote(0, node, at, f, key, value))
         self._opened().absorb([row[1:] for row in decode_reports(report)])
         return int(request)
 
     def finished(self, node: int, request: int) -> Any:
-        """The operation of the newest request, once it is over."""
+        """Return the operation of the newest request, or None while `request` is still open."""
         return ray.get(self._host(node).finished.remote(0, node, request))
 
     def peek(self, node: int, key: str) -> Any:
-        """What a replica holds; None where its process is down."""
+        """Return the value that the replica on `node` holds for `key`, or None if its process is
+        down.
+        """
         return ray.get(self._host(node).peek.remote(0, node, key))
 
     def partition(self, groups: str, at: int) -> int:
-        """Cut the network into groups (`0,1|2,3,4`, or a shape's name) at virtual time `at`.
-        Returns the fault's index."""
+        """Partition the network at virtual time `at`, and return the index of the new fault.
+
+        `groups` lists the sides, such as `0,1|2,3,4`, or names a partition topology.
+        """
         return self.begin_fault(at, Fault(shape=groups))
 
     def heal(self, at: int) -> None:
-        """End every cut at virtual time `at`."""
+        """End every network partition at virtual time `at`."""
         for index, window in enumerate(self._network().windows):
             if window.kind == "partition":
                 self.end_fault(at, index)
 
     def record(self, end: int) -> Record:
-        """All that happened up to `end`; the trial goes on."""
+        """Return the record of the open trial up to virtual time `end`. The trial stays open."""
         nodes = range(self._opened().scenario.hosts)
         left = ray.get([self._host(node).leave.remote(0, node, end) for node in nodes])
         return self._opened().record(left, end)
 
     def close(self) -> bytes:
-        """End the trial by hand; returns its record as MessagePack."""
+        """End the open trial, and return its record as MessagePack."""
         record, self.trial = self.record(self._opened().scenario.end_us), None
         return encode(record)

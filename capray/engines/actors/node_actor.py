@@ -1,8 +1,9 @@
-"""A node of the simulated cluster as a Ray actor.
+"""The node actor, which runs one node of the simulated cluster in a Ray process of its own.
 
-Decides: that a policy which never ends is stopped. What a turn holds is in
-simulation/host_turn_scheduler.py.
-May not know: how orders travel (channels.py), links, other nodes.
+The actor holds that node's replica, disk and client for every trial in flight. In each turn it
+receives the messages that arrive in the next window of virtual time, runs the node through the
+window, and returns the messages that the node sent (`simulation/host_turn_scheduler.py`). The actor
+knows nothing about other nodes or links. A watchdog stops a policy that loops forever.
 """
 
 from __future__ import annotations
@@ -20,16 +21,17 @@ from capray.simulation.windowed import NodeHost
 
 
 class NodeActor(NodeHost):
-    """A node of the simulated cluster, one hosted node for each trial in flight. A plain class,
-    made an actor by `ray.remote`."""
+    """One node of the simulated cluster in every trial in flight. `ray.remote` makes it an
+    actor.
+    """
 
     def __init__(self, title: str = "node") -> None:
-        """`title`: what it is called in Ray's dashboard and logs."""
+        """`title` is the actor's name in Ray's dashboard and logs."""
         relax_gc()
         super().__init__()
         self.title = title
-        # Turns go to a plain host of the same nodes: every call of an actor class's method passes
-        # Ray's tracing, some microseconds long.
+        # Turns run on a plain NodeHost that shares the nodes, because Ray wraps every method of an
+        # actor class for tracing, which costs several microseconds per call.
         self.host = NodeHost()
         self.host.hosted = self.hosted
         self.turns = 0
@@ -39,15 +41,15 @@ class NodeActor(NodeHost):
         return self.title or "node"
 
     def machine(self) -> str:
-        """The Ray id of the machine that this actor is on."""
+        """Return Ray's id of the machine that runs this actor."""
         return str(ray.get_runtime_context().get_node_id())
 
     def process_id(self) -> int:
-        """The process that this actor is."""
+        """Return the id of this actor's operating system process."""
         return os.getpid()
 
     def attend(self, path: str) -> None:
-        """Serve the orders that come over the Unix socket at `path`, until it is closed."""
+        """Serve turns over the Unix socket at `path` until the network actor closes the socket."""
         with (
             suppress(ConnectionError, EOFError),
             closing(connect_framed_socket(path)) as line,
@@ -57,12 +59,14 @@ class NodeActor(NodeHost):
                 line.send(serve_turn(self, line.receive()))
 
     def serve(self, order: bytes) -> bytes:
-        """One turn, as a plain call."""
+        """Serve one turn that arrives as a plain Ray call, and return the answer."""
         with self.watchdog:
             return serve_turn(self, order)
 
 
 def serve_turn(actor: NodeActor, order: bytes) -> bytes:
-    """An actor's answer to its orders of one turn."""
+    """Run the orders of one turn on `actor`, and return the encoded messages that its nodes
+    sent.
+    """
     actor.turns += 1
     return run_turn(actor.host, order)

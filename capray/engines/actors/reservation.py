@@ -23,7 +23,7 @@ NODE_ID_LABEL: Final = "ray.io/node-id"
 
 
 def count_reservable_cpus(machine: str) -> int:
-    """Return how many CPUs of `machine` no placement group holds, keeping one in the cluster free."""
+    """Return how many CPUs of `machine` can be reserved while the cluster keeps one CPU free."""
     free = {str(node["NodeID"]): float(node["Resources"].get("CPU", 0)) for node in machines()}
     for group in placement_group_table().values():
         if group["state"] == "CREATED":

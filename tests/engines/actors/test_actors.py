@@ -244,3 +244,23 @@ def test_what_ray_announces_is_said_too(monkeypatch: pytest.MonkeyPatch) -> None
     monkeypatch.setattr(ray, "init", init)
     with pytest.raises(InputError, match="failure from server: no server was started"):
         raycluster.start_ray("auto")
+
+
+def test_a_fleet_reserves_cpus_and_gives_the_same_records_with_plain_ray_calls() -> None:
+    def reserved() -> float:
+        groups = ray.util.placement_group_table().values()
+        return sum(group["bundles"][0]["CPU"] for group in groups if group["state"] == "CREATED")
+
+    quiet = Scenario(
+        policy="abd", nodes=2, duration_us=S // 4, quiet_us=0, workload=Workload(rate=9)
+    )
+    jobs, sites = [(4, quiet.resolved(), 6)], {}
+    running = fleets.Fleets(1, nodes_per_actor=2, ray_calls=True)
+    try:
+        assert digests(running.run(jobs, sites=sites)) == expected(jobs)
+        assert sites == {4: ("actors", {raycluster.current_machine()})}
+        assert reserved() == min(2, ray.cluster_resources()["CPU"] - 1)
+        assert digests(tasks.run_tasks(jobs)) == expected(jobs)  # A CPU is left for tasks.
+    finally:
+        running.close()
+    assert reserved() == 0
