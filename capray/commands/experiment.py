@@ -22,6 +22,7 @@ from capray.rendering.results_directory import draw_study, store_custom_figures
 from capray.studies.framework.measured_vs_published import print_answers
 from capray.studies.framework.study import Study, read_study_results, study_named
 from capray.sweep.grid import Sweep
+from capray.sweep.ran_on import describe_where_trials_ran
 from capray.sweep.study_registry import STUDIES, module_of, report_user_errors
 
 PACKAGE = Path(__file__).parents[1]
@@ -130,5 +131,6 @@ def run_study(name: str) -> None:
     store_custom_figures(directory, **found.page.figures)
     page = draw_study(found, directory)
     print_answers(found.answers, study.columns, given.json)
-    last = f"{len(rows)} trials, digest {digest}\nOpen it: {page}"
+    lines = [describe_where_trials_ran(found.manifest), f"{len(rows)} trials, digest {digest}"]
+    last = "\n".join([*filter(None, lines), f"Open it: {page}"])
     print(last, file=sys.stderr if given.json else sys.stdout)

@@ -190,10 +190,10 @@ def sweep_and_report(
 
         print_answer(*summarize_default_and_sizes(rows, Results(directory).manifest()))
         print()
-    if every or not _has_usual_rows(sweep):
-        print(f"{len(rows)} trials, digest {digest}")
     if sentence := describe_where_trials_ran(Results(directory).manifest()):
         print(sentence)
+    if every or not _has_usual_rows(sweep):
+        print(f"{len(rows)} trials, digest {digest}")
     print(f"Open it: {page}")
 
 
