@@ -219,7 +219,8 @@ class Postgres(Replica):
         self.server.hung_up(client)
 
     def on_message(self, src: int, message: Any) -> None:
-        if self.others and src != self.node:
+        # Client traffic says nothing about a server, because clients can be outside a partition.
+        if self.others and src != self.node and (message.between_servers or not message.client):
             self.manager.heard[src] = self.elapsed
         self.handlers[type(message)](src, message)
 

@@ -7,6 +7,7 @@ from __future__ import annotations
 import pytest
 from support.postgres_cluster import S, ask, cluster
 
+import capray
 from capray.policies.postgres.receiver import DIALS, STREAMS
 from capray.replica.tcp import connect_retry_at
 from capray.replica.testing import FakeLink
@@ -110,3 +111,16 @@ def test_a_clock_that_is_set_does_not_stop_repmgr(set_by: int) -> None:
         link.run_for(80 * S)
         found.append(promoted_at(link))
     assert len(found[0]) == 1 and found[0] == found[1]
+
+
+@pytest.mark.parametrize("placement", ["beside", "outside"])
+def test_client_traffic_does_not_delay_a_failover_by_silence(placement: str) -> None:
+    scenario = {
+        "policy": "postgres",
+        "nodes": 2,
+        "duration": "15s",
+        "settings": {"standby": 1, "promotion": "automatic", "failover_timeout": "4s"},
+        "workload": {"rate": 5, "client_placement": placement},
+        "faults": [{"shape": "0|1", "at": "2s", "for": "12s"}],
+    }
+    assert capray.measure(capray.simulate(scenario))["leader_changes"] == 1
