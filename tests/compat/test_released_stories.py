@@ -5,6 +5,7 @@ with the same expectations is run by tests/commands/test_incidents.py, and not a
 """
 
 import tomllib
+from collections import defaultdict
 from pathlib import Path
 
 import pytest
@@ -55,3 +56,17 @@ def test_every_incident_of_a_version_is_kept_as_it_was(version):
     for text in sorted(RELEASED.values(), key=len, reverse=True):
         left = left.replace(text, "")
     assert not left
+
+
+def test_the_incidents_of_the_last_release_end_as_they_did():
+    files = defaultdict(str)
+    for line in git_grep("e2e06731", ["-e", ""], [f"{INCIDENTS}/*.toml"]).splitlines():
+        _, path, text = line.split(":", 2)
+        files[path] += text + "\n"
+    assert len(files) >= 65
+    for path, text in files.items():
+        for variant, fields in tellings(text).items():
+            if fields not in TODAY:
+                story = story_from_dict(fields)
+                record = simulate(story.scenario(), story.seed)
+                assert not narrate_story(story, record, measure(record)).failed(), (path, variant)

@@ -7,7 +7,10 @@ from typing import NamedTuple
 
 ROOT = Path(__file__).parents[2]
 PAGES = [ROOT / "README.md", *sorted((ROOT / "docs").glob("*.md"))]
-_BLOCK = re.compile(r'^```(\w+)(?: title="(\S+)")?\n(.*?)^```$', re.MULTILINE | re.DOTALL)
+# The manual names a block's file with title="NAME", and the released programs use file=NAME.
+_BLOCK = re.compile(
+    r'^```(\w+)(?: (?:file=|title=")([^\s"]+)"?)?\n(.*?)^```$', re.MULTILINE | re.DOTALL
+)
 
 
 class Block(NamedTuple):

@@ -5,7 +5,7 @@ transaction therefore gets the time 0: all transactions are concurrent in real t
 checker takes the order within a session from the order of the list.
 
 Sources: AWDIT's `parse_plume_history` (one `w(key,value,session,transaction)` per line, the
-transaction -1 marks an aborted write, and every key starts at 0); dbcop's docs/history-format.md
+transaction -1 marks an aborted write, and every key starts at 0); dbcop's history-format.md
 (the JSON and the text form, where every variable starts as null); src/db/history.rs of the dbcop
 that PolySI uses (events with `write`, `variable`, `value` and `success`, starting at 0).
 """
