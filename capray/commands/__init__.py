@@ -1,1 +1,6 @@
-"""What a user types: one file a command, and what the scripts under experiments/ share."""
+"""The `capray` command line, with one module for each command.
+
+Start reading at `cli.py`, which declares the commands. `support/` holds options and code that
+several commands share, `terminal/` formats their output, and `maintenance/` regenerates files of
+the repository.
+"""

@@ -1,7 +1,7 @@
-"""`capray choose`: which settings for a cluster, and what they cost.
+"""The command `capray choose`, which compares configurations and recommends one.
 
-Decides: the options, what is printed, what a page's file is called.
-May not know: how settings are compared, how the page is drawn.
+This module parses the options and the `[choose]` table of a scenario file into a `TuningQuestion`,
+reports progress, and prints the recommendation. `capray.choose` does the comparison.
 """
 
 from __future__ import annotations
@@ -31,35 +31,43 @@ if TYPE_CHECKING:
 
 WIDTH = 78
 PAGE = "choose.html"
+# The fields of a question that all cluster files must agree on, with their names in an error.
+SHARED_FIELDS = {"fears": "faults", "wishes": "requirements", "moves": "settings to vary"}
 Asked = Annotated[
     list[str],
     Argument(
         metavar="POLICY... [CLUSTER.toml...]",
-        help="Policies, and a cluster as a scenario in TOML; of several clusters the best is named.",
+        help="The policies to compare, and optionally a TOML scenario that describes your cluster. "
+        "If you give several scenario files, the clusters are compared too.",
     ),
 ]
 Fears = Annotated[
     list[str],
     Option(
         "--fear",
-        help="What may happen, for how long, how often: crash, pause=3s, region-cut=10min/year; "
-        "repeat for more.",
+        help="A fault to test, optionally with its duration and frequency, such as crash, pause=3s "
+        "or region-cut=10min/year. Repeatable.",
     ),
 ]
 Require = Annotated[
     list[str],
-    Option(help="What must hold: lost_writes=0, 'availability>=0.99'; repeat for more."),
+    Option(
+        help="A requirement on the mean of a metric, such as lost_writes=0 or "
+        "'availability>=0.99'. Repeatable."
+    ),
 ]
 Move = Annotated[
     list[str],
     Option(
-        help="A setting that may move, NAME or NAME=VALUE,VALUE, also nodes=3,5; default: "
-        "those that matter most."
+        help="A setting to vary, as NAME or NAME=VALUE,VALUE. You can also vary nodes, link and "
+        "disk, as in nodes=3,5. By default, the policy's most important settings are varied."
     ),
 ]
-Seed = Annotated[int, Option(help="Of the first run of each setting.")]
-All = Annotated[bool, Option("--all", help="All settings, and the range that holds each number.")]
-Out = Annotated[Path | None, Option(help="Write the answer as a page into this folder.")]
+Seed = Annotated[int, Option(help="The seed of the first trial of each configuration.")]
+All = Annotated[
+    bool, Option("--all", help="Show all configurations, with 95% confidence intervals.")
+]
+Out = Annotated[Path | None, Option(help="Write an HTML report into this directory.")]
 
 
 def choose(
@@ -79,7 +87,7 @@ def choose(
     all_: All = False,
     json_: options.Json = False,
 ) -> None:
-    """Find out which settings suit a cluster, and what each gives up."""
+    """Compare configurations of a database under faults, recommend one, and show the trade-offs."""
     from capray.engines.engine import EngineConfig
 
     if out is not None and out.exists() and not out.is_dir():
@@ -94,7 +102,10 @@ def choose(
 def run_and_print_choice(
     question: TuningQuestion, where: EngineConfig, out: Path | None, every: bool, as_json: bool
 ) -> None:
-    """Run the settings, and print what came of it."""
+    """Compare the configurations of a tuning question, and print the recommendation.
+
+    If the links have constant latencies between regions, the comparison is repeated with jitter.
+    """
     from capray.choose.jitter import describe_jitter_effect, jitter_us, with_jitter
     from capray.choose.question import fill_question_defaults
     from capray.choose.ranking import Findings
@@ -102,11 +113,13 @@ def run_and_print_choice(
     from capray.engines.engine import Engine
 
     question, jitter = fill_question_defaults(question), ""
-    with Engine(where, "choose") as opened:
-        trials, standing = _raced(question, opened)
+    with Engine(where, "choose") as engine:
+        trials, standing = _run_race(question, engine)
         if mean_us := jitter_us(trials.settings):
-            rough = _raced(with_jitter(question, mean_us), opened, "with jitter, ")
-            jitter = describe_jitter_effect(Findings(trials, standing), Findings(*rough), mean_us)
+            jittered = _run_race(with_jitter(question, mean_us), engine, " with jitter")
+            jitter = describe_jitter_effect(
+                Findings(trials, standing), Findings(*jittered), mean_us
+            )
     answer, whole = (
         build_recommendation(trials, standing, also)._replace(jitter=jitter)
         for also in (False, True)
@@ -126,17 +139,19 @@ def question_of(
     own: dict[str, list[str]],
     seed: int,
 ) -> TuningQuestion:
-    """The question of a command line: options stand above what the cluster's file says. Raises
-    InputError."""
+    """Build the tuning question from the command line of `capray choose`.
+
+    Options override the values in the cluster files. Raises InputError for invalid input.
+    """
     files = list(dict.fromkeys(one for one in asked if one.endswith(".toml")))
     stores = [one for one in asked if one not in files]
     first, *beside = (
         _question(stores, file, cluster, settings, own, seed) for file in files or [""]
     )
     for other in beside:
-        for name in ("fears", "wishes", "moves"):
+        for name, meaning in SHARED_FIELDS.items():
             if getattr(other, name) != getattr(first, name):
-                raise invalid_value("choose", other.file, f"the same {name} as in {first.file}")
+                raise invalid_value("choose", other.file, f"the same {meaning} as in {first.file}")
     if len({Path(file).stem for file in files}) == len(files):
         first, *beside = (one._replace(file=Path(one.file).stem) for one in (first, *beside))
     return first._replace(beside=tuple(beside))
@@ -150,7 +165,7 @@ def _question(
     own: dict[str, list[str]],
     seed: int,
 ) -> TuningQuestion:
-    """The question of one cluster, with its file or without."""
+    """Build the tuning question for one cluster. `file` is empty if only options describe it."""
     from capray.choose.constraints import parse_constraint
     from capray.choose.named_fault_templates import parse_fault_profile
     from capray.choose.question import TuningQuestion, parse_settings_to_vary
@@ -159,10 +174,12 @@ def _question(
     from capray.scenario.transaction_clients import apply_setting_overrides
 
     raw = read_toml(file) if file else {}
-    said = _said_in(raw.pop("choose", {}), own)
+    said = _merge_choose_table(raw.pop("choose", {}), own)
     if not stores and "policy" not in raw:
         raise invalid_value(
-            "policy", "nothing", "a policy's name (see `capray policies`), or policy in the file"
+            "policy",
+            "nothing",
+            "a policy's name (see `capray policies`), or a file that sets `policy`",
         )
     given = {name: value for name, value in cluster.items() if value is not None}
     typed = [
@@ -185,54 +202,61 @@ def _question(
     )
 
 
-def _said_in(table: object, own: dict[str, list[str]]) -> dict[str, list[str]]:
-    """What a file's [choose] says, where no option says it."""
+def _merge_choose_table(table: object, own: dict[str, list[str]]) -> dict[str, list[str]]:
+    """Validate a file's `[choose]` table, and use its values for the options that were not
+    given.
+    """
     known = ", ".join(own)
     if not isinstance(table, dict) or not table.keys() <= own.keys():
         raise invalid_value("choose", table, f"a table of {known}")
     for name, values in table.items():
         if not isinstance(values, list) or not all(isinstance(one, str) for one in values):
             raise invalid_value(
-                f"choose.{name}", values, f'a list of texts, as --{name} takes them: ["..."]'
+                f"choose.{name}", values, f'a list of strings in the form of --{name}: ["..."]'
             )
     return {name: given or table.get(name, []) for name, given in own.items()}
 
 
 # ---- while it runs -------------------------------------------------------------------------------
-def _raced(
-    question: TuningQuestion, engine: Engine, what: str = ""
+def _run_race(
+    question: TuningQuestion, engine: Engine, suffix: str = ""
 ) -> tuple[CandidateTrials, Standing]:
-    """Run the settings of a question."""
+    """Run the trials of a tuning question, and return them with the final standing."""
     from capray.choose.question import enumerate_candidates
     from capray.choose.trials import CandidateTrials
 
-    trials, told = CandidateTrials(question, enumerate_candidates(question)), _Told(what)
-    return trials, trials.race(engine, told.bar, lambda now: told.look(trials, now))
+    trials = CandidateTrials(question, enumerate_candidates(question))
+    progress = _RaceProgress(suffix)
+    return trials, trials.race(engine, progress.bar, lambda now: progress.print_round(trials, now))
 
 
-class _Told:
-    """What is told on standard error: trials done, and who leads after each look."""
+class _RaceProgress:
+    """The progress output of `capray choose` on standard error."""
 
-    def __init__(self, what: str) -> None:
+    def __init__(self, suffix: str) -> None:
         from capray.commands.sweep_progress_and_report import Progress
 
-        self.bar, self.began, self.what = Progress(), time.monotonic(), what
+        self.bar, self.began, self.suffix = Progress(), time.monotonic(), suffix
 
-    def look(self, trials: CandidateTrials, standing: Standing) -> None:
-        """All settings have had as many runs."""
+    def print_round(self, trials: CandidateTrials, standing: Standing) -> None:
+        """Print the three best configurations after a round of trials."""
         from capray.choose.question import name_candidates
 
         self.bar.close()
         _, names = name_candidates([trials.settings[one] for one in standing.left], trials.settings)
-        runs = f"{standing.runs} run{'s' * (standing.runs > 1)} of each"
-        first = f"{', '.join(names[:3])}{' ...' if len(names) > 3 else ''}"
-        spent = time.monotonic() - self.began
-        print(f"{self.what}after {spent:.0f} s, {runs}: {first}", file=sys.stderr, flush=True)
+        trial_count = "1 trial" if standing.runs == 1 else f"{standing.runs} trials"
+        leaders = "; ".join([*names[:3], "..."] if len(names) > 3 else names)
+        elapsed_s = time.monotonic() - self.began
+        print(
+            f"Best after {trial_count} each{self.suffix} ({elapsed_s:.0f} s): {leaders}",
+            file=sys.stderr,
+            flush=True,
+        )
 
 
 # ---- the answer ----------------------------------------------------------------------------------
 def print_answer(answer: Recommendation, page: Path | None = None) -> None:
-    """Print the answer, a line with what it gives up for each setting, and what none can do."""
+    """Print the recommendation, the table of configurations and the unavoidable trade-off."""
     from rich.console import Console
     from rich.text import Text
 
@@ -251,22 +275,22 @@ def print_answer(answer: Recommendation, page: Path | None = None) -> None:
         lines += [Text(), *_text(answer.wish, bold), *_text(answer.why)]
     if answer.jitter:
         lines += [Text(), *_text(answer.jitter)]
-    lines += [Text(), *_text(_foot(answer, page), faint)]
+    lines += [Text(), *_text(_footer(answer, page), faint)]
     for line in lines:
         if not can_encode(console.encoding, DASH):
             line.plain = line.plain.replace(DASH, "-")
         console.print(line)
 
 
-def _text(said: str, style: str = "") -> list[Text]:
-    """A paragraph as lines, also in a file; none of nothing."""
+def _text(paragraph: str, style: str = "") -> list[Text]:
+    """Wrap a paragraph, even if the output is not a terminal. An empty paragraph has no lines."""
     from rich.text import Text
 
-    return [Text(line, style) for line in wrap_line(said, min(WIDTH, columns())) if line]
+    return [Text(line, style) for line in wrap_line(paragraph, min(WIDTH, columns())) if line]
 
 
 def _table(answer: Recommendation) -> list[Text]:
-    """The settings with their columns, what each gives up, and the run that shows it."""
+    """Format each configuration with its metrics, its cost and the command that reproduces it."""
     from rich.text import Text
 
     from capray.theme import TERMINAL
@@ -293,35 +317,42 @@ def _table(answer: Recommendation) -> list[Text]:
         out.append(row(text, [head[at] for head in answer.heads], faint))
     for line in answer.lines:
         out.append(row(line.name, line.cells))
-        out += [row("  95% sure", line.ranges, faint)] if every else []
-        out += _text(f"  {_gives_up(line)}", faint) if line.than or line.gives_up else []
+        out += [row("  95% CI", line.ranges, faint)] if every else []
+        out += _text(f"  {_describe_cost(line)}", faint) if line.than or line.gives_up else []
         out.append(Text(f"  {line.command}", faint))
     return out
 
 
-def _gives_up(line: SettingRow) -> str:
-    said = [f"no better than {line.than}"] if line.than else []
-    return "; ".join([*said, f"gives up {line.gives_up}"] if line.gives_up else said)
+def _describe_cost(line: SettingRow) -> str:
+    sentences = [f"This is no better than {line.than}."] if line.than else []
+    if line.gives_up:
+        sentences.append(f"Cost: {line.gives_up}.")
+    return " ".join(sentences)
 
 
-def _foot(answer: Recommendation, page: Path | None) -> str:
+def _footer(answer: Recommendation, page: Path | None) -> str:
     runs = max(line.runs for line in answer.lines)
-    typical = f", the most typical of {runs} runs" if runs > 1 else ""
-    said = f"These are the numbers of seed {answer.seed}{typical}."
+    typical = f", the most typical of {runs} trials" if runs > 1 else ""
+    sentences = [f"The table shows seed {answer.seed}{typical}."]
     if not answer.certain:
-        said += " More runs might change the order."
+        sentences.append("More trials might change the ranking.")
     if answer.left_out:
-        are = "is" if answer.left_out == 1 else "are"
-        said += f" {answer.left_out} more {are} not clearly better: --all shows every one."
-    return f"{said} {'Add --out DIR for a page.' if page is None else f'Open it: {page}'}"
+        others = "configuration was" if answer.left_out == 1 else "configurations were"
+        sentences.append(
+            f"{answer.left_out} other {others} not clearly better. Add --all to see them all."
+        )
+    sentences.append("Add --out DIR for an HTML report." if page is None else f"Report: {page}")
+    return " ".join(sentences)
 
 
 def _print_json(answer: Recommendation, trials: CandidateTrials) -> None:
-    """A line for each setting, best first, then the answer in words."""
+    """Print one JSON line for each configuration, best first, and one for the recommendation."""
     for line in answer.lines:
         setting = trials.settings[line.number]
-        found = {count.column: trials.summary(line.number, count.column) for count in trials.counts}
-        said = {
+        summaries = {
+            count.column: trials.summary(line.number, count.column) for count in trials.counts
+        }
+        fields = {
             "setting": line.name,
             "policy": setting.policy,
             "settings": dict(pair.split("=", 1) for pair in setting.typed),
@@ -331,8 +362,8 @@ def _print_json(answer: Recommendation, trials: CandidateTrials) -> None:
             "run": line.command,
             "runs": line.runs,
         }
-        print(json.dumps({**said, **{name: one._asdict() for name, one in found.items()}}))
-    whole = {"said": f"{answer.about}: {answer.said}", "remark": answer.remark}
+        print(json.dumps({**fields, **{name: one._asdict() for name, one in summaries.items()}}))
+    whole = {"said": f"{answer.about}. {answer.said}", "remark": answer.remark}
     more = {"wish": answer.wish, "why": answer.why, "certain": answer.certain}
     lines = {"configuration": [one.files for one in answer.to_copy], "jitter": answer.jitter}
     print(json.dumps(whole | more | lines))

@@ -1,7 +1,6 @@
-"""The options of `capray`'s commands: their names, their help; and the line that was typed.
+"""The options of capray's commands, as annotated types that Typer turns into flags and help text.
 
-Decides: the words that `--help` prints.
-May not know: what is done with them.
+Commands share an option by using the same type in their signatures.
 """
 
 from __future__ import annotations
@@ -13,18 +12,18 @@ from typing import Annotated
 
 from typer import Argument, Option
 
-AT, FOR = "10s", "20s"  # of --partition, where nothing else is said
+AT, FOR = "10s", "20s"  # The defaults of --at and --for.
 
 
 def command_line() -> str:
-    """The command as it was typed, for manifests."""
+    """Return the current command line as a shell-quoted string, which manifests store."""
     name = Path(sys.argv[0]).name
     return shlex.join(["capray" if name in ("cli.py", "__main__.py") else name, *sys.argv[1:]])
 
 
 # ---- of several commands -------------------------------------------------------------------------
 Json = Annotated[
-    bool, Option("--json", help="One JSON object a line on standard output, nothing else.")
+    bool, Option("--json", help="Print only JSON on standard output, one object per line.")
 ]
 Engine = Annotated[
     str,
@@ -35,16 +34,14 @@ Engine = Annotated[
 ]
 Address = Annotated[
     str | None,
-    Option(
-        help="Address of a running Ray cluster, or auto; without it, Ray starts on this machine."
-    ),
+    Option(help="The address of a running Ray cluster, or auto. By default, Ray starts locally."),
 ]
 Over = Annotated[
     list[str],
     Option(
         "--grid",
-        help="Every combination of these values too: of a setting, or a field of the scenario, its "
-        "workload or its links.",
+        help="Also sweep over these values of a setting, or of a field of the scenario, its "
+        "workload or its links. Repeatable.",
         metavar="NAME=VALUE,...",
     ),
 ]
@@ -52,109 +49,150 @@ OwnMeasures = Annotated[
     list[str],
     Option(
         "--measure",
-        help="A measure of your own, module:function: of a record, it gives named numbers.",
+        help="A custom metric: a function that maps a trial's record to named numbers. Repeatable.",
         metavar="MODULE:FUNCTION",
     ),
 ]
 Fresh = Annotated[
-    bool, Option("--fresh", help="Delete the results that are there, and start again.")
+    bool, Option("--fresh", help="Delete existing results in the output directory first.")
 ]
 History = Annotated[
-    Path | None, Option(help="Write the history here: .jsonl, or .edn as Jepsen's; either .gz.")
+    Path | None,
+    Option(
+        help="Write the clients' history to this file, as .jsonl or as Jepsen's .edn. Add .gz to "
+        "compress it."
+    ),
 ]
-Shiviz = Annotated[Path | None, Option(help="Write the messages here, as a log for ShiViz.")]
+Shiviz = Annotated[Path | None, Option(help="Write the messages to this file as a ShiViz log.")]
 Trace = Annotated[
     str | None,
-    Option(help="FROM,TO: the part of the trial that --shiviz shows; default: all of it."),
+    Option(help="The time range for --shiviz, as FROM,TO. The default is the whole trial."),
 ]
 
 # ---- capray run ----------------------------------------------------------------------------------
 ScenarioFile = Annotated[
     Path | None,
-    Argument(help="A scenario or a story in TOML, or an incident's name; options override it."),
+    Argument(
+        help="A TOML file with a scenario or a story (a scripted scenario), or the name of a "
+        "built-in incident. Options override the file."
+    ),
 ]
 Policy = Annotated[
-    str | None, Option(help="A policy's name (see `capray policies`), or package.module:Class.")
+    str | None,
+    Option(
+        help="The protocol to simulate: a name from `capray policies`, or package.module:Class."
+    ),
 ]
-Nodes = Annotated[int | None, Option(help="Nodes of the simulated cluster.")]
-Seed = Annotated[int | None, Option(help="The trial's seed; default: the story's own, or 0.")]
-Partition = Annotated[str | None, Option(help="Shape, groups 0|1,2 or links 0-1.")]
+Nodes = Annotated[int | None, Option(help="The number of nodes in the simulated cluster.")]
+Seed = Annotated[int | None, Option(help="The random seed. The default is the story's seed, or 0.")]
+Partition = Annotated[
+    str | None,
+    Option(
+        help="The network partition: a topology such as leader-minority, groups of nodes such as "
+        "'0|1,2', or broken links such as 0-1."
+    ),
+]
 At = Annotated[
     str | None,
-    Option(help="When the cut begins; the trial goes on for 20 s after it ends.", show_default=AT),
+    Option(
+        help="When the partition begins. The trial continues for 20 s after the partition heals.",
+        show_default=AT,
+    ),
 ]
 For = Annotated[
     str | None,
-    Option("--for", help="How long it lasts, or a distribution of the field.", show_default=FOR),
+    Option(
+        "--for",
+        help="How long the partition lasts: a duration, or the name of a distribution from "
+        "published production measurements.",
+        show_default=FOR,
+    ),
 ]
 On = Annotated[
     str | None,
     Option(
-        help="The event that sets the cut off, from --at on: message:NAME, persisted or role:NAME.",
+        help="Begin the partition at the first such event after --at: message:NAME, persisted or "
+        "role:NAME.",
         metavar="EVENT",
     ),
 ]
 Link = Annotated[
-    str | None, Option(help="A link preset: lan, wan-3dc, lnkd-ssd, lnkd-disk, ymmr, wan.")
+    str | None,
+    Option(help="The network latency preset: lan, wan-3dc, lnkd-ssd, lnkd-disk, ymmr or wan."),
 ]
-Disk = Annotated[str | None, Option(help="A disk preset: memory, ssd, disk, fsync-2ms.")]
-Rate = Annotated[float | None, Option(help="Operations a second and node.")]
+Disk = Annotated[
+    str | None, Option(help="The disk latency preset: memory, ssd, disk or fsync-2ms.")
+]
+Rate = Annotated[float | None, Option(help="The number of requests per second per node.")]
 Set = Annotated[
-    list[str], Option("--set", help="A setting of the policy, KEY=VALUE; repeat for more.")
+    list[str], Option("--set", help="A setting of the policy, as KEY=VALUE. Repeatable.")
 ]
 Fear = Annotated[
     list[str],
     Option(
-        help="What happens, as `capray choose` has it: region-cut, leader-cut, crash, pause=3s, "
-        "slow-disk, clock; repeat for one after another."
+        help="A named fault to inject, as in `capray choose`: region-cut, leader-cut, crash, "
+        "pause=3s, slow-disk or clock. Repeat the option to inject several faults in sequence."
     ),
 ]
-RunOut = Annotated[Path | None, Option(help="Write a results directory with report here.")]
+RunOut = Annotated[
+    Path | None, Option(help="Write the results and an HTML report into this directory.")
+]
 TrialFigure = Annotated[
     Path | None,
-    Option(
-        "--figure", help="Draw the trial here: as a page (.html) or a picture (.svg .pdf .png)."
-    ),
+    Option("--figure", help="Plot the trial in this .html, .svg, .pdf or .png file."),
 ]
-StoryVariant = Annotated[str, Option("--variant", help="Tell this variant of the story.")]
-All = Annotated[bool, Option("--all", help="Print every measure, not a page of them.")]
+StoryVariant = Annotated[str, Option("--variant", help="Run this variant of the story.")]
+All = Annotated[bool, Option("--all", help="Print every metric instead of the summary.")]
 
 # ---- capray sweep --------------------------------------------------------------------------------
 SweepFile = Annotated[
     Path | None,
-    Argument(help="A sweep in TOML; without it, the main job at its default scale."),
+    Argument(help="A sweep specification in TOML. The default is the built-in partition sweep."),
 ]
 SweepOut = Annotated[
     Path | None,
-    Option(help="Results directory (results/NAME); a sweep that was begun there goes on."),
+    Option(
+        help="The results directory, by default results/NAME. An unfinished sweep in that "
+        "directory is resumed."
+    ),
 ]
 Seeds = Annotated[
-    int | None, Option(help="Seeds for each point; default: the file's, or the scale's.")
+    int | None,
+    Option(help="The number of seeds for each grid point. The file or --scale sets the default."),
 ]
-Scale = Annotated[str, Option(help="Of the main job, or an experiment: ci, default or full.")]
+Scale = Annotated[
+    str, Option(help="The size of the built-in sweep or of an experiment: ci, default or full.")
+]
 UntilInterval = Annotated[
     str | None,
     Option(
-        help="MEASURE=WIDTH: add seeds to a point until this measure's 95 % interval is so narrow."
+        help="Given as METRIC=WIDTH. Add seeds to each grid point until the metric's 95% confidence "
+        "interval is at most this wide."
     ),
 ]
 MaxSeeds = Annotated[
     int | None,
-    Option(help="The most that --until-interval adds up to (default: 20 x the seeds at first)."),
+    Option(
+        help="The most seeds that --until-interval runs for a grid point. The default is 20 times "
+        "the initial number."
+    ),
 ]
 InFlight = Annotated[
     int | None,
-    Option(help="Trials in flight at once on the actors.", show_default="512"),
+    Option(help="The number of trials that the actors run concurrently.", show_default="512"),
 ]
-NodesPerActor = Annotated[int, Option(help="Simulated nodes that one node actor hosts.")]
+NodesPerActor = Annotated[
+    int, Option(help="The number of simulated nodes that one node actor hosts.")
+]
 Fleets = Annotated[
     str,
     Option(
-        help="Network actors with their node actors, side by side: auto (by the processors) or a number."
+        help="The number of fleets that run in parallel, or auto to derive it from the CPU cores. "
+        "A fleet is one network actor with its node actors."
     ),
 ]
 Placement = Annotated[
-    str, Option(help="A fleet's actors on one machine (pack), or over the machines (spread).")
+    str, Option(help="Place a fleet's actors on one machine (pack) or across machines (spread).")
 ]
 OnActors = Annotated[
     str,
@@ -181,40 +219,62 @@ Dashboard = Annotated[
 ]
 Digest = Annotated[bool, Option("--all", help="Print the number of trials and their digest too.")]
 Open = Annotated[
-    bool, Option("--open", help="Open the page in the browser as soon as it is there.")
+    bool, Option("--open", help="Open the HTML report in the browser as soon as it exists.")
 ]
 
 # ---- capray search -------------------------------------------------------------------------------
 SearchFile = Annotated[
     Path | None,
-    Argument(help="A scenario in TOML: what it says is not drawn, but for its faults."),
+    Argument(
+        help="A TOML scenario whose fields stay fixed during the search. Its faults are replaced "
+        "with random ones."
+    ),
 ]
 Claims = Annotated[
     list[str],
     Option(
         "--claim",
-        help="What must hold; repeat for more. Without it, what the policy promises.",
+        help="A property to check, such as linearizable. By default, the policy's own guarantees "
+        "are checked. Repeatable.",
         metavar="NAME",
     ),
 ]
-SearchFor = Annotated[str, Option("--for", help="How long to look.", show_default="1min")]
+SearchFor = Annotated[str, Option("--for", help="How long to search.", show_default="1min")]
 FaultKinds = Annotated[
     list[str],
-    Option("--fault", help="Only faults of this kind; repeat for more.", metavar="KIND"),
+    Option("--fault", help="Inject only faults of this kind. Repeatable.", metavar="KIND"),
 ]
 Against = Annotated[
-    str, Option(help="A policy that must keep the claim on the same schedule: your last version.")
+    str,
+    Option(
+        help="A baseline policy, such as your previous version. A violation counts only if the "
+        "baseline passes the same schedule."
+    ),
 ]
-SearchSeed = Annotated[int, Option(help="Of the search: the same one tries the same schedules.")]
-Schedules = Annotated[int, Option(help="Try so many, in place of a time.", show_default=False)]
+SearchSeed = Annotated[
+    int, Option(help="The seed of the search. The same seed tries the same schedules.")
+]
+Schedules = Annotated[
+    int,
+    Option(
+        help="Try this many schedules instead of searching for a fixed time.", show_default=False
+    ),
+]
 SearchOut = Annotated[
-    Path | None, Option(help="Write finds into this directory (results/search-POLICY).")
+    Path | None,
+    Option(help="The directory for counterexamples. The default is results/search-POLICY."),
 ]
 
 # ---- capray bench --------------------------------------------------------------------------------
 BenchNodes = Annotated[
-    str | None, Option(help="Only the main job's growth with nodes, at these sizes: 3,25,100.")
+    str | None,
+    Option(
+        help="Measure only how the built-in sweep scales to these cluster sizes, such as 3,25,100."
+    ),
 ]
 BenchTrials = Annotated[
-    str | None, Option(help="Only its growth with trials, at these numbers: 100,10000,100000.")
+    str | None,
+    Option(
+        help="Measure only how the built-in sweep scales to these trial counts, such as 100,10000."
+    ),
 ]
