@@ -32,7 +32,7 @@ COMPUTED_IMPORTS = {
 }
 # Live code needs these modules of `_compat`, because they read results that a release stored.
 RESULT_READERS = {"capray._compat.manifests", "capray._compat.variant_labels"}
-USE_RAY = ("engines/", "benchmarks/simpy_ray_baselines.py", "studies/pbs/study.py")
+USE_RAY = ("engines/", "real/", "benchmarks/simpy_ray_baselines.py", "studies/pbs/study.py")
 
 
 class Import(NamedTuple):

@@ -148,6 +148,27 @@ class NodeRecord(msgspec.Struct, kw_only=True):
     members: list[MemberEvent] = []
 
 
+class RealRun(msgspec.Struct, frozen=True, kw_only=True):
+    """The conditions under which a trial ran on real servers.
+
+    Attributes:
+        server: The product and its version, such as `etcd 3.4.23`.
+        network: `bridge` if the kernel carried the packets, or `relay` if capray delayed them.
+        max_lag_us: The longest time by which one of capray's own timers fired late.
+        lag_limit_us: The lag above which the trial's measurements cannot be trusted.
+    """
+
+    server: str
+    network: str
+    max_lag_us: int
+    lag_limit_us: int
+
+    @property
+    def was_busy(self) -> bool:
+        """Whether the machine was too busy to keep the trial's schedule."""
+        return self.max_lag_us > self.lag_limit_us
+
+
 class Record(msgspec.Struct, kw_only=True):
     """All that a trial leaves. `placement` names the replicas of each key; null `versions` means
     they are not known (a real store's history). `end` is the last instant of the trial.
@@ -180,6 +201,7 @@ class Record(msgspec.Struct, kw_only=True):
     visitors: list[ClientPlacement] = []
     members: list[MemberEvent] = []
     regions: tuple[str, ...] = ()
+    real: RealRun | None = None  # This is None for a simulated trial. The digest leaves it out.
 
     def digest(self) -> str:
         """BLAKE2b-128 of the record's canonical MessagePack bytes, in hex; the same on every engine

@@ -99,7 +99,9 @@ def _acknowledged(seen: TrialData) -> Row:
         lost += len(ok - kept)
         hidden += len((ok & kept) - holdings.visible)
         conflicts += count_conflicts(holdings, kept, at)
-    return {"lost_writes": lost, "never_visible_writes": hidden, "conflicts": conflicts}
+    # Conflicts depend on the instant of each apply, which polling a real replica cannot provide.
+    counted = conflicts if seen.record.real is None else None
+    return {"lost_writes": lost, "never_visible_writes": hidden, "conflicts": counted}
 
 
 def lost_by_side(seen: TrialData, lost: Sequence[int] | None) -> Row:

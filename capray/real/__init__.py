@@ -1,0 +1,19 @@
+"""Run a scenario on real database servers, in private Linux namespaces (`--engine real`).
+
+Start reading with `database.py`, which is the interface that a database implements, and with the
+four implementations in `databases/`. A trial then passes through these modules:
+
+1. `plan.py` refuses what real servers cannot do, and `requirements.py` checks the machine.
+2. `engine.py` starts the sandbox (`sandbox.py`), which runs a private Ray cluster.
+3. Each node actor (`node.py`) owns one node's servers and its client.
+4. The network actor (`network_actor.py`) connects the nodes through `bridge.py` or `relay.py`,
+   applies the faults (`real_fault.py`) and assembles the record.
+5. `comparison.py` compares the record with simulated trials, and `stored_records.py` keeps the
+   record in a results directory.
+
+The simulated engines never import this package's Ray actors or client libraries.
+"""
+
+from capray.real.database import ConnectionPool, Database, LogEntry, Rejected
+
+__all__ = ["ConnectionPool", "Database", "LogEntry", "Rejected"]

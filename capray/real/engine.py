@@ -1,0 +1,193 @@
+"""Run trials on real servers from an ordinary process.
+
+The caller never enters a namespace itself. It plans the trials, starts one sandbox for each batch
+of trials that fits the machine, and receives the records through a socket.
+"""
+
+from __future__ import annotations
+
+import os
+import subprocess
+import sys
+import tempfile
+import time
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager, suppress
+from multiprocessing.connection import Connection, Pipe
+from pathlib import Path
+from typing import IO, Any, NamedTuple, Self
+
+from capray.engines.engine import EngineConfig
+from capray.engines.trial_jobs import Ending, Job, Site, Then, apply_postprocess
+from capray.errors import TrialFailure, TrialsFailed
+from capray.real import requirements
+from capray.real.plan import TrialPlan, plan_trial
+from capray.real.stored_records import store_record
+from capray.record.record import Record
+from capray.scenario.scenario import Scenario
+from capray.simulation.trial import resolve_scenario
+
+# A node with its actor takes about 5% of a core at 5 to 20 requests per second. Ten nodes per core
+# therefore leave about half of the CPU time for bursts such as elections.
+NODES_PER_CORE = 10
+REQUESTS_PER_NODE = 20  # A node that sends more requests per second counts as several nodes.
+PROGRESS_INTERVAL_S = 0.5
+REAL = Site("real")
+ShowProgress = Callable[[str], object]
+
+
+class RealTrial(NamedTuple):
+    """The record of a real trial, and the output of each node's servers."""
+
+    record: Record
+    server_logs: list[str]
+
+
+def run_real(
+    scenario: Scenario | dict[str, Any],
+    seed: int = 0,
+    databases: Sequence[str] = (),
+    server_path: Sequence[str] = (),
+) -> Record:
+    """Run one trial on real servers, and return its record. This takes as long as the scenario.
+
+    Args:
+        scenario: A scenario, or the data that its TOML file would hold.
+        seed: The seed of the clients' requests. The servers' own behaviour is not deterministic.
+        databases: The user's own subclasses of `Database`, each as `module:Class`.
+        server_path: Directories to search for the server programs before `PATH`.
+
+    Raises:
+        InputError: Real servers cannot apply the scenario, or this machine cannot run them.
+        TrialsFailed: The cluster did not start.
+    """
+    return run_plan(plan_trial(resolve_scenario(scenario), seed, databases, server_path)).record
+
+
+def run_plan(plan: TrialPlan, show_progress: ShowProgress = lambda _: None) -> RealTrial:
+    """Run one planned trial in a sandbox of its own. Raises TrialsFailed if the trial fails."""
+    [(_, outcome)] = run_side_by_side([plan], show_progress)
+    if isinstance(outcome, TrialFailure):
+        raise TrialsFailed(f"the real trial failed: {outcome}")
+    return outcome
+
+
+def run_side_by_side(
+    plans: Sequence[TrialPlan], show_progress: ShowProgress = lambda _: None
+) -> Iterator[tuple[int, RealTrial | TrialFailure]]:
+    """Run the plans at once in one sandbox, and yield each plan's index with its outcome."""
+    pending, origin_s = set(range(len(plans))), None
+    length_s = max(plan.scenario.end_us for plan in plans) / 1e6
+    began_s = time.monotonic()
+    with tempfile.TemporaryFile() as output, _open_sandbox(output) as sandbox:
+        with suppress(EOFError, ConnectionError):  # These errors mean that the sandbox has ended.
+            sandbox.send(list(plans))
+            while pending:
+                if not sandbox.poll(PROGRESS_INTERVAL_S):
+                    show_progress(_describe_progress(began_s, origin_s, length_s))
+                    continue
+                event, *details = sandbox.recv()
+                if event == "started":
+                    [origin_s] = details
+                    continue
+                index, *result = details
+                pending.remove(index)
+                yield index, RealTrial(*result) if event == "finished" else TrialFailure(*result)
+        output.seek(0)
+        last_line = output.read().decode(errors="replace").strip().rpartition("\n")[2]
+    for index in sorted(pending):
+        yield index, TrialFailure(f"the sandbox ended early ({last_line or 'it was killed'})")
+
+
+def _describe_progress(began_s: float, origin_s: float | None, length_s: float) -> str:
+    now_s = time.monotonic()
+    if origin_s is None:
+        return f"starting the servers ({now_s - began_s:.0f} s so far)"
+    return f"{min(max(0, now_s - origin_s), length_s):.0f} of {length_s:.0f} s on real servers"
+
+
+@contextmanager
+def _open_sandbox(output: IO[bytes]) -> Iterator[Connection]:
+    """Start a sandbox and yield the connection to it. The sandbox is gone when the block ends."""
+    import_path = [str(Path(__file__).parents[2]), *map(os.path.abspath, sys.path)]
+    environment = {
+        **requirements.server_environment(),
+        **{name: value for name, value in os.environ.items() if name.startswith("PYTHON")},
+        "LC_ALL": "C.UTF-8",
+        "PATH": requirements.search_path(),
+        "PYTHONPATH": os.pathsep.join(dict.fromkeys(import_path)),
+    }
+    ours, theirs = Pipe()
+    python = [sys.executable, "-P", "-m", "capray.real.sandbox", str(theirs.fileno())]
+    # Leaving the block closes the sandbox's standard input, which makes the sandbox exit.
+    with (
+        subprocess.Popen(
+            [*requirements.UNSHARE, *python],
+            env=environment,
+            stdin=subprocess.PIPE,
+            stdout=output,
+            stderr=output,
+            pass_fds=[theirs.fileno()],
+            start_new_session=True,
+        ),
+        ours,
+    ):
+        theirs.close()
+        yield ours
+
+
+def split_into_batches(jobs: Sequence[Job], cores: int, clusters: int = 0) -> list[list[Job]]:
+    """Group the jobs into batches that can run at once, with the shortest trials first.
+
+    A batch takes as long as its longest trial, so trials of similar length go together. If
+    `clusters` is not 0, it replaces the estimate of how many clusters the cores can run.
+    """
+    batches: list[list[Job]] = []
+    free = 0.0
+    for job in sorted(jobs, key=lambda job: -job[1].end_us):
+        scenario = job[1]
+        load = scenario.nodes * max(1.0, scenario.workload.rate / REQUESTS_PER_NODE)
+        cost = 1 if clusters else load
+        if not batches or cost > free:
+            batches.append([])
+            free = clusters or cores * NODES_PER_CORE
+        batches[-1].append(job)
+        free -= cost
+    return batches[::-1]
+
+
+class RealEngine:
+    """The engine `real` for a sweep. It stores each record, because no trial can be replayed."""
+
+    def __init__(self, where: EngineConfig, directory: Path, first_jobs: Sequence[Job]) -> None:
+        """Check that real servers can run `first_jobs`, before the sweep writes anything."""
+        self.where, self.directory = where, directory
+        self.plans: dict[tuple[str, int], TrialPlan] = {}
+        for job in first_jobs:
+            self._plan(job)
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        """Do nothing, because each batch has already closed its own sandbox."""
+
+    def run_with_sites(
+        self, jobs: list[Job], then: Then | None = None, on_actors: Sequence[Job] = ()
+    ) -> Iterator[tuple[Ending, Site]]:
+        """Run the jobs in batches, and yield their results as `Engine.run_with_sites` does."""
+        for batch in split_into_batches(jobs, len(os.sched_getaffinity(0)), self.where.fleets):
+            for index, outcome in run_side_by_side([self._plan(job) for job in batch]):
+                key, scenario, _ = batch[index]
+                if isinstance(outcome, TrialFailure):
+                    yield (key, outcome, 0), REAL
+                    continue
+                store_record(self.directory, outcome.record)
+                yield (key, apply_postprocess(scenario, outcome.record, then), 0), REAL
+
+    def _plan(self, job: Job) -> TrialPlan:
+        _, scenario, seed = job
+        key, where = (scenario.digest(), seed), self.where
+        if key not in self.plans:
+            self.plans[key] = plan_trial(scenario, seed, where.databases, where.server_path)
+        return self.plans[key]

@@ -1,0 +1,197 @@
+"""The network actor of a real trial, which owns the links and follows the schedule.
+
+It connects the node actors, boots the cluster, applies each fault and each scheduled request at its
+time, and assembles the record. Time 0 is the moment when the cluster is healthy. All actors run on
+one machine and read the same monotonic clock, so the times in the history are comparable.
+"""
+
+from __future__ import annotations
+
+import gc
+import sched
+import time
+from collections import Counter
+from collections.abc import Callable, Iterable, Sequence
+from functools import partial
+from itertools import count
+from operator import attrgetter, itemgetter
+from typing import Any
+
+import msgspec
+import ray
+
+from capray.real.bridge import Bridge
+from capray.real.namespaces import start_own_session
+from capray.real.node import NodeResult
+from capray.real.plan import TrialPlan
+from capray.real.real_fault import FAULT_BEGINS, REQUEST, RealFault
+from capray.real.relay import Relay
+from capray.record.record import FaultWindow, RealRun, Record
+from capray.scenario.faults import Fault
+from capray.scenario.partition_shapes import Pairs
+from capray.scenario.workload import LEADER, ScheduledRequest
+
+# A trial counts as disturbed if a timer fires later than a fifth of the clients' deadline. The
+# limit is at most 200 ms, which is a fifth of the default deadline and of etcd's election timeout.
+LAG_LIMIT_DIVISOR, MAX_LAG_LIMIT_US = 5, 200_000
+
+
+class NetworkActor:
+    """The links between the nodes of one cluster, and the schedule of one trial."""
+
+    def __init__(self, plan: TrialPlan, node_actors: Sequence[Any]) -> None:
+        start_own_session()
+        self.plan, self.scenario, self.node_actors = plan, plan.scenario, node_actors
+        self.links: Bridge | Relay = (
+            Relay(plan.scenario, plan.seed) if plan.network == "relay" else Bridge(len(node_actors))
+        )
+        self.rule_numbers = count()
+        self.agenda = sched.scheduler(self.now_us, lambda us: time.sleep(us / 1e6))
+        self.faults: list[RealFault] = []
+        self.windows: list[FaultWindow] = []
+        self.lulls: list[tuple[int, int, int]] = []
+        # Faults can overlap, so a node recovers only when the last fault that holds it has ended.
+        self.holds: Counter[tuple[int, str]] = Counter()
+        self.isolating_rules: dict[int, int] = {}  # The rule that silences each lost host.
+        self.origin_s = 0.0
+        self.max_lag_us = 0
+
+    def boot(self) -> None:
+        """Connect the nodes, start their servers, and wait until the cluster is healthy."""
+        for node in range(self.scenario.nodes):
+            self._power_on(node)
+        self._call("boot")
+        self._call("prepare", nodes=[0])
+        self._call("settle")
+        gc.freeze()
+
+    def run(self, origin_s: float) -> tuple[Record, list[str]]:
+        """Run the trial from the monotonic time `origin_s`. Return its record and server logs."""
+        self.origin_s = origin_s
+        self._call("begin", origin_s)
+        for fault in self.scenario.faults:
+            self.schedule(fault.at_us, FAULT_BEGINS, partial(self._start_fault, fault))
+        for request in self.scenario.requests:
+            self.schedule(request.at_us, REQUEST, partial(self._send, request))
+        self.schedule(self.scenario.end_us, REQUEST, lambda: None)
+        self.agenda.run()
+        results: list[NodeResult] = self._call("finish")
+        self._call("shut_down")
+        for started in self.faults:
+            started.remove_rules()
+        return self._assemble(results), [result.server_log for result in results]
+
+    # ---- services for `RealFault` ----------------------------------------------------------------
+    def now_us(self) -> int:
+        """Return the time since the start of the trial."""
+        return round((time.monotonic() - self.origin_s) * 1e6)
+
+    def schedule(self, due_us: int, priority: int, action: Callable[[], None]) -> None:
+        """Run `action` at `due_us` if that is within the trial, and measure how late it ends."""
+
+        def run_and_measure() -> None:
+            action()
+            self.max_lag_us = max(self.max_lag_us, self.now_us() - due_us)
+
+        if due_us <= self.scenario.end_us:
+            self.agenda.enterabs(due_us, priority, run_and_measure)
+
+    def find_leader(self) -> int | None:
+        """Return the node that most recently became the leader, as the simulation does."""
+        times: list[int] = self._call("became_leader_at")
+        return times.index(max(times)) if max(times) >= 0 else None
+
+    def block(self, links: Pairs) -> int:
+        """Drop all packets on these links, and return the number of the rule that does so."""
+        rule = next(self.rule_numbers)
+        self.links.block(rule, links)
+        return rule
+
+    def hold(self, nodes: Sequence[int], state: str) -> None:
+        """Put nodes into the state `paused`, `crashed` or `host lost` until `release` is called."""
+        self.holds.update((node, state) for node in nodes)
+        if state == "paused":
+            self._call("pause", nodes=nodes)
+            return
+        for node in nodes:
+            # Silence comes first, because the peers would otherwise see their connections close.
+            if state == "host lost" and node not in self.isolating_rules:
+                others = range(self.scenario.nodes)
+                links = [link for other in others for link in ((node, other), (other, node))]
+                self.isolating_rules[node] = self.block(tuple(dict.fromkeys(links)))
+        self._call("crash", state == "host lost", nodes=nodes)
+
+    def release(self, nodes: Sequence[int], state: str) -> None:
+        """End one hold on each node, and let the nodes recover that no other fault holds."""
+        self.holds.subtract((node, state) for node in nodes)
+        free = [node for node in nodes if not self.holds[node, state]]
+        if state == "paused":
+            self._call("resume", nodes=free)
+            return
+        for node in free if state == "host lost" else ():
+            self._power_on(node)
+            self.links.remove(self.isolating_rules.pop(node))
+        free = [n for n in free if not self.holds[n, "crashed"] and not self.holds[n, "host lost"]]
+        self._call("restart", nodes=free)
+        self._call("pause", nodes=[node for node in free if self.holds[node, "paused"]])
+
+    # ---- internals -------------------------------------------------------------------------------
+    def _call(self, method: str, *arguments: object, nodes: Iterable[int] | None = None) -> Any:
+        """Call a method of `Node` on `nodes`, or on all nodes, and return the list of results."""
+        chosen = range(self.scenario.nodes) if nodes is None else nodes
+        calls = [self.node_actors[node].call.remote(method, *arguments) for node in chosen]
+        pending = calls
+        while pending:  # One node's error must not wait for the nodes that are waiting for it.
+            finished, pending = ray.wait(pending)
+            ray.get(finished)
+        return ray.get(calls)
+
+    def _power_on(self, node: int) -> None:
+        [thread_id] = self._call("power_on", nodes=[node])
+        self.links.attach(node, thread_id)
+
+    def _start_fault(self, fault: Fault) -> None:
+        self.faults.append(RealFault(self, fault))
+        self.faults[-1].start()
+
+    def _send(self, request: ScheduledRequest) -> None:
+        node = (self.find_leader() or 0) if request.node == LEADER else request.node
+        self._call("request", request.at_us, request.f, request.key, request.value, nodes=[node])
+
+    def _assemble(self, results: Sequence[NodeResult]) -> Record:
+        scenario, plan, end_us = self.scenario, self.plan, self.scenario.end_us
+        history = [operation for result in results for operation in result.history]
+        history.sort(key=attrgetter("invoke", "node", "process"))
+        versions = [
+            msgspec.structs.replace(version, at=min(version.at, end_us))
+            for result in results
+            for version in result.versions
+        ]
+        roles = [change for result in results for change in result.roles]
+        keys = [f"k{number}" for number in range(scenario.workload.keys)]
+        keys += [request.key for request in scenario.requests]
+        # If no log could be read at the end, the last writes would wrongly count as lost.
+        are_versions_known = any(result.is_log_current for result in results)
+        return Record(
+            policy=scenario.policy,
+            nodes=scenario.nodes,
+            seed=plan.seed,
+            scenario=scenario.digest(),
+            history=history,
+            faults=self.windows,
+            versions=sorted(versions, key=attrgetter("at")) if are_versions_known else None,
+            placement={key: scenario.placement(key) for key in keys},
+            counters={"requests": len(history)},
+            end=end_us,
+            roles=sorted(roles, key=itemgetter(0, 1)) or None,
+            whole=self.lulls,
+            regions=scenario.regions if scenario.link_used.regions else (),
+            real=RealRun(
+                server=f"{plan.database.name} {plan.version}",
+                network=plan.network,
+                max_lag_us=max(self.max_lag_us, *(result.max_lag_us for result in results)),
+                lag_limit_us=min(
+                    scenario.workload.deadline_us // LAG_LIMIT_DIVISOR, MAX_LAG_LIMIT_US
+                ),
+            ),
+        )

@@ -1,0 +1,165 @@
+"""Apply one fault of the schedule to real servers, and undo it when the fault ends.
+
+`RealFault` implements the same `World` interface as the simulation's `ActiveFault`. The kinds of
+faults in `capray.scenario.fault_kinds`, and the user's own kinds, therefore run unchanged.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Callable
+from functools import partial
+from itertools import permutations
+from typing import TYPE_CHECKING, Any, cast
+
+from capray.real.relay import Impairment, Relay
+from capray.record.record import FaultWindow
+from capray.replica.random_streams import Stream
+from capray.scenario.fault_kinds import World
+from capray.scenario.faults import Fault
+from capray.scenario.partition_shapes import (
+    LAG_US,
+    NOBODY_LED,
+    Pairs,
+    ResolvedPartition,
+    partition_from_links,
+    resolve,
+)
+from capray.scenario.workload import LEADER
+
+if TYPE_CHECKING:
+    from capray.real.network_actor import NetworkActor
+
+FAULT_ENDS, FAULT_BEGINS, REQUEST = range(3)  # The order of the events that are due at one instant.
+
+
+class RealFault:
+    """One fault from its start to its end, with the window that the record keeps of it."""
+
+    def __init__(self, network: NetworkActor, fault: Fault) -> None:
+        """Add the fault's window to the trial, without applying the fault yet."""
+        self.network, self.fault, self.index = network, fault, len(network.windows)
+        leader = network.find_leader()
+        self.nodes, self.leader, self.now = network.scenario.nodes, leader or 0, fault.at_us
+        named = fault.numbers or (LEADER,)
+        self.struck = tuple(self.leader if node == LEADER else node for node in named)
+        earlier_custom_faults = sum(":" in window.kind for window in network.windows)
+        self.stream = Stream(network.plan.seed, "fault", earlier_custom_faults)
+        self.window = FaultWindow(
+            kind=fault.kind,
+            at=fault.at_us,
+            until=None,
+            shape=fault.shape if fault.kind == "partition" else "",
+            note=NOBODY_LED if fault.seeks_leader and leader is None else "",
+        )
+        network.windows.append(self.window)
+        self.rules: list[int] = []  # The network's rules that this fault has added.
+        self.undo_steps: list[Callable[[], None]] = []
+        self.is_applied = self.is_partitioning = False
+
+    def start(self) -> None:
+        """Apply the fault, and schedule its end and, if it has a period, its next change."""
+        fault, network = self.fault, self.network
+        self._apply(fault.at_us)
+        # Adding a rule takes milliseconds. The window begins only when the fault certainly holds,
+        # because one write that slipped through would look like an immediate failover.
+        self.window.at = network.now_us()
+        if fault.for_us:
+            network.schedule(fault.at_us + fault.for_us, FAULT_ENDS, self.end)
+        if fault.cycle_us:
+            self._schedule_toggle(fault.at_us + fault.cycle_us)
+
+    def end(self) -> None:
+        """Close the window and undo the fault."""
+        self.now = self.window.until = max(self.window.at, self.network.now_us())
+        if self.is_applied:
+            self.fault.what.end(cast(World, self))
+        self._undo()
+
+    def remove_rules(self) -> None:
+        """Remove this fault's rules from the network, and count the packets that they affected."""
+        while self.rules:
+            self._count(self.network.links.remove(self.rules.pop()))
+
+    def _apply(self, due_us: int) -> None:
+        self.now, self.is_applied = due_us, True
+        self.fault.what.begin(cast(World, self))
+
+    def _undo(self) -> None:
+        self.is_applied = self.is_partitioning = False
+        self.remove_rules()
+        while self.undo_steps:
+            self.undo_steps.pop(0)()
+
+    def _schedule_toggle(self, due_us: int) -> None:
+        self.network.schedule(due_us, FAULT_BEGINS, partial(self._toggle, due_us))
+
+    def _toggle(self, due_us: int) -> None:
+        """Switch a periodic fault, such as a flapping partition, on or off."""
+        if self.window.until is not None:
+            return
+        if not self.is_applied:
+            self._apply(due_us)
+        else:
+            if self.is_partitioning:
+                self.network.lulls.append((self.index, due_us, due_us + self.fault.cycle_us))
+            self._undo()
+        self._schedule_toggle(due_us + self.fault.cycle_us)
+
+    def _count(self, counts: dict[str, int]) -> None:
+        self.window.touched = dict(Counter(self.window.touched) + Counter(counts))
+
+    def _resolve(self, where: str) -> ResolvedPartition:
+        named = self.struck if self.fault.nodes else ()
+        return resolve(where, self.nodes, self.leader, named, self.network.scenario.regions)
+
+    def _block(self, links: Pairs) -> None:
+        self.rules.append(self.network.block(links))
+
+    def _hold(self, nodes: tuple[int, ...], state: str) -> None:
+        self.network.hold(nodes, state)
+        self.undo_steps.append(partial(self.network.release, nodes, state))
+        self.window.nodes = tuple(dict.fromkeys((*self.window.nodes, *nodes)))
+        self._count({"processes": len(nodes)})
+
+    # ---- the methods of `World` ------------------------------------------------------------------
+    def cut(self, where: str) -> None:
+        """Drop all packets on the links that `where` names."""
+        partition, window = self._resolve(where), self.window
+        if self.is_partitioning:
+            partition = partition_from_links(self.nodes, (*window.blocked, *partition.blocked))
+        self.is_partitioning = True
+        window.groups, window.blocked = partition.groups, partition.blocked
+        window.nodes = window.nodes or partition.unplugged
+        self._block(partition.first or partition.blocked)
+        if partition.first:
+
+            def widen() -> None:
+                if self.is_partitioning:
+                    self._block(partition.blocked)
+
+            self.network.lulls.append((self.index, self.now, self.now + LAG_US))
+            self.network.schedule(self.now + LAG_US, FAULT_BEGINS, widen)
+
+    def crash(self, *nodes: int, host: bool = False) -> None:
+        """Kill the servers of `nodes`. With `host`, their peers see only silence."""
+        self._hold(nodes, "host lost" if host else "crashed")
+
+    def pause(self, *nodes: int) -> None:
+        """Stop the servers of `nodes` with SIGSTOP."""
+        self._hold(nodes, "paused")
+
+    def worsen(self, where: str, **effects: Any) -> None:
+        """Lose, delay, reorder or duplicate packets on the links that `where` names.
+
+        If `where` is empty, this affects all links of the fault's nodes, or all links.
+        """
+        relay = self.network.links
+        if not isinstance(relay, Relay):
+            raise TypeError(f"the fault {self.fault.kind} did not call worsen() in its rehearsal")
+        named = set(self.struck if self.fault.nodes else range(self.nodes))
+        every_link = tuple(link for link in permutations(range(self.nodes), 2) if named & set(link))
+        links = self._resolve(where).blocked if where else every_link
+        self.rules.append(next(self.network.rule_numbers))
+        relay.impair(self.rules[-1], Impairment(frozenset(cast(Pairs, links)), **effects))
+        self.window.nodes = tuple(sorted(set(self.window.nodes).union(*links)))

@@ -1,0 +1,157 @@
+"""Check that this machine can run real servers, and say what to do if it cannot.
+
+All checks run before any server starts. Commands that test the kernel or ask a server program for
+its version run in temporary namespaces, like the servers themselves.
+"""
+
+from __future__ import annotations
+
+import os
+import re
+import shutil
+import subprocess
+import sys
+from collections.abc import Sequence
+from functools import cache
+from glob import glob
+from importlib.util import find_spec
+
+from capray.errors import InputError, invalid_value
+from capray.real.database import Database
+
+# The first process in these namespaces has all capabilities there, and none on the machine.
+UNSHARE = (
+    *("unshare", "--user", "--map-root-user", "--net", "--pid", "--ipc", "--mount"),
+    *("--mount-proc", "--fork", "--kill-child"),
+)
+TUN_DEVICE = "/dev/net/tun"
+SYSTEM_DIRECTORIES = ("/usr/sbin", "/sbin")  # `nft` is here, outside an ordinary user's PATH.
+HOW_TO_ALLOW = (
+    "on Ubuntu 24.04 run `sudo sysctl kernel.apparmor_restrict_unprivileged_userns=0`, on other "
+    "systems `sudo sysctl user.max_user_namespaces=10000`, and in Docker add --privileged"
+)
+BRIDGE_TEST = """
+ip link add hub type bridge && ip link add port type veth peer name peer &&
+nft 'table bridge test { chain forward { type filter hook forward priority 0; counter; }; }'
+"""
+
+
+def search_path() -> str:
+    """Return the `PATH` for the programs that build the private network."""
+    return os.pathsep.join([*os.get_exec_path(), *SYSTEM_DIRECTORIES])
+
+
+def require_linux() -> None:
+    """Raise InputError unless this is Linux, because the isolation needs Linux namespaces."""
+    if sys.platform != "linux":
+        raise InputError(
+            "engine: real servers need Linux network namespaces, which this system does not have; "
+            "run capray in a Linux virtual machine, or use a simulated engine"
+        )
+
+
+def require_namespaces() -> None:
+    """Raise InputError unless this user may create the namespaces of the sandbox."""
+    for program in ("unshare", "mount"):
+        if shutil.which(program, path=search_path()) is None:
+            raise InputError(
+                f"engine: real servers need the program {program}; "
+                "install it with `sudo apt-get install util-linux mount`"
+            )
+    attempt = _run_isolated(("mount", "-t", "tmpfs", "none", "/dev/shm"))
+    if attempt.returncode:
+        reason = attempt.stdout.strip().partition("\n")[0]
+        raise InputError(
+            f"engine: real servers need user namespaces, which are disabled here ({reason}); "
+            + HOW_TO_ALLOW
+        )
+
+
+def require_libraries(database: type[Database]) -> None:
+    """Raise InputError if a Python package that the database's client needs is missing."""
+    for module in ("psutil", *database.libraries):
+        if find_spec(module) is None:
+            is_built_in = module == "psutil" or database.__module__.startswith("capray.")
+            hint = "; install it with `pip install 'capray[real]'`" if is_built_in else ""
+            raise InputError(
+                f"engine: real {database.name} servers need the Python package {module}{hint}"
+            )
+
+
+def find_programs(database: type[Database], server_path: Sequence[str]) -> dict[str, str]:
+    """Return the full path of each of the database's programs, or raise InputError.
+
+    The search covers the directories `server_path`, then `PATH`, then the directories in which
+    Debian installs the database, beginning with the highest version.
+    """
+    for directory in server_path:
+        if not os.path.isdir(directory):
+            raise invalid_value("server-path", directory, "a directory with server programs")
+    installed = [match for pattern in database.program_directories for match in glob(pattern)]
+    installed.sort(key=lambda path: [*map(int, re.findall(r"\d+", path))], reverse=True)
+    directories = os.pathsep.join([*server_path, *os.get_exec_path(), *installed])
+    paths = {}
+    for program in database.programs:
+        if (path := shutil.which(program, path=directories)) is None:
+            install = (
+                f"install it with {database.install_hint}, or " if database.install_hint else ""
+            )
+            raise InputError(
+                f"engine: the program {program} of {database.name} was not found; "
+                f"{install}name its directory with --server-path"
+            )
+        paths[program] = os.path.abspath(path)
+    return paths
+
+
+def read_version(database: Database) -> str:
+    """Return the version number that the server program prints, or raise InputError."""
+    command = tuple(database.version_command())
+    answer = _run_isolated(command)
+    number = re.search(r"\d+(\.\d+)+", answer.stdout)
+    if answer.returncode or number is None:
+        output = answer.stdout.strip().partition("\n")[0] or "no output"
+        raise InputError(f"engine: {command[0]} does not print a version number ({output})")
+    return number[0]
+
+
+def choose_network(needs_relay: bool) -> str:
+    """Return `bridge` if that suffices and works on this machine, and otherwise `relay`."""
+    if not needs_relay and _run_isolated(("sh", "-c", BRIDGE_TEST)).returncode == 0:
+        return "bridge"
+    if os.access(TUN_DEVICE, os.R_OK | os.W_OK):
+        return "relay"
+    if needs_relay:
+        raise InputError(
+            f"engine: latency and packet loss on real servers need the device {TUN_DEVICE}; "
+            f"run `sudo modprobe tun`, or in Docker add --device {TUN_DEVICE}"
+        )
+    raise InputError(
+        f"engine: real servers need either a bridge with nftables or the device {TUN_DEVICE}; "
+        "install the former with `sudo apt-get install iproute2 nftables`"
+    )
+
+
+@cache
+def _run_isolated(command: tuple[str, ...]) -> subprocess.CompletedProcess[str]:
+    """Run a short command in temporary namespaces, once per process, and capture its output."""
+    return subprocess.run(
+        [*UNSHARE, *command],
+        env={**server_environment(), "PATH": search_path()},
+        stdin=subprocess.DEVNULL,
+        stdout=subprocess.PIPE,
+        stderr=subprocess.STDOUT,
+        text=True,
+        errors="replace",
+        check=False,
+    )
+
+
+def server_environment() -> dict[str, str]:
+    """Return the few environment variables that a server receives.
+
+    Variables such as `PGDATA` or `ETCD_DATA_DIR` are left out, because they would point a server at
+    the data of a database that capray did not start.
+    """
+    kept = ("PATH", "LD_LIBRARY_PATH", "JAVA_HOME")
+    return {"LC_ALL": "C", **{name: os.environ[name] for name in kept if name in os.environ}}

@@ -1,0 +1,63 @@
+"""Keep the records of real trials in a results directory.
+
+A simulated trial is not stored, because its scenario and seed reproduce it. A real trial cannot be
+reproduced, so its whole record goes to `records/DIGEST.json.xz`. The column `record` of the trial's
+row holds that digest.
+"""
+
+from __future__ import annotations
+
+import lzma
+from collections.abc import Mapping
+from pathlib import Path
+from typing import Any
+
+import msgspec
+
+from capray.atomic_write import replace_file
+from capray.errors import invalid_value
+from capray.record.record import Record
+
+RECORDS = "records"
+
+
+def is_real(manifest: Mapping[str, Any]) -> bool:
+    """Return whether a results directory with this manifest holds trials on real servers."""
+    return manifest.get("engine") == "real"
+
+
+def store_record(directory: Path, record: Record) -> None:
+    """Write the record of a real trial into a results directory."""
+    path = _path_of(directory, record.digest())
+    path.parent.mkdir(exist_ok=True)
+    replace_file(path, lzma.compress(msgspec.json.encode(record), preset=4))
+
+
+def load_record(directory: Path, digest: str) -> Record:
+    """Read a stored record. Raises InputError if the file is missing or has been changed."""
+    path = _path_of(directory, digest)
+    try:
+        record = msgspec.json.decode(lzma.decompress(path.read_bytes()), type=Record)
+    except (OSError, lzma.LZMAError, msgspec.DecodeError) as error:
+        reason = getattr(error, "strerror", None) or error
+        raise invalid_value("file", str(path), f"the record of a real trial ({reason})") from None
+    if record.digest() != digest:
+        raise invalid_value("file", str(path), "the unchanged record that has this digest")
+    return record
+
+
+def remove_record(directory: Path, digest: str) -> None:
+    """Delete the stored record of a trial that is about to be repeated."""
+    _path_of(directory, digest).unlink(missing_ok=True)
+
+
+def real_columns(record: Record) -> dict[str, Any]:
+    """Return the columns that only the row of a real trial has."""
+    real = record.real
+    if real is None:
+        return {}
+    return {"server": real.server, "max_lag_us": real.max_lag_us, "machine_busy": real.was_busy}
+
+
+def _path_of(directory: Path, digest: str) -> Path:
+    return directory / RECORDS / f"{Path(digest).name}.json.xz"
