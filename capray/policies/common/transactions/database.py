@@ -30,7 +30,7 @@ from capray.policies.common.transactions.locks import Locks
 from capray.policies.common.transactions.messages import Interrupt, Open, Opened, Outcome, Statement
 from capray.policies.common.transactions.rows import Commit, MvccTable, Place, Transaction
 from capray.policies.common.transactions.serializable import Conflicts
-from capray.policies.common.transactions.settings import TransactionSettings
+from capray.policies.common.transactions.settings import SessionSettings, TransactionSettings
 from capray.policies.common.transactions.tcp_timeouts import Kernel, Socket
 from capray.replica import Message, Replica
 
@@ -55,6 +55,7 @@ class Session:
 
     def __init__(self, open_socket: Callable[[Session], Socket], isolation: str) -> None:
         self.socket = open_socket(self)
+        self.isolation = isolation
         self.keeps_snapshot = isolation != "read-committed"
         self.is_serializable = isolation == "serializable"
         self.transaction: Transaction | None = None
@@ -64,18 +65,25 @@ class Session:
         self.orphaned = False  # the client is gone, so the session ends after the running statement
 
 
-class Database:
-    """The table, row locks and sessions of one server."""
+class SessionServer:
+    """The client sessions of one server, from their startup packet until their connection ends.
 
-    def __init__(self, owner: Replica, settings: TransactionSettings, log: TransactionLog) -> None:
-        self.owner, self.settings, self.log = owner, settings, log
+    A subclass executes the statements. `Database` does so by PostgreSQL's rules, and
+    capray/policies/mysql/innodb.py by MySQL's.
+    """
+
+    IDLE_ERROR = sql.IDLE  # the error for a session that was idle for too long
+
+    def __init__(
+        self, owner: Replica, settings: SessionSettings, takes_writes: Callable[[], bool | None]
+    ) -> None:
+        """`takes_writes` has the meaning of `TransactionLog.takes_writes`."""
+        self.owner, self.takes_writes = owner, takes_writes
+        self.default_isolation = settings.default_isolation
+        self.idle_limit_us = settings.idle_limit_us
         self.table = MvccTable(owner)
         self.kernel = Kernel(owner, settings.patience)
-        self.locks: Locks[Session] = Locks(owner.stream)
-        self.conflicts = Conflicts(settings.plan == "scan", settings.max_pred_locks_per_page)
         self.sessions: dict[str, Session] = {}
-        self.committing: dict[int, tuple[Session, Commit]] = {}
-        self.woken: deque[Session] = deque()
         self.handlers: dict[type[Message], Callable[[int, Any], None]] = {
             Open: self._on_open,
             Statement: self._on_statement,
@@ -83,26 +91,23 @@ class Database:
             sql.Terminate: lambda src, message: self._lost(self.sessions.get(message.session)),
         }
 
-    def peek(self, key: str) -> int | None:
-        """Return the newest committed value of a row, or None if the row was never written.
+    def _on_statement(self, src: int, statement: Statement) -> None:
+        raise NotImplementedError
 
-        For a key of the form `HOLDER + row`, return the host of the client that locks the row.
-        """
-        if key.startswith(HOLDER):
-            session = self.locks.holders.get(key.removeprefix(HOLDER))
-            return None if session is None else session.socket.peer
-        versions = self.table.versions.get(key)
-        return versions[-1].value if versions else None
+    def _on_interrupt(self, src: int, message: Interrupt) -> None:
+        raise NotImplementedError
 
-    # ---- sessions --------------------------------------------------------------------------------
+    def _end_transaction(self, session: Session) -> None:
+        raise NotImplementedError
+
     def _on_open(self, src: int, message: Open) -> None:
-        name, takes_writes = message.session, self.log.takes_writes()
+        name, takes_writes = message.session, self.takes_writes()
         if takes_writes is None:
             self.owner.close_named(src, name)
             return
         session = Session(
             lambda own: self.kernel.open(src, name, lambda why: self._lost(own)),
-            message.isolation or self.settings.isolation,
+            message.isolation or self.default_isolation,
         )
         self.sessions[name] = session
         session.socket.send(Opened(name, not takes_writes))
@@ -133,7 +138,7 @@ class Database:
 
     def _idle_too_long(self, session: Session) -> None:
         if session.transaction is not None and session.statement is None:
-            session.socket.send(Outcome(session.socket.name, [], error=sql.IDLE))
+            session.socket.send(Outcome(session.socket.name, [], error=self.IDLE_ERROR))
             # the FIN, a separate TCP segment
             session.socket.send(sql.Terminate(session.socket.name))
             session.socket.forget()  # the kernel keeps retransmitting both messages
@@ -147,9 +152,48 @@ class Database:
             session.socket.close()
             session.transaction = session.statement = None
         self.sessions.clear()
+
+    def _answer(self, session: Session, steps: list[sql.Step], error: str = "") -> None:
+        statement, session.statement, socket = session.statement, None, session.socket
+        if session.orphaned:
+            self._lost(session)
+            return
+        locks = statement is not None and statement.does in sql.LOCKING
+        waited = self.owner.elapsed - session.since if locks else 0
+        socket.watched = session.transaction is not None
+        socket.send(Outcome(socket.name, steps, waited, error, session.warning))
+        session.warning = ""
+        if socket.watched and (limit := self.idle_limit_us):
+            self.owner.later(limit, self._idle_too_long, session)
+
+
+class Database(SessionServer):
+    """The table, row locks and sessions of one PostgreSQL server."""
+
+    def __init__(self, owner: Replica, settings: TransactionSettings, log: TransactionLog) -> None:
+        super().__init__(owner, settings, log.takes_writes)
+        self.settings, self.log = settings, log
+        self.locks: Locks[Session] = Locks(owner.stream)
+        self.conflicts = Conflicts(settings.plan == "scan", settings.max_pred_locks_per_page)
+        self.committing: dict[int, tuple[Session, Commit]] = {}
+        self.woken: deque[Session] = deque()
+
+    def terminate(self) -> None:
+        super().terminate()
         self.committing.clear()
         self.locks = Locks(self.owner.stream)
         self.conflicts = Conflicts(self.conflicts.scans, self.conflicts.max_locks_per_page)
+
+    def peek(self, key: str) -> int | None:
+        """Return the newest committed value of a row, or None if the row was never written.
+
+        For a key of the form `HOLDER + row`, return the host of the client that locks the row.
+        """
+        if key.startswith(HOLDER):
+            session = self.locks.holders.get(key.removeprefix(HOLDER))
+            return None if session is None else session.socket.peer
+        versions = self.table.versions.get(key)
+        return versions[-1].value if versions else None
 
     # ---- statements ------------------------------------------------------------------------------
     def _on_statement(self, src: int, statement: Statement) -> None:
@@ -230,19 +274,6 @@ class Database:
             old_and_new = own.writes.setdefault(row, [newest.value, newest.value])
             old_and_new[1] = statement.value + (old_and_new[1] if statement.does == sql.ADD else 0)
             self._answer(session, [["w", row, old_and_new[1], own.number, newest.writer]])
-
-    def _answer(self, session: Session, steps: list[sql.Step], error: str = "") -> None:
-        statement, session.statement, socket = session.statement, None, session.socket
-        if session.orphaned:
-            self._lost(session)
-            return
-        locks = statement is not None and statement.does in sql.LOCKING
-        waited = self.owner.elapsed - session.since if locks else 0
-        socket.watched = session.transaction is not None
-        socket.send(Outcome(socket.name, steps, waited, error, session.warning))
-        session.warning = ""
-        if socket.watched and (limit := self.settings.idle_in_transaction_session_timeout_us):
-            self.owner.later(limit, self._idle_too_long, session)
 
     def _refuse(self, session: Session, error: str) -> None:
         self._end_transaction(session)

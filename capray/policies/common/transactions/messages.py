@@ -13,6 +13,8 @@ from capray.replica import RESPONSE, WRITE, Message, messages_in
 # The kinds of statement. BEGIN is implied by the first statement of a transaction.
 SELECT, FOR_UPDATE, SET, ADD, INSERT, COMMIT = "select", "lock", "set", "add", "insert", "commit"
 LOCKING = (FOR_UPDATE, SET, ADD, INSERT)
+ROLLBACK = "rollback"  # has no response, and only MySQL needs it
+ABSENT = -(1 << 62)  # in `Statement.rows`, the initial value of a row that does not exist
 
 CONCURRENT_UPDATE = "40001 could not serialize access due to concurrent update"
 DEPENDENCIES = "40001 could not serialize access due to read/write dependencies"
@@ -24,6 +26,19 @@ READ_ONLY = "25006 cannot execute UPDATE in a read-only transaction"
 IDLE = "25P03 terminating connection due to idle-in-transaction timeout"
 NOT_AT_A_STANDBY = "0A000 cannot use serializable mode in a hot standby"
 NOT_REPLICATED = "committed locally, but might not have been replicated"  # a warning
+
+# MySQL's errors begin with their number (MySQL 8.4 Error Message Reference).
+MYSQL_DEADLOCK = "1213 deadlock found when trying to get lock"
+MYSQL_LOCK_TIMEOUT = "1205 lock wait timeout exceeded"
+MYSQL_INTERRUPTED = "1317 query execution was interrupted"
+MYSQL_DUPLICATE = "1062 duplicate entry for the primary key"
+MYSQL_READ_ONLY = "1290 the server is running with the --super-read-only option"
+MYSQL_IDLE = "4031 the client was disconnected by the server because of inactivity"
+
+# The errors after which a client closes its session, sends ROLLBACK, or does not retry.
+ENDS_SESSION = (IDLE, READ_ONLY, MYSQL_IDLE, MYSQL_READ_ONLY)
+NEEDS_ROLLBACK = (MYSQL_LOCK_TIMEOUT, MYSQL_INTERRUPTED, MYSQL_DUPLICATE)
+DUPLICATES = (DUPLICATE, MYSQL_DUPLICATE)
 
 # A read or write as it appears in a history: ["r", row, value, version] or ["w", row, value,
 # version, replaced version]. A version is the number of the transaction that wrote it, or None for
@@ -63,7 +78,10 @@ class Statement(Message, frozen=True, tag="session:statement"):
 
 
 class Outcome(Message, frozen=True, tag="session:outcome"):
-    """A statement's reads and writes, and its lock wait time. An `error` aborts the transaction."""
+    """A statement's reads and writes, and its lock wait time.
+
+    An `error` aborts the transaction, unless the error is in `NEEDS_ROLLBACK`.
+    """
 
     kind = RESPONSE
     session: str

@@ -1,4 +1,7 @@
-"""The server settings that affect transactions, shared by `rdbms`, `postgres` and `patroni`."""
+"""The server settings that affect transactions.
+
+`rdbms`, `postgres` and `patroni` share `TransactionSettings`, and `mysql` has its own settings.
+"""
 
 from __future__ import annotations
 
@@ -20,7 +23,30 @@ Seconds = Annotated[int, Meta(ge=1_000_000)]
 Isolation = Literal["read-committed", "repeatable-read", "serializable"]
 
 
-class TransactionSettings(Settings, frozen=True, kw_only=True):
+class SessionSettings(Settings, frozen=True, kw_only=True):
+    """The base class for the settings of every policy whose servers execute transactions."""
+
+    @property
+    def default_isolation(self) -> str:
+        """The isolation level of clients that set no level of their own, in lower case."""
+        raise NotImplementedError
+
+    @property
+    def idle_limit_us(self) -> int:
+        """How long an open transaction may be idle before its session ends, or 0 for no limit."""
+        raise NotImplementedError
+
+    @property
+    def patience(self) -> TcpTimeouts:
+        """The TCP timeouts after which the server's kernel drops a client connection."""
+        raise NotImplementedError
+
+    def guaranteed_isolation(self, level: str) -> str:
+        """Return the PostgreSQL isolation level whose guarantees this server gives at `level`."""
+        return level
+
+
+class TransactionSettings(SessionSettings, frozen=True, kw_only=True):
     """Transaction settings, with the names and defaults of postgresql.conf in PostgreSQL 15.
 
     These settings do not affect single reads and writes outside of transactions.
@@ -58,6 +84,14 @@ class TransactionSettings(Settings, frozen=True, kw_only=True):
     tcp_keepalives_count: Annotated[int, Meta(ge=1)] = KEEPALIVE_COUNT
     tcp_user_timeout_us: int = 0
     max_pred_locks_per_page: Annotated[int, Meta(ge=0)] = 2
+
+    @property
+    def default_isolation(self) -> str:
+        return self.isolation
+
+    @property
+    def idle_limit_us(self) -> int:
+        return self.idle_in_transaction_session_timeout_us
 
     @property
     def patience(self) -> TcpTimeouts:

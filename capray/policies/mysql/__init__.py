@@ -1,0 +1,13 @@
+"""MySQL 8.4 with InnoDB, as one server, as a source with replicas, or with Group Replication.
+
+Start with replica.py, which describes the protocol and routes a node's events.
+
+| File | Content |
+|---|---|
+| `server.py` | One server: the binary log, the commit path, and single reads and writes. |
+| `innodb.py`, `locks.py` | Transactions, isolation levels, row locks and deadlock detection. |
+| `source.py`, `receiver.py` | Asynchronous and semisynchronous replication. |
+| `failover.py` | The operator who promotes a replica. |
+| `group.py` | A member of a replication group: consistency levels, leaving and rejoining. |
+| `xcom.py`, `detector.py` | The group's message order, its views, suspicion and expulsion. |
+"""

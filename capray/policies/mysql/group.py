@@ -1,0 +1,231 @@
+"""A member of a single-primary replication group: commits, consistency levels and rejoining.
+
+A commit is ordered by a majority (xcom.py) before any member writes it to its log. Reads are local.
+A member that cannot reach a majority stays ONLINE by default, so its writes hang and its reads are
+stale until it learns that it was expelled. It then enters the ERROR state, rolls back its waiting
+commits, and tries to rejoin. The exit action follows only when no attempt is left.
+
+Sources: manual 20.5.3 (consistency levels) and 20.7.7 (responses to failures). The constants below
+say whether they come from MySQL's source or were measured.
+"""
+
+from __future__ import annotations
+
+from collections import deque
+from functools import partial
+
+from capray.policies.common.transactions.messages import MYSQL_READ_ONLY
+from capray.policies.mysql.locks import Resume
+from capray.policies.mysql.messages import Alive, Event, Install, Join, View, Xcom
+from capray.policies.mysql.server import Server
+from capray.policies.mysql.settings import MySqlSettings
+from capray.policies.mysql.xcom import BARRIER, RECOVERED, XCOM, GroupChannel
+from capray.replica import LONG_AGO_US, Doing, Replica, majority
+from capray.replica.status_text import node_placeholder
+
+ONLINE, RECOVERING, ERROR, OFFLINE = "online", "recovering", "error", "offline"
+ROLLED_BACK = "3100 error on observer while running replication hook 'before_commit'"
+NOT_ONLINE = "3796 group_replication_consistency cannot be used on the current member state"
+OFFLINE_MODE = "3032 the server is currently in offline mode"
+
+TICK_US = 1_000_000  # alive_task and detector_task in xcom_detector.cc
+TERMINATE_US = 3_000_000  # TERMINATE_DELAY in xcom_base.cc: a removed member stops this much later
+JOIN_ATTEMPT_US = 60_000_000  # VIEW_MODIFICATION_TIMEOUT: how long a joining server awaits a view
+REJOIN_PAUSE_US = 300_000_000  # manual 20.7.7.3
+# Measured on 8.4.2, because the model does not have the mechanisms behind these times:
+SILENT_MEMBER_US = 300_000  # a commit's wait for the Paxos slots of a silent member
+CATCH_UP_US = (2_000_000, 12_000_000)  # a partitioned member's way through the messages it missed
+LEAVE_US = 30_000_000  # the attempt to leave a group whose majority is unreachable
+RECOVERY_US, RECOVERY_AFTER_RESTART_US = 11_000_000, 16_000_000  # from joining to ONLINE
+
+
+class GroupMember(Server):
+    """A server with Group Replication. At the start of a trial, all nodes are ONLINE members."""
+
+    def __init__(self, owner: Replica, settings: MySqlSettings) -> None:
+        super().__init__(owner, settings)
+        level = settings.group_replication_consistency
+        self.waits_before = level in ("BEFORE", "BEFORE_AND_AFTER")
+        self.waits_after = level in ("AFTER", "BEFORE_AND_AFTER")
+        self.state, self.primary = ONLINE, -1
+        self.channel = GroupChannel(self, 0)
+        self.backlog = 0  # the log position that a new primary must apply before it is writable
+        self.barriers: deque[tuple[int, Resume]] = deque()  # by the number of their barrier
+        self.last_barrier = self.delayed_until = self.minority_ticks = self.tries_left = 0
+        self.held: deque[tuple[int, Resume]] = deque()  # by the log position that they wait for
+        self.is_joining = False
+        self.partitioned_at = LONG_AGO_US  # when this member last lacked a majority
+        self.recovery_us = RECOVERY_US
+        for kind in (Alive, Xcom, Join, Install):
+            self.handlers[kind] = lambda src, message: self.channel.on_message(src, message)
+
+    def doing(self) -> Doing:
+        if self.state != ONLINE:
+            texts = {RECOVERING: "has rejoined the group, and catches up", OFFLINE: "is offline"}
+            return Doing(texts.get(self.state, "is outside the group, and is read-only"))
+        detector, needs = self.channel.detector, majority(len(self.channel.nodes))
+        alive = tuple(detector.reachable())
+        if not detector.has_majority():
+            text = f"reaches {len(alive)} of the {needs} members that a write needs"
+            return Doing(text, tuple(detector.suspected_at), alive, needs)
+        if self.primary == self.owner.node:
+            return Doing(f"is the primary: a write needs {needs} members", (), alive, writes=needs)
+        return Doing(f"is a secondary of {node_placeholder(self.primary)}", (self.primary,), alive)
+
+    def refusal(self) -> str:
+        return OFFLINE_MODE if self.state == OFFLINE else super().refusal()
+
+    def connected(self, peer: int, name: str) -> None:
+        super().connected(peer, name)
+        if name == XCOM:
+            self.channel.reconnected(peer)
+
+    # ---- transactions ----------------------------------------------------------------------------
+    def admit(self, resume: Resume, is_read: bool = True) -> None:
+        """Hold a new transaction for as long as group_replication_consistency requires."""
+        is_primary = self.primary == self.owner.node
+        if self.state != ONLINE and (self.waits_before or self.waits_after):
+            resume(NOT_ONLINE if is_read else MYSQL_READ_ONLY)
+        elif self.waits_before and is_read:
+            self.last_barrier += 1
+            self.barriers.append((self.last_barrier, resume))
+            self.channel.propose_control(BARRIER, self.owner.node, self.last_barrier)
+        elif is_primary and self.settings.group_replication_consistency != "EVENTUAL":
+            self._hold(self.backlog, resume)
+        else:
+            self._hold(self.flushed if self.waits_after and is_read else 0, resume)
+
+    def _hold(self, position: int, resume: Resume) -> None:
+        if position <= self.applied:
+            resume("")
+        else:
+            self.held.append((position, resume))
+
+    def pass_barrier(self, number: int) -> None:
+        """Let the reads up to barrier `number` run once everything before the barrier is applied."""
+        while self.barriers and self.barriers[0][0] <= number:
+            self._hold(len(self.log), self.barriers.popleft()[1])
+
+    def submit(self, event: Event) -> None:
+        now = self.owner.elapsed
+        has_silent_member = self.channel.detector.longest_silence_us() > TICK_US * 3 // 2
+        if has_silent_member and not self.settings.group_replication_paxos_single_leader:
+            self.delayed_until = now + SILENT_MEMBER_US
+        if self.delayed_until < now:
+            self.channel.propose_event(event)
+        else:
+            self.delayed_until += 1  # keeps the commits in order
+            self.owner.later(self.delayed_until - now, partial(self.channel.propose_event, event))
+
+    def on_flushed(self) -> None:
+        if self.waits_after:
+            self.channel.send_heartbeats()
+        self.advance()
+
+    def advance(self) -> None:
+        if self.state == RECOVERING:
+            return
+        position, view, node = self.flushed, self.channel.view, self.owner.node
+        if self.waits_after:
+            if view is None:
+                return
+            online = view.members.keys() - {node, *view.recovering}
+            position = min([position, *(self.channel.flushed_by.get(peer, 0) for peer in online)])
+        self.apply(position)
+        self.acknowledge(position)
+        if self.primary == node and not self.is_writable and self.applied >= self.backlog:
+            self.set_writable(True)
+        while self.held and self.held[0][0] <= self.applied:
+            self.held.popleft()[1]("")
+
+    # ---- membership ------------------------------------------------------------------------------
+    def start(self, restarted: bool) -> None:
+        if restarted:
+            self.recovery_us = RECOVERY_AFTER_RESTART_US
+            self._set_state(ERROR)
+            self._join()
+        else:
+            self._set_state(ONLINE)
+            self.channel.install(View(0, dict.fromkeys(range(self.owner.nodes), 0)))
+        self.owner.later(self.owner.stream.below(TICK_US), self._tick)
+
+    def _set_state(self, state: str) -> None:
+        self.state = state
+        self.set_writable(False, "follower" if state == ONLINE else state)
+
+    def _tick(self) -> None:
+        channel = self.channel
+        self.owner.later(TICK_US, self._tick)
+        if self.is_joining:
+            for peer in self.others:
+                channel.send(peer, Join(channel.incarnation, self.flushed))
+        elif channel.view is not None:
+            channel.tick()
+            self.minority_ticks = 0 if channel.detector.has_majority() else self.minority_ticks + 1
+            waited_us = (self.minority_ticks - 1) * TICK_US
+            if waited_us > 0:
+                self.partitioned_at = self.owner.elapsed
+            if 0 < self.settings.group_replication_unreachable_majority_timeout_us <= waited_us:
+                self._enter_error(LEAVE_US)
+
+    def on_view(self, view: View) -> None:
+        """Take the role that a new view gives this member."""
+        node = self.owner.node
+        if view.number:
+            self.owner.counts(tuple(sorted(view.members)))
+        if self.is_joining:
+            self.is_joining = False
+            self.owner.never(self._join_failed)
+            self._set_state(RECOVERING)
+            self.owner.later(self.recovery_us, self._finish_recovery)
+        elif self.state == RECOVERING and node not in view.recovering:
+            self._set_state(ONLINE)
+        if view.primary == node != self.primary:
+            self.epoch, self.last_number, self.backlog = view.epoch, 0, len(self.log)
+        self.primary = view.primary
+        self.advance()
+
+    def _finish_recovery(self) -> None:
+        self.channel.propose_control(RECOVERED, self.owner.node, self.channel.incarnation)
+
+    def on_expelled(self) -> None:
+        """Schedule the ERROR state, because a view without this member has arrived."""
+        was_partitioned = self.owner.elapsed - self.partitioned_at < CATCH_UP_US[1]
+        least_us, most_us = CATCH_UP_US if was_partitioned else (0, 0)
+        delay_us = least_us + self.owner.stream.below(most_us - least_us + 1)
+        self.owner.later(delay_us + TERMINATE_US, self._enter_error, 0)
+
+    def _enter_error(self, leave_us: int) -> None:
+        """Leave the group, which takes `leave_us`, and then rejoin or take the exit action."""
+        self.channel.leave()
+        self.owner.never(self._finish_recovery)
+        self.primary, self.recovery_us = -1, RECOVERY_US
+        self.barriers.clear()
+        self.held.clear()
+        self.end_sessions(ROLLED_BACK)
+        self._set_state(ERROR)
+        self.tries_left = self.settings.group_replication_autorejoin_tries
+        self._rejoin_or_exit(leave_us, leave_us)
+
+    def _rejoin_or_exit(self, rejoin_in_us: int, abort_in_us: int) -> None:
+        action = self.settings.group_replication_exit_state_action
+        if self.tries_left:
+            self.tries_left -= 1
+            self.owner.later(rejoin_in_us, self._join)
+        elif action == "OFFLINE_MODE":
+            self.end_sessions(OFFLINE_MODE)
+            self._set_state(OFFLINE)
+        elif action == "ABORT_SERVER":
+            self.owner.later(abort_in_us, self.owner.exit, "the member has left its group")
+
+    def _join(self) -> None:
+        for peer in self.others:
+            self.owner.close_named(peer, XCOM)
+        self.channel = GroupChannel(self, self.owner.elapsed + 1)
+        self.is_joining, self.minority_ticks = True, 0
+        self.owner.later(JOIN_ATTEMPT_US, self._join_failed)
+
+    def _join_failed(self) -> None:
+        self.is_joining = False
+        self.channel.leave()
+        self._rejoin_or_exit(REJOIN_PAUSE_US, 0)

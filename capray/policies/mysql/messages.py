@@ -1,0 +1,139 @@
+"""The messages between MySQL servers, and the transactions in a binary log."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import msgspec
+
+from capray.policies.omnipaxos import messages as paxos
+from capray.replica import ACK, WRITE, Message, messages_in
+
+GtidSet = dict[int, int]  # for each epoch, the number of its transactions that a server has
+
+
+class Event(msgspec.Struct, frozen=True, array_like=True, gc=False):
+    """A transaction in a binary log, which sets `key` to `value`.
+
+    `epoch` and `number` form the GTID. The epoch counts the changes of the primary, and takes the
+    place of the server's UUID. If `key` is empty, `value` holds all rows of a transaction.
+    """
+
+    epoch: int
+    number: int
+    key: str
+    value: Any
+
+
+class View(msgspec.Struct, frozen=True, array_like=True):
+    """The membership of a group from position `start` of the binary log on.
+
+    `members` maps each node to its incarnation, which changes each time that the node joins.
+    """
+
+    number: int
+    members: dict[int, int]
+    recovering: tuple[int, ...] = ()
+    primary: int = 0
+    epoch: int = 0
+    start: int = 0
+
+
+class Dump(Message, frozen=True):
+    """A replica's request for all transactions that are not in `executed` (COM_BINLOG_DUMP_GTID).
+
+    `stream` identifies the request in the messages that follow.
+    """
+
+    stream: int
+    executed: GtidSet
+
+
+class Binlog(Message, frozen=True):
+    """The source's binary log up to `position`. Without events, the message is a heartbeat."""
+
+    kind = WRITE
+    stream: int
+    position: int
+    events: tuple[Event, ...] = ()
+
+    @property
+    def size(self) -> int:  # type: ignore[override]
+        return paxos.HEAD_BYTES + paxos.ENTRY_BYTES * len(self.events)
+
+
+class Received(Message, frozen=True):
+    """A replica's acknowledgement that its relay log has the source's log up to `position`."""
+
+    kind = ACK
+    stream: int
+    position: int
+
+
+class Rebuild(Message, frozen=True):
+    """An order to a replica to discard the transactions that are not in `executed`."""
+
+    stream: int
+    executed: GtidSet
+
+
+class Poll(Message, frozen=True):
+    """The operator's health check, which also names the source that the operator has chosen."""
+
+    epoch: int
+    source: int
+
+
+class Status(Message, frozen=True):
+    """The response to `Poll`, with the GTID set that the server has received."""
+
+    kind = ACK
+    executed: GtidSet
+
+
+class Alive(Message, frozen=True):
+    """A group member's heartbeat, with its view and the number of transactions on its disk."""
+
+    view: int
+    flushed: int
+
+
+class Xcom(Message, frozen=True):
+    """A message of the Paxos instance that orders the messages of one view."""
+
+    view: int
+    body: (
+        paxos.PrepareRequest
+        | paxos.Prepare
+        | paxos.Promise
+        | paxos.AcceptSync
+        | paxos.AcceptDecide
+        | paxos.Accepted
+        | paxos.NotAccepted
+        | paxos.Forward
+    )
+
+    @property
+    def kind(self) -> int:  # type: ignore[override]
+        return self.body.kind
+
+    @property
+    def size(self) -> int:  # type: ignore[override]
+        return self.body.size
+
+
+class Join(Message, frozen=True):
+    """A request to join the group, from a server that has `flushed` transactions."""
+
+    incarnation: int
+    flushed: int
+
+
+class Install(Message, frozen=True):
+    """The current view, with the transactions before that view that the receiver lacks."""
+
+    view: View
+    events: tuple[Event, ...]
+
+
+MESSAGES = messages_in(__name__)

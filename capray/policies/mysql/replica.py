@@ -1,0 +1,156 @@
+"""MySQL 8.4 with InnoDB, as one server, as a source with asynchronous or semisynchronous replicas,
+or with single-primary Group Replication. The model follows chapters 17, 19 and 20 of the manual,
+MySQL's source code, and measurements of version 8.4.2.
+
+- With `replication = "none"`, node 0 runs the only server. InnoDB's default isolation level,
+  REPEATABLE READ, allows lost updates. Deadlocks are detected at once, and a lock wait timeout
+  undoes only the statement.
+- With `async`, the source acknowledges a commit after its own sync. It stays available in a network
+  partition, and loses the writes that a promoted replica has not received.
+- With `semisync`, a commit waits until a replica has received it. After 10 s without a replica, the
+  source continues asynchronously and does not tell its clients.
+- With `group`, a majority orders each commit, so no acknowledged write is lost. An unreachable
+  primary is replaced after 21 to 22 s. The minority keeps serving stale reads unless
+  `group_replication_consistency` is BEFORE.
+
+A source and its replicas have no failover of their own. With `promote_after`, an operator promotes
+the most advanced replica, and nothing fences the old source.
+
+Simplifications:
+
+- Statements take no time, and a server restarts at once.
+- Transactions access rows by name in a table that single reads and writes never touch. All missing
+  rows lie in one gap, and there are no range locks.
+- Row locks are granted in arrival order, whereas InnoDB prefers transactions that block others.
+- `wait_timeout` applies only to sessions with an open transaction, and idle pooled connections do
+  not count towards `max_connections`.
+- `sync_binlog` and `innodb_flush_log_at_trx_commit` are always 1, and GTIDs are always on.
+- A replica applies a transaction after one sync, and its applier waits for no row lock.
+- The operator runs on the last node, and rebuilding a server takes no time.
+- The group orders messages with one Paxos leader, whereas XCom gives every member its own slots.
+  The delay that a silent member causes is therefore a measured constant, and the very late failover
+  that real groups show under load with BEFORE does not occur.
+- The times for installing a view, learning of an expulsion, leaving a group and distributed
+  recovery are measured constants.
+- The group has no multi-primary mode, member weights or flow control. Nobody forces a new
+  membership, so a group in which a majority has crashed stays unavailable.
+- Servers cannot be added, removed or wiped.
+- Clients find the primary by trying all hosts, as libpq does. MySQL Router is not modelled.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from functools import partial
+from typing import Any, ClassVar
+
+from capray.policies.common.sql_driver import REFUSED, Driver
+from capray.policies.common.sql_messages import Cancel, Ready, Result, Select, Startup, Update
+from capray.policies.mysql import messages
+from capray.policies.mysql.group import GroupMember
+from capray.policies.mysql.server import Query, Server
+from capray.policies.mysql.settings import MySqlSettings
+from capray.policies.mysql.source import ReplicatingServer
+from capray.replica import Doing, Message, Replica, Request, Stream
+
+
+class MySql(Replica):
+    """A node that runs a client driver and, unless replication is `none`, a server."""
+
+    name = "mysql"
+    claims = (
+        "semisynchronous replication stalls commits for 10 s and then continues asynchronously, so "
+        "a failover can lose acknowledged writes; Group Replication loses none, but its minority "
+        "serves stale reads (manual 19.4.10, 20.7.7)"
+    )
+    has_leader = True
+    datagrams = False
+    member_changes = ()
+    Settings = MySqlSettings
+    MESSAGES = (Select, Update, Result, Cancel, Startup, Ready, *messages.MESSAGES)
+    SERVERS: ClassVar[dict[str, type[Server]]] = {
+        "none": Server,
+        "async": ReplicatingServer,
+        "semisync": ReplicatingServer,
+        "group": GroupMember,
+    }
+
+    def __init__(self, node: int, nodes: int, settings: MySqlSettings, stream: Stream) -> None:
+        super().__init__(node, nodes, settings, stream)
+        hosts = self.placement("", nodes, settings)
+        self.has_server = node in hosts
+        self.server = self.SERVERS[settings.replication](self, settings)
+        self.driver = Driver(self, hosts, settings.client_timeout_us, settings.client_timeout_us)
+        self.handlers: dict[type[Message], Callable[[int, Any], None]] = {
+            **self.server.handlers,
+            Select: self._on_query,
+            Update: self._on_query,
+            Startup: self._on_startup,
+            Cancel: lambda src, message: self.close_named(src, message.connection),
+            Result: self.driver.answered,
+            Ready: self.driver.ready,
+        }
+
+    @classmethod
+    def placement(cls, key: str, nodes: int, settings: Any) -> tuple[int, ...]:
+        return (0,) if settings.replication == "none" else tuple(range(nodes))
+
+    @classmethod
+    def deletes(cls, settings: Any) -> str:
+        return "delete"
+
+    def peek(self, key: str) -> Any:
+        return self.server.values.get(key, self.server.innodb.peek(key))
+
+    def doing(self) -> Doing:
+        return self.server.doing() if self.has_server else self.driver.doing()
+
+    def on_start(self) -> None:
+        self._start(restarted=False)
+
+    def on_restart(self, journal: list[Any]) -> None:
+        self.driver.lost_at_boot()
+        self.server.recover(journal)
+        self._start(restarted=True)
+
+    def _start(self, restarted: bool) -> None:
+        self.driver.keep_alive()
+        if self.has_server:
+            self.server.start(restarted)
+        else:
+            self.role("client")
+
+    def on_request(self, request: Request) -> None:
+        routing = self.settings.routing
+        if routing == "local" or (routing == "local-reads" and request.f == "read"):
+            self.on_call(self.node, request)
+        else:
+            self.driver.ask(request)
+
+    def on_call(self, client: int, request: Request) -> None:
+        is_read, answer = request.f == "read", partial(self.reply, request.id)
+        needs_primary = not is_read or request.level == "read-write"
+        if self.has_server:
+            self.server.execute(Query(is_read, request.key, request.value, answer, needs_primary))
+        else:
+            answer("fail", None, REFUSED)
+
+    def on_message(self, src: int, message: Any) -> None:
+        self.handlers[type(message)](src, message)
+
+    def on_connected(self, peer: int, name: str = "") -> None:
+        self.server.connected(peer, name)
+
+    def on_disconnected(self, peer: int, name: str = "") -> None:
+        self.driver.on_disconnected(peer, name)
+        self.server.disconnected(peer, name)
+
+    def _on_startup(self, src: int, message: Startup) -> None:
+        self.send_named(src, message.connection, Ready(message.id, not self.server.is_writable))
+
+    def _on_query(self, src: int, message: Select | Update) -> None:
+        def answer(outcome: str, value: Any, error: str | None) -> None:
+            self.send_named(src, message.connection, Result(message.id, outcome, value, error))
+
+        value = message.value if isinstance(message, Update) else None
+        self.server.execute(Query(isinstance(message, Select), message.key, value, answer))

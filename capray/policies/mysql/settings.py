@@ -1,0 +1,158 @@
+"""The settings of the `mysql` policy, with the names and defaults of MySQL 8.4's variables."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Annotated, ClassVar, Literal
+
+from msgspec import Meta
+
+from capray.errors import Check, describe_failed_checks
+from capray.policies.common.transactions.settings import Seconds, SessionSettings, Time
+from capray.policies.common.transactions.tcp_timeouts import (
+    KEEPALIVE_COUNT,
+    KEEPALIVE_IDLE_US,
+    KEEPALIVE_INTERVAL_US,
+    TcpTimeouts,
+)
+
+Pause = Annotated[int, Meta(ge=0)]  # microseconds
+Count = Annotated[int, Meta(ge=1)]
+MOST_MEMBERS = 9  # manual 20.3.2
+
+
+class MySqlSettings(SessionSettings, frozen=True, kw_only=True):
+    """Settings of the MySQL servers, of their operator, and of the clients on their nodes.
+
+    replication: How the servers replicate. With `none`, only node 0 runs a server. With `async` and
+        `semisync`, node 0 is the source and the other nodes are replicas. With `group`, all nodes
+        run single-primary Group Replication. The default, `async`, is MySQL's (manual 19).
+    transaction_isolation: The isolation level of clients that set no level of their own. The
+        default is REPEATABLE-READ (manual 17.7.2.1).
+    innodb_lock_wait_timeout: How long a statement waits for a row lock before it fails with error
+        1205. The default is 50 s (manual 17.14).
+    innodb_rollback_on_timeout: Whether error 1205 rolls back the whole transaction. The default is
+        false, which undoes only the statement (manual 17.14).
+    innodb_deadlock_detect: Whether a deadlock is detected at once. Otherwise, it lasts until a lock
+        wait times out. The default is true (manual 17.14).
+    wait_timeout: How long a session may be idle before the server closes it and rolls back its
+        transaction. The default is 8 h (manual 7.1.8).
+    tcp_keepalive_time: How long a client connection is idle before the server's kernel sends a
+        keepalive probe. This is a sysctl of Linux, whose default is 2 h.
+    tcp_keepalive_intvl: The time between keepalive probes. The default is Linux's, 75 s.
+    tcp_keepalive_probes: The number of unanswered keepalive probes that end a session. The default
+        is Linux's, 9.
+    max_connections: The number of connections from which the server rejects requests with error
+        1040. A waiting write keeps its connection after its client has given up. The default is 151
+        (manual 7.1.8).
+    rpl_semi_sync_source_timeout: How long a commit waits for replicas before the source falls back
+        to asynchronous replication. The default is 10 s (manual 19.1.6.2).
+    rpl_semi_sync_source_wait_for_replica_count: The number of replicas that must have received a
+        commit. The default is 1 (manual 19.1.6.2).
+    rpl_semi_sync_source_wait_point: Whether a commit waits for replicas before it becomes visible
+        (AFTER_SYNC) or afterwards (AFTER_COMMIT). The default is AFTER_SYNC (manual 19.1.6.2).
+    replica_net_timeout: How long a replica waits for data from its source, and for a new connection
+        to open. The default is 60 s (manual 19.1.6.3).
+    source_connect_retry: The pause between a replica's connection attempts. This is an option of
+        CHANGE REPLICATION SOURCE TO, whose default is 60 s (manual 15.4.2.2).
+    source_retry_count: The number of failed connection attempts after which a replica stops, or 0
+        for no limit. The default is 10 (manual 15.4.2.2).
+    promote_after: How long the source is unreachable before an operator promotes the most advanced
+        replica. The default is 0, which means never, because MySQL has no such failover itself.
+    errant_transactions: What the operator does with transactions that the promoted replica lacks.
+        With `keep`, the old source stays writable and replicas keep such transactions. With
+        `discard`, these servers are rebuilt from the new source as soon as they are reachable. The
+        default, `keep`, was chosen for capray because MySQL does nothing by itself.
+    group_replication_consistency: What a transaction waits for. With BEFORE, a read waits for all
+        earlier writes. With AFTER, a write waits for all members. The default is
+        BEFORE_ON_PRIMARY_FAILOVER, with which only a new primary waits for its backlog (manual
+        20.5.3.2).
+    group_replication_member_expel_timeout: How long a member is suspected before it can be
+        expelled. Suspicions are examined only every 15 s. The default is 5 s (manual 20.7.7.1).
+    group_replication_unreachable_majority_timeout: How long a member that cannot reach a majority
+        stays in the group. The default is 0, which means no limit (manual 20.7.7.2).
+    group_replication_autorejoin_tries: The number of attempts to rejoin the group, which are five
+        minutes apart. The default is 3 (manual 20.7.7.3).
+    group_replication_exit_state_action: What a member does when it has no attempt to rejoin left.
+        It serves stale reads (READ_ONLY), rejects all clients (OFFLINE_MODE) or shuts down
+        (ABORT_SERVER). The default is OFFLINE_MODE (manual 20.7.7.4).
+    group_replication_paxos_single_leader: Whether only the primary proposes messages, so that an
+        unreachable secondary does not slow down commits. The default is false (manual 20.7.3).
+    routing: Where the client on each node sends its requests. With `primary`, it looks for a
+        writable server. With `local-reads`, it does so only for writes. With `local`, it uses only
+        the server on its own node. The default, `primary`, was chosen for capray.
+    client_timeout: How long the client on a node waits for a connection or a response before it
+        closes the connection. The default, 1 s, was chosen for capray.
+    """
+
+    replication: Literal["none", "async", "semisync", "group"] = "async"
+    transaction_isolation: Literal[
+        "READ-UNCOMMITTED", "READ-COMMITTED", "REPEATABLE-READ", "SERIALIZABLE"
+    ] = "REPEATABLE-READ"
+    innodb_lock_wait_timeout_us: Seconds = 50_000_000
+    innodb_rollback_on_timeout: bool = False
+    innodb_deadlock_detect: bool = True
+    wait_timeout_us: Seconds = 28_800_000_000
+    tcp_keepalive_time_us: Seconds = KEEPALIVE_IDLE_US
+    tcp_keepalive_intvl_us: Seconds = KEEPALIVE_INTERVAL_US
+    tcp_keepalive_probes: Count = KEEPALIVE_COUNT
+    max_connections: Count = 151
+    rpl_semi_sync_source_timeout_us: Pause = 10_000_000
+    rpl_semi_sync_source_wait_for_replica_count: Count = 1
+    rpl_semi_sync_source_wait_point: Literal["AFTER_SYNC", "AFTER_COMMIT"] = "AFTER_SYNC"
+    replica_net_timeout_us: Seconds = 60_000_000
+    source_connect_retry_us: Seconds = 60_000_000
+    source_retry_count: Annotated[int, Meta(ge=0)] = 10
+    promote_after_us: Pause = 0
+    errant_transactions: Literal["keep", "discard"] = "keep"
+    group_replication_consistency: Literal[
+        "EVENTUAL", "BEFORE_ON_PRIMARY_FAILOVER", "BEFORE", "AFTER", "BEFORE_AND_AFTER"
+    ] = "BEFORE_ON_PRIMARY_FAILOVER"
+    group_replication_member_expel_timeout_us: Pause = 5_000_000
+    group_replication_unreachable_majority_timeout_us: Pause = 0
+    group_replication_autorejoin_tries: Annotated[int, Meta(ge=0, le=2016)] = 3
+    group_replication_exit_state_action: Literal["OFFLINE_MODE", "READ_ONLY", "ABORT_SERVER"] = (
+        "OFFLINE_MODE"
+    )
+    group_replication_paxos_single_leader: bool = False
+    routing: Literal["primary", "local-reads", "local"] = "primary"
+    client_timeout_us: Time = 1_000_000
+
+    usual: ClassVar = {
+        "replication": ("async", "semisync", "group"),
+        "promote_after": ("0s", "15s"),
+        "rpl_semi_sync_source_timeout": ("10s", "1h"),
+        "group_replication_consistency": ("BEFORE_ON_PRIMARY_FAILOVER", "BEFORE"),
+        "group_replication_member_expel_timeout": ("5s", "0s"),
+    }
+
+    @property
+    def default_isolation(self) -> str:
+        return self.transaction_isolation.lower()
+
+    @property
+    def idle_limit_us(self) -> int:
+        return self.wait_timeout_us
+
+    @property
+    def patience(self) -> TcpTimeouts:
+        return TcpTimeouts(
+            self.tcp_keepalive_time_us, self.tcp_keepalive_intvl_us, self.tcp_keepalive_probes, 0
+        )
+
+    def guaranteed_isolation(self, level: str) -> str:
+        """Return read committed for REPEATABLE READ, because InnoDB allows lost updates there."""
+        return "read-committed" if level == "repeatable-read" else level
+
+    def problems(self, nodes: int) -> list[str]:
+        return describe_failed_checks(self._checks(nodes), "setting ")
+
+    def _checks(self, nodes: int) -> Iterator[Check]:
+        mode, count = self.replication, self.rpl_semi_sync_source_wait_for_replica_count
+        accepts = f"none, async or semisync, because a group has at most {MOST_MEMBERS} members"
+        yield "replication", mode, mode != "group" or nodes <= MOST_MEMBERS, accepts
+        most = max(1, nodes - 1)
+        accepts = f"a number of replicas from 1 to {most}"
+        yield "rpl_semi_sync_source_wait_for_replica_count", count, count <= most, accepts
+        fits = mode != "none" or self.routing == "primary"
+        yield "routing", self.routing, fits, "primary, because only node 0 runs a server"

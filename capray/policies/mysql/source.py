@@ -1,0 +1,201 @@
+"""A server that is a replication source or a replica, with GTID auto-positioning.
+
+The source sends each transaction once it is synced, and a heartbeat every half replica_net_timeout.
+A replica asks for all transactions that its GTID set lacks, so errant transactions, which only the
+replica has, do not stop replication (manual 19.1.3.3).
+
+With semisynchronous replication, a commit waits until enough replicas have received it. With
+AFTER_SYNC it stays invisible and keeps its locks meanwhile, and with AFTER_COMMIT only its client
+waits. When a commit has waited for the timeout, the source acknowledges all waiting commits and
+stops waiting, until enough replicas have received the end of its log.
+
+Sources: commitTrx, switch_off and try_switch_on in semisync_source.cc, and manual 19.4.10.
+"""
+
+from __future__ import annotations
+
+from collections import deque
+from dataclasses import dataclass
+from typing import Any
+
+from capray.policies.mysql.failover import OPERATOR, Operator
+from capray.policies.mysql.messages import Binlog, Dump, Poll, Rebuild, Received, Status
+from capray.policies.mysql.receiver import STOPPED, STREAMING, Receiver, binlog_connection_name
+from capray.policies.mysql.server import Server
+from capray.policies.mysql.settings import MySqlSettings
+from capray.replica import Doing, Replica
+from capray.replica.status_text import node_placeholder
+
+SOURCE = "source"  # the kind of journal record that names the source and its epoch
+SHUT_DOWN = "1053 server shutdown in progress"
+
+
+@dataclass
+class DumpThread:
+    """The stream to one replica, with the log positions that were sent and acknowledged."""
+
+    stream: int
+    sent: int
+    received: int = 0
+
+
+class ReplicatingServer(Server):
+    """A server in a topology with one source, which is node 0 until a replica is promoted."""
+
+    def __init__(self, owner: Replica, settings: MySqlSettings) -> None:
+        super().__init__(owner, settings)
+        self.source = 0
+        self.is_semisync = settings.replication == "semisync"
+        self.is_waiting_on = self.is_semisync  # Rpl_semi_sync_source_status
+        self.confirmed = 0  # the log position up to which commits need not wait for replicas
+        self.deadlines: deque[tuple[int, int]] = deque()  # log position, end of the wait for it
+        self.dumps: dict[int, DumpThread] = {}
+        self.receiver = Receiver(self)
+        self.operator = Operator(owner, settings)
+        self.handlers |= {
+            Dump: self._on_dump,
+            Received: self._on_received,
+            Binlog: self.receiver.on_binlog,
+            Rebuild: self.receiver.on_rebuild,
+            Poll: self._on_poll,
+            Status: self.operator.on_status,
+        }
+
+    def doing(self) -> Doing:
+        source = node_placeholder(self.source)
+        if self.source != self.owner.node:
+            verbs = {STREAMING: "copies the log of", STOPPED: "has stopped trying to reach"}
+            verb = verbs.get(self.receiver.state, "tries to reach")
+            return Doing(f"is a replica: {verb} {source}", (self.source,))
+        if not self.is_waiting_on:
+            return Doing("is the source: answers alone, and replicates later")
+        needs = self.settings.rpl_semi_sync_source_wait_for_replica_count + 1
+        if self.deadlines:
+            return Doing(
+                f"is the source: waits until {needs} nodes have a write", self.others, needs=needs
+            )
+        return Doing(f"is the source: a write needs {needs} nodes", reads=1, writes=needs)
+
+    # ---- roles -----------------------------------------------------------------------------------
+    def recover(self, journal: list[Any]) -> None:
+        super().recover(journal)
+        for kind, body in journal:
+            if kind == SOURCE:
+                self.epoch, self.source = body
+        self.operator.recover(journal)
+
+    def start(self, restarted: bool) -> None:
+        self._take_role(self.epoch)
+        self.operator.start()
+        self._send_heartbeats()
+
+    def _take_role(self, epoch: int) -> None:
+        """Follow the source, or apply the whole relay log and become writable as the source."""
+        if epoch != self.epoch:
+            return
+        is_source = self.source == self.owner.node
+        self.receiver.follow(self.source)
+        self.confirmed, self.last_number = self.flushed, self.executed.get(epoch, 0)
+        self.is_waiting_on = self.is_semisync
+        self.set_writable(is_source)
+        self.advance()
+
+    def _on_poll(self, src: int, poll: Poll) -> None:
+        """Report to the operator, and change the source if the operator has chosen a new source."""
+        node = self.owner.node
+        self.owner.send_named(src, OPERATOR, Status(dict(self.executed)))
+        is_left_alone = self.source == node and self.settings.errant_transactions == "keep"
+        if poll.epoch > self.epoch and (poll.source == node or not is_left_alone):
+            if self.is_writable:
+                self.end_sessions(SHUT_DOWN)
+                self.set_writable(False)
+            self.receiver.follow(node)
+            self.deadlines.clear()
+            self.epoch, self.source = poll.epoch, poll.source
+            self.write_log(sync=False)
+            self.owner.persist((SOURCE, (poll.epoch, poll.source)))
+            self.owner.when_synced(self._on_disk, self.written, self.truncations)
+            self.owner.when_synced(self._take_role, poll.epoch)
+
+    # ---- sending the log -------------------------------------------------------------------------
+    def _on_dump(self, src: int, dump: Dump) -> None:
+        name, executed = binlog_connection_name(src), dump.executed
+        is_errant = any(number > self.executed.get(epoch, 0) for epoch, number in executed.items())
+        if is_errant and self.settings.errant_transactions == "discard":
+            self.owner.send_named(src, name, Rebuild(dump.stream, dict(self.executed)))
+            return
+        self.dumps[src] = DumpThread(dump.stream, self.flushed)
+        synced = self.log[: self.flushed]
+        missing = tuple(event for event in synced if event.number > executed.get(event.epoch, 0))
+        self.owner.send_named(src, name, Binlog(dump.stream, self.flushed, missing))
+
+    def _send_log(self) -> None:
+        for replica, dump in self.dumps.items():
+            message = Binlog(dump.stream, self.flushed, tuple(self.log[dump.sent : self.flushed]))
+            self.owner.send_named(replica, binlog_connection_name(replica), message)
+            dump.sent = self.flushed
+
+    def _send_heartbeats(self) -> None:
+        self._send_log()
+        self.owner.later(self.settings.replica_net_timeout_us // 2, self._send_heartbeats)
+
+    def truncate(self, position: int) -> None:
+        super().truncate(position)
+        for replica in self.dumps:
+            self.owner.close_named(replica, binlog_connection_name(replica))
+        self.dumps.clear()
+
+    def connections(self) -> int:
+        return super().connections() + len(self.dumps)
+
+    def connected(self, peer: int, name: str) -> None:
+        super().connected(peer, name)
+        if name == self.receiver.name:
+            self.receiver.connected(peer)
+
+    def disconnected(self, peer: int, name: str) -> None:
+        super().disconnected(peer, name)
+        if name == self.receiver.name:
+            self.receiver.lost(peer)
+        elif name == binlog_connection_name(peer):
+            self.dumps.pop(peer, None)
+
+    # ---- waiting for replicas --------------------------------------------------------------------
+    def on_flushed(self) -> None:
+        self._send_log()
+        if self.is_writable and self.is_waiting_on:
+            timeout_us = self.settings.rpl_semi_sync_source_timeout_us
+            if not self.deadlines:
+                self.owner.later(timeout_us, self._check_timeout)
+            self.deadlines.append((self.flushed, self.owner.elapsed + timeout_us))
+        self.advance()
+
+    def _on_received(self, src: int, message: Received) -> None:
+        dump = self.dumps.get(src)
+        if dump is None or dump.stream != message.stream:
+            return
+        dump.received = message.position
+        having = sum(other.received >= dump.received for other in self.dumps.values())
+        if having >= self.settings.rpl_semi_sync_source_wait_for_replica_count:
+            self.confirmed = max(self.confirmed, dump.received)
+            self.is_waiting_on |= dump.received >= self.flushed
+            self.advance()
+
+    def _check_timeout(self) -> None:
+        if not self.deadlines:
+            return
+        left_us = self.deadlines[0][1] - self.owner.elapsed
+        if left_us > 0:
+            self.owner.later(left_us, self._check_timeout)
+        else:
+            self.is_waiting_on = False
+            self.advance()
+
+    def advance(self) -> None:
+        if not (self.is_writable and self.is_waiting_on):
+            self.confirmed = self.flushed
+        while self.deadlines and self.deadlines[0][0] <= self.confirmed:
+            self.deadlines.popleft()
+        shows_first = self.settings.rpl_semi_sync_source_wait_point == "AFTER_COMMIT"
+        self.apply(self.flushed if shows_first else self.confirmed)
+        self.acknowledge(self.confirmed)

@@ -1,0 +1,212 @@
+"""The group communication engine, XCom, which delivers messages and views in one total order.
+
+Each view has its own instance of Sequence Paxos (capray/policies/omnipaxos), which ends with the
+first message that changes the view. A member repeats its proposals until they are delivered. A
+member that has missed a view receives that view, and the transactions before it, from any member.
+
+XCom keeps its state only in memory. A restarted server is therefore a new incarnation, which cannot
+join before its old incarnation has been expelled (manual 20.1.4.1). When the primary leaves, the
+ONLINE member with the lowest UUID, here the lowest node, becomes the primary (manual 20.1.3.1.1).
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from capray.policies.mysql.detector import Detector
+from capray.policies.mysql.messages import Alive, Event, Install, Join, View, Xcom
+from capray.policies.omnipaxos.log import Log
+from capray.policies.omnipaxos.messages import NO_BALLOT, Entry, Forward
+from capray.policies.omnipaxos.paxos import ACCEPT, LEADER, SequencePaxos
+from capray.replica import Message
+
+if TYPE_CHECKING:
+    from capray.policies.mysql.group import GroupMember
+
+XCOM = "xcom"  # the name of the connections between members
+# A Paxos entry with `reads` set is a control message. Its `key` is one of these kinds, its `value`
+# is the node concerned, and its `request` is that node's incarnation or the number of a barrier.
+JOIN, EXPEL, RECOVERED, BARRIER = "join", "expel", "recovered", "barrier"
+EXPULSION_US = 1_000_000  # measured on 8.4.2: from the examination to the new view
+
+
+class GroupChannel:
+    """One incarnation's part in the group. `view` is None before joining and after leaving."""
+
+    def __init__(self, member: GroupMember, incarnation: int) -> None:
+        self.member, self.owner, self.incarnation = member, member.owner, incarnation
+        self.view: View | None = None
+        self.has_left = False
+        expel_timeout_us = member.settings.group_replication_member_expel_timeout_us
+        self.detector = Detector(self.owner, expel_timeout_us, self._expel)
+        self.nodes: list[int] = []  # the view's members, by their index in Paxos
+        self.paxos = SequencePaxos(0, 1, Log())
+        self.highest_ballot = self.proposed_in = NO_BALLOT
+        self.delivered = 0
+        self.proposals: dict[object, Entry] = {}  # this member's undelivered messages
+        self.flushed_by: dict[int, int] = {}  # the transactions on each other member's disk
+
+    def send(self, peer: int, message: Message) -> None:
+        """Send `message` to another server's XCom."""
+        self.owner.send_named(peer, XCOM, message)
+
+    def leave(self) -> None:
+        """Stop taking part in the group."""
+        self.view, self.has_left = None, True
+        self.detector.watch(())
+
+    # ---- proposing -------------------------------------------------------------------------------
+    def propose_event(self, event: Event) -> None:
+        """Have a transaction of this primary delivered to all members."""
+        self._propose(
+            event.number, Entry(self.owner.node, event.number, False, event.key, event.value)
+        )
+
+    def propose_control(self, kind: str, node: int, number: int) -> None:
+        """Have a control message delivered. It replaces an undelivered message of the same kind."""
+        self._propose((kind, node), Entry(self.owner.node, number, True, kind, node))
+
+    def _propose(self, name: object, entry: Entry) -> None:
+        if self.view is not None:
+            self.proposals[name] = entry
+            if self.paxos.phase == ACCEPT:
+                self.paxos.propose((entry,))
+                self._drain()
+
+    def _expel(self, peer: int) -> None:
+        if self.view is not None:
+            self.owner.later(
+                EXPULSION_US, self.propose_control, EXPEL, peer, self.view.members[peer]
+            )
+
+    def tick(self) -> None:
+        """Send heartbeats, check for silent members, and repeat what has had no response."""
+        self.send_heartbeats()
+        self.detector.check()
+        self._lead_if_first()
+        self.paxos.resend()
+        self.proposed_in = NO_BALLOT
+        self._drain()
+
+    def send_heartbeats(self) -> None:
+        """Tell all other members this member's view, and how many transactions it has on disk."""
+        if self.view is not None:
+            for peer in self.detector.heard_at:
+                self.send(peer, Alive(self.view.number, self.member.flushed))
+
+    def _lead_if_first(self) -> None:
+        """Lead Paxos on the primary, or on the first reachable member if the primary is suspected."""
+        if self.view is None or not self.detector.has_majority():
+            return
+        paxos, reachable = self.paxos, self.detector.reachable()
+        first = self.view.primary if self.view.primary in reachable else reachable[0]
+        if first == self.owner.node and (
+            paxos.role != LEADER or paxos.ballot < self.highest_ballot
+        ):
+            paxos.lead((max(self.highest_ballot, paxos.ballot)[0] + 1, paxos.node))
+
+    # ---- delivering ------------------------------------------------------------------------------
+    def _drain(self) -> None:
+        """Send what Paxos has to say, and deliver what Paxos has decided."""
+        paxos, view = self.paxos, self.view
+        if view is None:
+            return
+        if paxos.phase == ACCEPT and self.proposed_in != paxos.log.promise:
+            self.proposed_in = paxos.log.promise
+            if self.proposals:
+                paxos.propose(tuple(self.proposals.values()))
+        for index, message in paxos.take_outgoing():
+            self.send(self.nodes[index], Xcom(view.number, message))  # type: ignore[arg-type]
+        paxos.log.unsaved.clear()
+        while self.view is view and self.delivered < paxos.log.decided:
+            self.delivered += 1
+            self._deliver(view, paxos.log.entries[self.delivered - 1])
+
+    def _deliver(self, view: View, entry: Entry) -> None:
+        member = self.member
+        if not entry.reads:
+            member.append(Event(view.epoch, entry.request, entry.key, entry.value))
+            if entry.request <= member.executed.get(view.epoch, 0):
+                self.proposals.pop(entry.request, None)
+            return
+        if self.proposals.get((entry.key, entry.value)) == entry:
+            del self.proposals[entry.key, entry.value]
+        if entry.key != BARRIER:
+            self._change_view(view, entry.key, entry.value, entry.request)
+        elif entry.node == self.owner.node:
+            member.pass_barrier(entry.request)
+
+    def _change_view(self, view: View, kind: str, node: int, incarnation: int) -> None:
+        if view.members.get(node) != (None if kind == JOIN else incarnation):
+            return
+        members, recovering = {**view.members, node: incarnation}, {*view.recovering} - {node}
+        if kind == JOIN:
+            recovering.add(node)
+        elif kind == EXPEL:
+            del members[node]
+        primary, epoch = view.primary, view.epoch
+        if primary not in members:
+            primary, epoch = min(members.keys() - recovering or members), epoch + 1
+        start = len(self.member.log)
+        self.install(View(view.number + 1, members, (*sorted(recovering),), primary, epoch, start))
+
+    def install(self, view: View) -> None:
+        """Start the Paxos instance of `view`, or leave if this incarnation is not in the view."""
+        node = self.owner.node
+        if view.members.get(node) != self.incarnation:
+            self.leave()
+            self.member.on_expelled()
+            return
+        self.view, self.nodes, self.delivered = view, sorted(view.members), 0
+        self.paxos = SequencePaxos(self.nodes.index(node), len(self.nodes), Log())
+        self.highest_ballot = self.proposed_in = NO_BALLOT
+        self.detector.watch(self.nodes)
+        self.member.on_view(view)
+        self.paxos.recover()
+        self._lead_if_first()
+        self._drain()
+
+    # ---- messages --------------------------------------------------------------------------------
+    def on_message(self, src: int, message: Alive | Xcom | Join | Install) -> None:
+        """Handle a message from another server's XCom."""
+        view = self.view
+        if isinstance(message, Install):
+            self._on_install(message)
+        elif view is None:
+            return
+        elif isinstance(message, Join):
+            if view.members.get(src) == message.incarnation:
+                self._send_view(src, view, message.flushed)
+            elif src not in view.members:
+                self.propose_control(JOIN, src, message.incarnation)
+        elif isinstance(message, Alive):
+            self.detector.hear(src)
+            self.flushed_by[src] = message.flushed
+            if message.view < view.number:
+                self._send_view(src, view, message.flushed if src in view.members else view.start)
+            self.member.advance()
+        elif message.view == view.number:
+            self.detector.hear(src)
+            body = message.body
+            if not isinstance(body, Forward):
+                self.highest_ballot = max(self.highest_ballot, body.ballot)
+            self.paxos.handlers[type(body)](self.nodes.index(src), body)
+            self._drain()
+
+    def _send_view(self, peer: int, view: View, position: int) -> None:
+        self.send(peer, Install(view, tuple(self.member.log[position : view.start])))
+
+    def _on_install(self, message: Install) -> None:
+        view = message.view
+        is_member = view.members.get(self.owner.node) == self.incarnation
+        is_news = is_member if self.view is None else view.number > self.view.number
+        if is_news and not self.has_left:
+            for event in message.events if is_member else ():
+                self.member.append(event)
+            self.install(view)
+
+    def reconnected(self, peer: int) -> None:
+        """Resynchronize with `peer`, because messages on the previous connection may be lost."""
+        if self.view is not None and peer in self.nodes:
+            self.paxos.reconnected(self.nodes.index(peer))
+            self._drain()
