@@ -199,6 +199,9 @@ def _describe_settings(policy: str, settings: Mapping[str, Any], nodes: int) -> 
         if settings.get("read_concern") == "linearizable":
             parts.append("linearizable reads" if parts else "with linearizable reads")
         return ", ".join(parts)
+    if policy == "mysql":
+        mode = settings.get("replication", "async")
+        return {"none": "single server", "group": "Group Replication"}.get(mode, str(mode))
     if policy == "patroni":
         return "sync" if settings.get("synchronous_mode") else "async"
     return ""
@@ -231,6 +234,8 @@ def _plain_database_name(policy: str, settings: Mapping[str, Any], nodes: int) -
         if settings.get("read_concern") == "linearizable" and confirms != "alone":
             confirms = "linearizable"
         key = f"mongodb {confirms}".strip()
+    if policy == "mysql":
+        key = f"mysql {settings.get('replication', '')}".strip()
     return LOOK.plain_names.get(key, policy).format(
         nodes=nodes, majority=copies // 2 + 1, write=write, read=read
     )

@@ -247,7 +247,7 @@ def _moves(asked: TuningQuestion, policy: str) -> Moves:
     usual = {
         names: values
         for names, values in default_transaction_settings(
-            asked.raw, default_settings_to_vary(policy)
+            asked.raw, default_settings_to_vary(policy), policy
         ).items()
         if len(values) > 1
     }

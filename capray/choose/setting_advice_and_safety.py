@@ -132,6 +132,13 @@ ADVICE: dict[str, Said] = {
         else f"let a new leader wait {format_duration(_time(value))} for newer writes"
     ),
     "r": lambda value, _: f"read {_copies(value)}",
+    "promote_after": lambda value, _: (
+        f"promote a replica after {format_duration(_time(value))}" if _time(value) else ""
+    ),
+    "rpl_semi_sync_source_timeout": lambda value, _: (
+        f"let a commit wait up to {format_duration(_time(value))} for a replica"
+    ),
+    "transaction_isolation": lambda value, _: f"run transactions at {value.replace('-', ' ')}",
     "sloppy_quorum": _either("let others stand in for a silent copy", "let nobody stand in"),
 }
 # settings that are said with another one, or follow from it
@@ -191,6 +198,16 @@ SAFETY: dict[str, Callable[[str], float]] = {  # more is safer
     "commitlog_sync": _order("periodic", "batch"),
     "isolation": _order("read-committed", "repeatable-read", "serializable"),
     "idle_in_transaction_session_timeout": lambda value: bool(_time(value)),
+    "replication": _order("none", "async", "semisync", "group"),
+    "transaction_isolation": _order(
+        "READ-UNCOMMITTED", "READ-COMMITTED", "REPEATABLE-READ", "SERIALIZABLE"
+    ),
+    "rpl_semi_sync_source_timeout": _time,
+    "rpl_semi_sync_source_wait_for_replica_count": float,
+    "rpl_semi_sync_source_wait_point": _order("AFTER_COMMIT", "AFTER_SYNC"),
+    "group_replication_consistency": _order(
+        "EVENTUAL", "BEFORE_ON_PRIMARY_FAILOVER", "AFTER", "BEFORE", "BEFORE_AND_AFTER"
+    ),
     "read_mode": _order("local", "sync"),
     "read_only_option": _order("lease", "safe"),
     "synchronous_commit": _order("off", "local", "remote_write", "on", "remote_apply"),

@@ -18,11 +18,16 @@ USUAL = {
     STYLE: ("read_then_write", "in_place", "for_update"),
     "idle_in_transaction_session_timeout": ("0s", "10s"),
 }
+USUAL_FOR_MYSQL = {
+    "transaction_isolation": ("REPEATABLE-READ", "READ-COMMITTED", "SERIALIZABLE"),
+    STYLE: USUAL[STYLE],
+    "wait_timeout": ("8h", "10s"),
+}
 OF_THE_STORE = ("synchronous", "synchronous_mode")  # that move too
 
 
 def default_transaction_settings(
-    raw: Mapping[str, Any], usual: Mapping[str, tuple[str, ...]]
+    raw: Mapping[str, Any], usual: Mapping[str, tuple[str, ...]], policy: str = ""
 ) -> dict[str, tuple[str, ...]]:
     """A store's `usual` settings, where a scenario has transactions: of those that move only the
     ones that decide what is lost, and the application's that it does not name."""
@@ -31,7 +36,8 @@ def default_transaction_settings(
         return dict(usual)
     own = {names: it for names, it in usual.items() if len(it) == 1 or names in OF_THE_STORE}
     is_open = "style" not in how and how.get("work", "transfers") == "transfers"
-    return {**{name: it for name, it in USUAL.items() if name != STYLE or is_open}, **own}
+    varied = USUAL_FOR_MYSQL if policy == "mysql" else USUAL
+    return {**{name: it for name, it in varied.items() if name != STYLE or is_open}, **own}
 
 
 def _harm(head: str, column: str, never: str, said: Callable[[str], str]) -> Criterion:

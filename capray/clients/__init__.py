@@ -32,6 +32,7 @@ OWN = {
     "etcd": "etcd",
     "kafka": "kafka",
     "mongodb": "mongodb",
+    "mysql": "libpq",  # for its search of a host list for the writable server
     "patroni": "libpq",
     "postgres": "libpq",
     "redis": "redis",

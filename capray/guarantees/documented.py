@@ -144,6 +144,12 @@ MONGO_ALONE: MongoDB manual 8.0, Write Concern: with w: 1 data can be rolled bac
   steps down before it has replicated
 MONGO_STEADY: MongoDB manual 8.0, Read Preference: while there is one primary, it takes all reads
   and writes
+MYSQL_SEMISYNC: MySQL 8.4 manual, 19.4.10 Semisynchronous Replication: after the timeout the source
+  reverts to asynchronous replication, and a promoted replica may lack its transactions
+MYSQL_GROUP: MySQL 8.4 manual, 20.5.3 Transaction Consistency Guarantees: a majority orders each
+  commit, but by default a read does not wait for earlier transactions
+MYSQL_BEFORE: MySQL 8.4 manual, 20.5.3.2: with BEFORE, a transaction waits for all preceding
+  transactions and reads the latest value
 ROWA: Bernstein, Hadzilacos and Goodman 1987, 8.2: write all, read one, under two-phase commit:
   one-copy serializable, for single operations linearizable
 """
@@ -183,11 +189,17 @@ write-all | linearizable ROWA
 mongodb | eventual MONGO_LOCAL | healthy: linearizable MONGO_STEADY
 mongodb w=1 | eventual! MONGO_ALONE | healthy: linearizable MONGO_STEADY
 mongodb linearizable | linearizable MONGO
+mysql semisync, failover | none! MYSQL_SEMISYNC
+mysql group | none MYSQL_GROUP
+mysql group BEFORE | linearizable MYSQL_BEFORE
 """
 _TICK = {"tick_time": "500ms"}
 # MongoDB's times at a fifth, so that a failover fits into a fault
 _HASTY = {"election_timeout": "2s", "heartbeat_timeout": "2s", "heartbeat_interval": "400ms"}
 _HASTY |= {"heartbeat_frequency": "2s", "connect_timeout": "4s"}
+_SEMISYNC = {"replication": "semisync", "rpl_semi_sync_source_timeout": "2s"}
+_SEMISYNC |= {"promote_after": "3s", "errant_transactions": "discard"}
+_GROUP = {"replication": "group", "group_replication_member_expel_timeout": "0s"}
 _IN_TOUCH = {"min_replicas_to_write": 2, "min_replicas_max_lag": "2s"}
 _STORES: dict[str, tuple[str, dict[str, Any]]] = {  # each line's policy and settings
     **STORES,
@@ -209,6 +221,9 @@ _STORES: dict[str, tuple[str, dict[str, Any]]] = {  # each line's policy and set
     "mongodb": ("mongodb", _HASTY),
     "mongodb w=1": ("mongodb", {**_HASTY, "w": 1}),
     "mongodb linearizable": ("mongodb", {**_HASTY, "read_concern": "linearizable"}),
+    "mysql semisync, failover": ("mysql", _SEMISYNC),
+    "mysql group": ("mysql", _GROUP),
+    "mysql group BEFORE": ("mysql", {**_GROUP, "group_replication_consistency": "BEFORE"}),
 }
 _ASKED = dict.fromkeys(("crdt, PN counter", "crdt, observed-remove set"), TAKES_AWAY)
 

@@ -48,6 +48,7 @@ PREFERRED_STYLES: dict[str, dict[str, LineStyle]] = {
         "w:1": LineStyle(LINES["olive"], "pentagon", "solid"),
         "": LineStyle(LINES["olive"], "bowtie", "dash"),
     },
+    "mysql": {"": LineStyle(LINES["teal"], "hexagon", "solid")},
     "patroni": {
         "async": LineStyle(WINE, "cross", "solid"),
         "standby in majority": LineStyle(INDIGO, "bowtie", "dash"),

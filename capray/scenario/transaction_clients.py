@@ -15,7 +15,7 @@ from msgspec.structs import replace
 from capray.clients.transactions.programs import PROGRAM_OF_WORK, why_unused
 from capray.clients.transactions.settings import ApplicationSettings
 from capray.errors import Check, describe_failed_checks, invalid_value
-from capray.policies.common.transactions.settings import Isolation, TransactionSettings
+from capray.policies.common.transactions.settings import Isolation, SessionSettings
 from capray.scenario.remote_clients import MOST, ClientGroup
 from capray.scenario.workload import TRANSACTS
 
@@ -24,7 +24,7 @@ if TYPE_CHECKING:
 
 PREFIX = "transactions."
 NODES, BESIDE_EACH = 5, 2  # the default cluster size, and two clients because doctors work in pairs
-STORES = "a store with transactions: rdbms, postgres or patroni"
+STORES = "a store with transactions: rdbms, postgres, patroni or mysql"
 SOMEBODY = "[[clients]] beside it, who run them: those beside a node only read and write"
 # For each library that can run transactions, the variant of the library that does.
 WITH_TRANSACTIONS = {
@@ -90,10 +90,15 @@ def weakest_isolation(scenario: Scenario) -> str:
     """Return the weakest isolation level among the clients, which is all that a trial promises.
 
     A level protects only against transactions at the same level or higher (PostgreSQL 15 manual,
-    13.4.1). A policy without an `isolation` setting counts as serializable."""
-    default = getattr(scenario.policy_settings, "isolation", "serializable")
+    13.4.1). A policy without transactions counts as serializable."""
+    settings = scenario.policy_settings
+    if not isinstance(settings, SessionSettings):
+        return "serializable"
+    default = settings.default_isolation
     levels = {how.isolation or default for how in application_settings_by_host(scenario).values()}
-    return str(next((level for level in get_args(Isolation) if level in levels), default))
+    weakest_first = ("read-uncommitted", *get_args(Isolation))
+    weakest = next((level for level in weakest_first if level in levels), default)
+    return settings.guaranteed_isolation(weakest)
 
 
 def unused_transaction_settings(scenario: Scenario) -> Iterator[str]:
@@ -127,7 +132,7 @@ def transaction_problems(scenario: Scenario) -> Iterator[str]:
     named = [request for request in scenario.requests if request.f in TRANSACTS]
     if not (running or named or scenario.transactions):
         return
-    able = isinstance(scenario.policy_settings, TransactionSettings)
+    able = isinstance(scenario.policy_settings, SessionSettings)
     mode = scenario.effective_cut_mode
     rows = {row for request in named for row in request.key.split(",")}
     pays = any(how.work == "transfers" and scenario.rates[host] for host, how in running.items())

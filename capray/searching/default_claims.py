@@ -15,7 +15,7 @@ from capray.guarantees.documented import RUNGS, Claim
 from capray.guarantees.trial_levels import LEVELS
 from capray.policies.cassandra.settings import SERIAL_LEVELS
 from capray.policies.common.ring import block_for
-from capray.policies.common.transactions.settings import TransactionSettings
+from capray.policies.common.transactions.settings import SessionSettings
 from capray.policies.patroni.synchronous import SETTLE_US
 from capray.replica.messages import Settings
 from capray.replica.replica import Replica, majority
@@ -198,6 +198,30 @@ def _mongodb(line: PromiseEntry, settings: Any, nodes: int) -> PromiseEntry:
     return line._replace(claims={"": line.claims[""]._replace(level="eventual")})
 
 
+def _mysql(line: PromiseEntry, settings: Any, nodes: int) -> PromiseEntry:
+    """Return MySQL's promises (manual 8.4, 19.4.10 and 20.5.3).
+
+    A group can lose its majority for good, and replicas can stop reconnecting. Convergence and
+    responses in the end are therefore promised only if replicas retry quickly and without limit."""
+    mode, reads_primary = settings.replication, settings.routing == "primary"
+    stalls = ("converges", "answers", "eventual")
+    if mode == "group":
+        is_before = settings.group_replication_consistency in ("BEFORE", "BEFORE_AND_AFTER")
+        return LINES["mysql group BEFORE" if is_before else "mysql group"]._replace(
+            unclaimed=stalls
+        )
+    if mode != "none" and settings.promote_after_us:
+        return LINES["mysql semisync, failover"]._replace(unclaimed=stalls)
+    claim = STRICTEST if reads_primary else Claim("none", "reads at a replica")
+    retry_us = 2 * settings.replica_net_timeout_us + settings.source_connect_retry_us
+    recovers = mode == "none" or (
+        nodes > 1 and not settings.source_retry_count and retry_us < SETTLED_US
+    )
+    return PromiseEntry(
+        "mysql", {"": claim}, unclaimed=() if recovers else (*stalls, "fresh-in-the-end")
+    )
+
+
 # a policy -> its line, from the ladder's that is most like its settings, these, and the nodes
 BY_SETTINGS: dict[str, Callable[[PromiseEntry, Any, int], PromiseEntry]] = {
     "kafka": _kafka,
@@ -206,6 +230,7 @@ BY_SETTINGS: dict[str, Callable[[PromiseEntry, Any, int], PromiseEntry]] = {
     "cassandra": _cassandra,
     "dynamo": _dynamo,
     "mongodb": _mongodb,
+    "mysql": _mysql,
 }
 
 
@@ -232,7 +257,7 @@ class Promises:
         settings = settings_of(policy, dict(given))
         rungs = [rung for rung in RUNGS if rung.policy == policy.name]
         self.policy = policy.name
-        self.transacts = isinstance(settings, TransactionSettings)
+        self.transacts = isinstance(settings, SessionSettings)
         self.nearest = PromiseEntry("", {"": STRICTEST})
         if rungs:
             names = {name for rung in rungs for name in rung.settings}
@@ -307,7 +332,7 @@ class Promises:
 def _of_transactions(scenario: Scenario, level: str, lossless: bool) -> tuple[str, ...]:
     """PostgreSQL 15 manual, 13.2. Under read committed what is read and then written may be written
     over; a failover keeps whole transactions, if not all."""
-    weak = weakest_isolation(scenario) == "read-committed"
+    weak = weakest_isolation(scenario) in ("read-uncommitted", "read-committed")
     careless = scenario.transactions.get("style", "read_then_write") == "read_then_write"
     money = () if weak and careless else ("keeps-the-money",)
     one_copy = ("isolated",) if level == "linearizable" else ()

@@ -29,6 +29,13 @@ SHORT: dict[str, dict[str, Any]] = {
         "start_jitter": "500ms",
     },
     "postgres": {"reconnect_attempts": 2, "reconnect_interval": "1s", "monitor_interval": "1s"},
+    "mysql": {
+        "rpl_semi_sync_source_timeout": "2s",
+        "replica_net_timeout": "4s",
+        "source_connect_retry": "1s",
+        "source_retry_count": 0,
+        "group_replication_member_expel_timeout": "0s",
+    },
     "mongodb": {
         "election_timeout": "2s",
         "heartbeat_timeout": "2s",

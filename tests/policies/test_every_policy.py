@@ -77,6 +77,8 @@ CASES = (
     Case("patroni"),
     Case("mongodb linearizable"),
     Case("mongodb w=1"),
+    Case("mysql", {"replication": "semisync"}),
+    Case("mysql group BEFORE"),
 )
 
 

@@ -58,6 +58,7 @@ SAID = {
         "leads: 2 must have the write",
         "has no leader: one needs 2 votes",
     ),
+    "mysql": ("is the source: answers alone, and replicates later",) * 3,
     "omnipaxos": ("follows {2}", "has asked {2}, and waits", "has asked {2}, and waits"),
 }
 

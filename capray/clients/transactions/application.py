@@ -162,7 +162,7 @@ class Application(Libpq):
             self.socket.send(sql.Interrupt(self.socket.name))
 
     def _on_outcome(self, socket: Socket, outcome: sql.Outcome) -> None:
-        if outcome.error in (sql.IDLE, sql.READ_ONLY):
+        if outcome.error in sql.ENDS_SESSION:
             self._close()
         if self.program is None:
             return
@@ -170,6 +170,8 @@ class Application(Libpq):
         attempt.awaits, socket.watched = "", False
         attempt.steps += outcome.steps
         attempt.waited_us += outcome.waited_us
+        if outcome.error in sql.NEEDS_ROLLBACK:
+            socket.send(sql.Statement(socket.name, attempt.number, sql.ROLLBACK, {}))
         if outcome.error or outcome.warning:
             self._end("fail" if outcome.error else "ok", outcome.error or outcome.warning)
         else:
@@ -202,7 +204,7 @@ class Application(Libpq):
             "fail": settings.retry != "never",
             "info": settings.retry in ("blindly", "with_key"),
         }
-        if retries.get(outcome) and error != sql.DUPLICATE and attempt.tries < settings.tries:
+        if retries.get(outcome) and error not in sql.DUPLICATES and attempt.tries < settings.tries:
             attempt.again = TransactionAttempt(
                 0, attempt.order, self._next_number(), attempt.to, attempt.tries + 1
             )

@@ -91,7 +91,7 @@ def attempt_columns(tries: Sequence[Operation]) -> Row:
     waits = [one.value["waited_us"] for one in tries]
     return {
         "aborted": share(sum(error.startswith(BUSY) for error in errors), len(tries)),
-        "deadlocks": sum(error.startswith("40P01") for error in errors),
+        "deadlocks": sum(error.startswith(("40P01", "1213")) for error in errors),
         "unknown_outcomes": sum(one.type == "info" for one in tries),
         "waited_for_locks_us": sum(waits),
         "waited_for_locks_max_us": max(waits),

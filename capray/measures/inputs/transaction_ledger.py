@@ -13,7 +13,8 @@ from capray.measures.inputs.leadership_spans import leaders_at, leadership_spans
 from capray.measures.inputs.replica_version_intervals import restarts_of
 from capray.record.record import Operation, Record, Version
 
-BUSY = ("40001", "40P01", "55P03")  # SQLSTATEs that say: try again
+# The errors after which a transaction can be retried: PostgreSQL's SQLSTATEs and MySQL's numbers.
+BUSY = ("40001", "40P01", "55P03", "1213", "1205")
 
 
 def is_transaction_attempt(operation: Operation) -> bool:

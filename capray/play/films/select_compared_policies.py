@@ -31,6 +31,7 @@ DECIDES = {
     "cassandra": "newer",
     "crdt": "newer",
     "dynamo": "newer",
+    "mysql": "primary",
     "patroni": "primary",
     "postgres": "primary",
     "redis": "primary",

@@ -31,6 +31,11 @@ ERRORS = {  # by SQLSTATE
     "25006": ("refused", "a standby takes no writes"),
     "0A000": ("refused", "a standby cannot be serializable"),
 }
+MYSQL_ERRORS = {  # MySQL's error number -> the SQLSTATE with the same meaning
+    "1213": "40P01", "1205": "55P03", "1317": "57014",
+    "4031": "25P03", "1062": "23505", "1290": "25006",
+}  # fmt: skip
+ERRORS |= {number: ERRORS[state] for number, state in MYSQL_ERRORS.items()}
 HARMED = {  # what is added to what was told, and why
     bank_anomalies.LOST: (", but lost", "the server that leads in the end lacks it"),
     bank_anomalies.TWICE: (" twice", "the try before was done too"),
@@ -84,8 +89,10 @@ def _as_told(one: Operation, kept: set[int]) -> TransactionOutcome:
         return TransactionOutcome(
             "no answer", SILENT, "it was done" if one.value["id"] in kept else "not done"
         )
-    if known := ERRORS.get(error[:5]):
-        return TransactionOutcome(known[0], OK if error.startswith("23505") else REFUSED, known[1])
+    if known := ERRORS.get(error.partition(" ")[0]):
+        return TransactionOutcome(
+            known[0], OK if error.startswith(("23505", "1062")) else REFUSED, known[1]
+        )
     return (
         TransactionOutcome("no answer", SILENT, waited)
         if error == "timeout"

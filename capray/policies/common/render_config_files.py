@@ -36,6 +36,24 @@ SERVER = {
     "wal_receiver_timeout": "wal_receiver_timeout = {ms}",
     "wal_sender_timeout": "wal_sender_timeout = {ms}",
 }
+MYSQL_VARIABLES = {  # the settings that are system variables, with the form of their values
+    "transaction_isolation": "{}",
+    "innodb_lock_wait_timeout": "{s}",
+    "innodb_rollback_on_timeout": "{on}",
+    "innodb_deadlock_detect": "{on}",
+    "wait_timeout": "{s}",
+    "max_connections": "{}",
+    "rpl_semi_sync_source_timeout": "{ms}",
+    "rpl_semi_sync_source_wait_for_replica_count": "{}",
+    "rpl_semi_sync_source_wait_point": "{}",
+    "replica_net_timeout": "{s}",
+    "group_replication_consistency": "{}",
+    "group_replication_member_expel_timeout": "{s}",
+    "group_replication_unreachable_majority_timeout": "{s}",
+    "group_replication_autorejoin_tries": "{}",
+    "group_replication_exit_state_action": "{}",
+    "group_replication_paxos_single_leader": "{on}",
+}
 FILES: dict[str, Files] = {
     "rdbms": {"postgresql.conf": TRANSACTIONS},
     "redis": {
@@ -136,6 +154,24 @@ FILES: dict[str, Files] = {
             "catch_up_timeout=none": "catchUpTimeoutMillis: -1",
             "catch_up_timeout": "catchUpTimeoutMillis: {ms}",
             "chaining_allowed": "chainingAllowed: {}",
+        },
+    },
+    "mysql": {
+        "my.cnf": {
+            "replication=semisync": "plugin_load_add = semisync_source.so;semisync_replica.so\n"
+            "rpl_semi_sync_source_enabled = ON\nrpl_semi_sync_replica_enabled = ON",
+            "replication=group": "plugin_load_add = group_replication.so\n"
+            "group_replication_single_primary_mode = ON",
+            **{name: f"{name} = {unit}" for name, unit in MYSQL_VARIABLES.items()},
+        },
+        "CHANGE REPLICATION SOURCE TO": {
+            "source_connect_retry": "SOURCE_CONNECT_RETRY = {s}",
+            "source_retry_count": "SOURCE_RETRY_COUNT = {}",
+        },
+        "sysctl.conf": {
+            "tcp_keepalive_time": "net.ipv4.tcp_keepalive_time = {s}",
+            "tcp_keepalive_intvl": "net.ipv4.tcp_keepalive_intvl = {s}",
+            "tcp_keepalive_probes": "net.ipv4.tcp_keepalive_probes = {}",
         },
     },
     "dynamo": {

@@ -29,7 +29,7 @@ NOT_ONLINE = "3796 group_replication_consistency cannot be used on the current m
 OFFLINE_MODE = "3032 the server is currently in offline mode"
 
 TICK_US = 1_000_000  # alive_task and detector_task in xcom_detector.cc
-TERMINATE_US = 3_000_000  # TERMINATE_DELAY in xcom_base.cc: a removed member stops this much later
+TERMINATE_US = 3_000_000  # TERMINATE_DELAY in XCom: a removed member stops this much later
 JOIN_ATTEMPT_US = 60_000_000  # VIEW_MODIFICATION_TIMEOUT: how long a joining server awaits a view
 REJOIN_PAUSE_US = 300_000_000  # manual 20.7.7.3
 # Measured on 8.4.2, because the model does not have the mechanisms behind these times:

@@ -119,11 +119,16 @@ class MySqlSettings(SessionSettings, frozen=True, kw_only=True):
     client_timeout_us: Time = 1_000_000
 
     usual: ClassVar = {
-        "replication": ("async", "semisync", "group"),
-        "promote_after": ("0s", "15s"),
-        "rpl_semi_sync_source_timeout": ("10s", "1h"),
-        "group_replication_consistency": ("BEFORE_ON_PRIMARY_FAILOVER", "BEFORE"),
-        "group_replication_member_expel_timeout": ("5s", "0s"),
+        "promote_after replication": ("15s async", "15s semisync", "0s group"),
+        "rpl_semi_sync_source_timeout rpl_semi_sync_source_wait_point": (
+            "10s AFTER_SYNC",
+            "1h AFTER_SYNC",
+        ),
+        "group_replication_member_expel_timeout group_replication_consistency": (
+            "5s BEFORE_ON_PRIMARY_FAILOVER",
+            "0s BEFORE_ON_PRIMARY_FAILOVER",
+            "0s BEFORE",
+        ),
     }
 
     @property

@@ -211,6 +211,12 @@ mongodb w=1: The primary confirms alone. What it took while it was cut off, or h
   when its power failed, is gone, and who has read it has read what never was.
 mongodb linearizable: After each read the primary writes a no-op and waits until a majority has it.
   One that was replaced gets no such majority: only answers are lost.
+mysql semisync, failover: A source without replicas continues asynchronously after its timeout, and
+  nothing fences it. The writes that the promoted replica lacks are discarded.
+mysql group: A majority orders each write, so no acknowledged write is lost. Reads are local, so a
+  partitioned primary serves stale reads until it learns that it was expelled.
+mysql group BEFORE: Each read waits for a message that a majority has ordered. A member without a
+  majority therefore answers no read.
 """
 WHY = dict(parse_named_entries(_WHY))
 
@@ -219,6 +225,7 @@ _NOT_IN_CI = {
     *("cassandra ANY", "dynamo, last write wins", "redis, min-replicas 2", "postgres"),
     *("redis, appendfsync always", "postgres, asynchronous standby"),
     *("mongodb", "mongodb w=1", "mongodb linearizable"),
+    *("mysql semisync, failover", "mysql group", "mysql group BEFORE"),
     *("postgres, reads at the standby", "crdt, multi-value register", "abd, no write-back"),
 }
 CI_RUNGS = tuple(rung.name for rung in RUNGS if rung.name not in _NOT_IN_CI)
