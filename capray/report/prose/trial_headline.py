@@ -48,6 +48,8 @@ def describe_trial_outcome(trial: TrialSummary, name: str, record: Record) -> st
     if trial.truth is False:
         return f"{name} was not consistent {when}, and {succeeded}."
     verdict = "stayed consistent" if trial.truth else "showed no stale read or lost write"
+    if not main.answered:
+        return f"{name} {verdict} {when}, but no request succeeded."
     link = "and" if (main.share or 0) >= 0.95 else "but only"
     return f"{name} {verdict} {when}, {link} {succeeded}."
 
