@@ -41,8 +41,10 @@ def build_sweep(small: bool) -> capray.Sweep:
     return capray.Sweep(
         name="timeout-vs-failover-ci" if small else "timeout-vs-failover",
         variants=variants,
-        grids=(capray.Grid(nodes=(3,), durations=("15s" if small else "60s",)),),
+        grids=(capray.Grid(nodes=(3,), durations=("15s" if small else "45s",)),),
         seeds=1 if small else 5,
+        # The partition must begin after etcd's first election, which takes up to twice the timeout.
+        at_us=9_000_000 if small else 35_000_000,
         after_us=1_000_000,
         base={"workload": {"rate": 5, "keys": 5}},  # The rate is in requests per second and node.
     )

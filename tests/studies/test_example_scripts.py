@@ -30,7 +30,7 @@ def test_an_example_runs_its_trials_and_plots_every_database(name, monkeypatch, 
     if name == "timeout_vs_failover":
         for row in rows:
             timeout_s = int(row["label"].split()[-2])
-            assert row["failover_write_us"] > timeout_s * 0.5e6, row["label"]
+            assert row["failover_write_us"] > timeout_s * 0.9e6, row["label"]
 
 
 @pytest.mark.parametrize("name", EXAMPLES)
