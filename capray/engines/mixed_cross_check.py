@@ -75,7 +75,8 @@ def run_in_tasks_and_on_actors(
     awaited = {key for key, _, seed in in_tasks if seed == first_seed}
     actors = CrossCheckRun(renamed, awaited, fleets, in_flight, then, sites)
     left_on_actors = len(renamed)
-    for ending in iter_finished_jobs(TaskRun(in_tasks, 0, then, sites), actors):
+    # The actors are asked first, so that they reserve their CPUs before tasks occupy them all.
+    for ending in iter_finished_jobs(actors, TaskRun(in_tasks, 0, then, sites)):
         awaited.discard(ending[0])
         if ending[0] < 0:
             left_on_actors -= 1

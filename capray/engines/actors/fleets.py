@@ -118,7 +118,7 @@ class Fleet:
         self.given, self.fresh, self.calls = {}, [], deque()
         self.restarts += 1
         self.close()
-        if self.machine not in {node["NodeID"] for node in machines()}:
+        if self.machine and self.machine not in {node["NodeID"] for node in machines()}:
             self.machine = place_fleets(1)[0]
         self.network = self._start()
         return lost
@@ -129,6 +129,7 @@ class Fleet:
 
     def close(self) -> None:
         """Stop the fleet's actors and release its CPUs."""
+        self.calls.clear()  # A pending call would fail, which a run would take for a death.
         if ray.is_initialized():
             ray.kill(self.network)
         release_cpus(self.reservation)

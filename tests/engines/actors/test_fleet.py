@@ -111,6 +111,18 @@ def test_the_fleet_with_the_least_to_do_is_given_the_next_trial_and_no_more_than
     assert not fleet.FleetRun([Unstarted()], [], in_flight=4).ask()
 
 
+def test_a_closed_fleet_has_no_pending_call_that_could_restart_it(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    monkeypatch.setattr("ray.is_initialized", lambda: False)
+    idle = Unstarted()
+    run = fleet.FleetRun([idle], [job(7)])
+    assert run.ask()
+    idle.given.clear()
+    idle.close()
+    assert not run.ask()
+
+
 def test_the_largest_clusters_are_run_first_and_of_each_size_the_costliest() -> None:
     jobs = [job(1, 3, 5), job(2, 5, 5), job(3, 3, 50), job(4, 5, 5, rate=90.0)]
     run = fleet.FleetRun([Unstarted()], jobs, in_flight=8)
