@@ -191,6 +191,17 @@ VALUES: dict[str, dict[str, object]] = {
         )
     },
     "capray.report.prose.headline": {"PARTS": {2: " in two", 3: " in three"}},
+    "capray.report.pages.first_screen": {
+        "LONGER": (
+            "\n"
+            "<section id=longer><h2>When the cut is shorter, or longer</h2>\n"
+            "<p class=key>Answered <i class=large></i>on the larger side <i class=small></i>on the smaller side\n"
+            "<i class=old></i>reads out of date <i class=lost></i>confirmed writes lost</p>\n"
+            "<div class=panels id=panels>{panels}</div></section>"
+        ),
+        "ONE_LENGTH": "<p class=faint>At this size there was one length of the cut.</p>",
+    },
+    "capray.report.prose.comparison": {"NOBODY": 0.02},
     "capray.report.pages.sweep_page": {
         "USUAL": "What each policy gives up while the network is cut"
     },

@@ -43,7 +43,7 @@ class CurveAxis(NamedTuple):
     @property
     def full_title(self) -> str:
         """The title with the fixed values, for example `Nodes, 60 s partition`."""
-        return ", ".join([self.title + (" (log scale)" if self.is_log else ""), *self.fixed[:1]])
+        return ", ".join([self.title + (" on a log scale" if self.is_log else ""), *self.fixed[:1]])
 
 
 def line_label(row: Row) -> str:

@@ -17,7 +17,7 @@ from capray.report.figures.static.by_duration import (
     tile_panels,
 )
 from capray.report.figures.static.canvas import render_svg_versions
-from capray.report.figures.static.curves_svg import draw_curves_svg
+from capray.report.figures.static.curves_svg import NARROW, draw_curves_svg
 from capray.report.figures.static.headline_dots import draw_headline_dots
 from capray.report.pages.labels_and_captions import CAPTIONS, SUMMARY
 from capray.report.pages.sweep_page import add_display_names, variants_of
@@ -41,7 +41,6 @@ from capray.text_files import format_csv
 from capray.theme import DARK, LIGHT
 
 NARROW_PX = 500  # a figure that has less room takes its narrow form
-SMALLEST_PX = 260  # The curves are scaled down if they have less room.
 HEAD = ("database", "label", "machines", "cut", "measure", "mean", "low", "high", "trials")
 DOTS = tuple(  # what the dots stand for
     f"{measure}_during{side}{kind}"
@@ -106,7 +105,7 @@ def build_print_figures(
 def _curves_versions(curves: Curves, width: int) -> dict[str, str]:
     """Return the curves for a paper's column of `width` pixels, or else light and dark."""
     if width:
-        return {"curves": draw_curves_svg(curves, max(width, SMALLEST_PX), titled=False)}
+        return {"curves": draw_curves_svg(curves, max(width, NARROW), titled=False)}
     return {"curves": draw_curves_svg(curves), "curves-dark": draw_curves_svg(curves, colours=DARK)}
 
 

@@ -66,9 +66,11 @@ def plot_curves_figure(curves: Curves, narrow: bool = False) -> dict[str, Any]:
 
 
 def _horizontal_axis(panel: Panel, width_px: float) -> dict[str, Any]:
-    ticks = readable_ticks(panel.axis, width_px)
+    ticks, title = readable_ticks(panel.axis, width_px), panel.axis.full_title
+    if 6.4 * len(title) > width_px + LEFT:  # The caption names the fixed values too.
+        title = panel.axis.title + (", log scale" if panel.axis.is_log else "")
     return {
-        "title": _axis_title(panel.axis.full_title),
+        "title": _axis_title(title),
         "type": "log" if panel.axis.is_log else "linear",
         "range": axis_range(panel.axis),
         "tickvals": [tick.position for tick in ticks],

@@ -24,9 +24,9 @@ from capray.report.curves import (
 )
 from capray.report.figures.interactive.style import LineStyle, format_estimate_briefly
 from capray.report.figures.static.canvas import Drawing
-from capray.theme import LIGHT
+from capray.theme import LIGHT, make_units_nonbreaking
 
-WIDE, NARROW = 960, 380  # pixels
+WIDE, NARROW = 960, 400  # pixels
 MARGIN, LEFT, RIGHT, BELOW = 12, 58, 12, 50  # pixels around the figure and around a plot area
 LETTER = 0.58  # the average width of a letter in the widest of the fonts, relative to its size
 DASH_ARRAYS = {"dash": "7 5", "dot": "2 3", "dashdot": "8 3 2 3", "longdash": "13 5"}
@@ -91,7 +91,8 @@ def draw_curves_svg(
             centre = area.left + area.width / 2
             figure.text(centre, panel.metric.title, 14, weight=600, anchor="middle", down=20)
             draw_curve_panel(figure, panel, lines, area, shared_value_ticks(same_metric, lines))
-        figure.y += 30 + height + BELOW + (14 if cell < 280 else 0)
+        title_lines = max(len(_axis_title_lines(panel, cell - LEFT - RIGHT)) for panel in row)
+        figure.y += 30 + height + BELOW + 14 * (title_lines - 1)
     if titled:
         omitted = len(curves.lines) - len(lines)
         note = f" The figure shows {len(lines)} of the {len(curves.lines)} configurations."
@@ -115,7 +116,9 @@ def _write_paragraph(
     figure: Drawing, text: str, size: float, colour: str, weight: int = 400
 ) -> None:
     letter = size * (LETTER if weight > 400 else 0.53)
-    for line in textwrap.wrap(text, int((figure.width - 2 * MARGIN) / letter)):
+    for line in textwrap.wrap(
+        make_units_nonbreaking(text), int((figure.width - 2 * MARGIN) / letter)
+    ):
         figure.y += size * 1.35
         figure.text(MARGIN, line, size, colour, weight)
     figure.y += 6
@@ -124,7 +127,8 @@ def _write_paragraph(
 def _draw_legend(figure: Drawing, lines: Sequence[CurveLine]) -> None:
     x = math.inf
     for line in lines:
-        width = 36 + len(line.name) * 13 * LETTER
+        capitals = sum(letter.isupper() for letter in line.name)
+        width = 36 + 13 * (LETTER * len(line.name) + 0.15 * capitals)
         if x + width > figure.width:
             x, figure.y = MARGIN, figure.y + 20
         figure.parts.append(draw_line_sample(line.style, x, figure.y - 4.5))
@@ -184,10 +188,13 @@ def draw_curve_panel(
             figure.parts.append(f'<g class="curve">{stroke}{marks}</g>')
 
 
+def _axis_title_lines(panel: Panel, width: float) -> list[str]:
+    title, room = panel.axis.full_title, int((width + 30) / (12 * 0.53))
+    return [title] if len(title) <= room else title.replace(", ", ",\n", 1).splitlines()
+
+
 def _write_axis_titles(figure: Drawing, panel: Panel, area: PlotArea) -> None:
-    title, room = panel.axis.full_title, int((area.width + 40) / (12 * 0.53))
-    parts = [title] if len(title) <= room else title.replace(", ", ",\n", 1).splitlines()
-    for number, text in enumerate(parts):
+    for number, text in enumerate(_axis_title_lines(panel, area.width)):
         down = area.top + area.height + 35 + 14 * number
         figure.text(area.left + area.width / 2, text, 12, anchor="middle", down=down)
     place = f"translate({area.left - 44:g} {figure.y + area.top + area.height / 2:g}) rotate(-90)"
