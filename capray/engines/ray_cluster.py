@@ -98,7 +98,7 @@ class SameCaprayJobConfig(JobConfig):  # type: ignore[misc]
 
         def import_drivers_capray() -> None:  # A nested function is pickled by value.
             sys.path.insert(0, folder)
-            importlib.import_module("capray")
+            importlib.import_module("capray.errors")  # Later imports follow the package's path.
             sys.path.remove(folder)
 
         is_shadowed = Path("capray").is_dir() and Path.cwd().resolve() != Path(HERE).resolve()
