@@ -23,6 +23,9 @@ from capray._compat.imports import install as _install_old_names
 # for editors and type checkers; when a program runs, a name is fetched as it is asked for
 if TYPE_CHECKING:
     from capray.checkers.check import check as check
+    from capray.configs.api import simulate_faults as simulate_faults
+    from capray.configs.cluster import ClusterConfig as ClusterConfig
+    from capray.configs.reader import read_config as read_config
     from capray.engines.interactive_cluster import Cluster as Cluster
     from capray.errors import InputError as InputError
     from capray.measures.measure import measure as measure
@@ -53,6 +56,7 @@ if TYPE_CHECKING:
 _FACE = {
     "Answer": "studies.framework.measured_vs_published",
     "Cluster": "engines.interactive_cluster",
+    "ClusterConfig": "configs.cluster",
     "Grid": "sweep.grid",
     "InputError": "errors",
     "Operation": "record.record",
@@ -69,11 +73,13 @@ _FACE = {
     "draw": "rendering.results_directory",
     "measure": "measures.measure",
     "plot_curves": "rendering.curves_file",
+    "read_config": "configs.reader",
     "read_history": "record.history_files",
     "run_sweep": "sweep.run",
     "search": "searching.api",
     "save_figures": "rendering.results_directory",
     "simulate": "simulation.trial",
+    "simulate_faults": "configs.api",
     "spacetime": "report.figures.interactive.spacetime",
     "timeline": "report.figures.interactive.timeline",
     "write_history": "record.history_files",

@@ -20,7 +20,7 @@ from capray.scenario.latency.distributions import AnyDistribution
 from capray.scenario.links import Link
 from capray.scenario.membership_changes import unsupported_change_problems
 from capray.scenario.scenario import Scenario, from_dict
-from capray.scenario.workload import LEADER, Workload
+from capray.scenario.workload import FOLLOWER, LEADER, Workload
 from capray.simulation.net.network import Network
 from capray.simulation.trial import Trial
 
@@ -272,7 +272,7 @@ class Cluster:
         ]:
             raise InputError(problem)
         number = self.engine.begin_fault(self.now, fault)
-        if LEADER in fault.numbers:  # Record which node is the leader at this moment.
+        if {LEADER, FOLLOWER} & set(fault.numbers):  # Record which node has the role now.
             fault = msgspec.structs.replace(fault, nodes=self.engine.struck(number))
         self.active[number], self.since[number] = fault, self.now
         self.engine.advance(self.now)

@@ -25,7 +25,6 @@ from capray.scenario.partition_shapes import (
     partition_from_links,
     resolve,
 )
-from capray.scenario.workload import LEADER
 
 if TYPE_CHECKING:
     from capray.real.network_actor import NetworkActor
@@ -41,8 +40,7 @@ class RealFault:
         self.network, self.fault, self.index = network, fault, len(network.windows)
         leader = network.find_leader()
         self.nodes, self.leader, self.now = network.scenario.nodes, leader or 0, fault.at_us
-        named = fault.numbers or (LEADER,)
-        self.struck = tuple(self.leader if node == LEADER else node for node in named)
+        self.struck = fault.targets(self.leader, {})
         earlier_custom_faults = sum(":" in window.kind for window in network.windows)
         self.stream = Stream(network.plan.seed, "fault", earlier_custom_faults)
         self.window = FaultWindow(

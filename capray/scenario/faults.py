@@ -8,6 +8,7 @@ Sources of the durations: Turner et al., SIGCOMM 2010 (CENIC), and public incide
 from __future__ import annotations
 
 import re
+from collections.abc import Mapping
 from typing import Any, cast
 
 import msgspec
@@ -25,10 +26,10 @@ from capray.scenario.latency.distributions import (
     MixtureComponent,
     inverse_cdf_table,
 )
-from capray.scenario.membership_changes import NOBODY
+from capray.scenario.membership_changes import CHANGES, NOBODY
 from capray.scenario.parse_settings import parse_settings_struct
 from capray.scenario.partition_shapes import NAMED, SHAPES, WHO_LEADS, resolve_nodes
-from capray.scenario.workload import LEADER
+from capray.scenario.workload import FOLLOWER, LEADER
 
 FLAPPING_US = 2_000_000  # the shape's own period
 
@@ -39,7 +40,8 @@ class Fault(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=Tru
     `kind`: one of KINDS (fault_kinds.py, which says what each does), or `module:Class` of the
     user's own, with its `settings`. A partition and a `link` take `shape`: a shape's name, groups
     written out (`0,1|2,3,4`) or links (`0-3, 1>2`; in TOML also `links = ["0-3", "1>2"]`).
-    `nodes`: numbers, regions (`dc:virginia`) or `leader`. `period_us`: it is there and gone by
+    `nodes`: numbers, regions (`dc:virginia`), `leader` or `follower`.
+    `period_us`: it is there and gone by
     turns, so long each. `on`: not at `at_us` but one lookahead after an event (fault_triggers.py),
     the `nth` from `at_us` on, at whichever node or at `on_node`. `on_role = "leader"` is `on =
     "role:leader"`.
@@ -106,13 +108,28 @@ class Fault(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=Tru
         """The nodes that it names, once they are `numbered`."""
         return cast(tuple[int, ...], self.nodes)
 
+    def targets(self, leader: int, roles: Mapping[int, str]) -> tuple[int, ...]:
+        """Return the nodes that the fault strikes, given the leader and the nodes' current roles.
+
+        `follower` is the first node in the role of a follower, or else the first other node.
+        """
+        followers = [node for node, role in roles.items() if role == "follower" and node != leader]
+        by_role = {LEADER: leader, FOLLOWER: min(followers, default=1 if leader == 0 else 0)}
+        return tuple(by_role.get(node, node) for node in self.numbers or (LEADER,))
+
     def problems(self, count: int, regions: tuple[str, ...] = (), machines: int = 0) -> list[str]:
         """Complaints about this fault in a cluster of `count` nodes, which stand in `regions`;
         `machines`: with those of clients, which can be unplugged and stand still too."""
         of_clients = self.shape == "unplug" or self.kind == "pause"
         most = machines or count if of_clients else count
         nodes, period = list(self.nodes), self.period_us
-        apart = {LEADER, *range(most)}.issuperset(nodes) and len(set(nodes)) == len(nodes)
+        # A follower cannot be named beside a number, because both could be the same node.
+        by_role = count > 1 and self.kind not in CHANGES and {LEADER, FOLLOWER}.issuperset(nodes)
+        is_known = by_role or {LEADER, *range(most)}.issuperset(nodes)
+        apart = is_known and len(set(nodes)) == len(nodes)
+        if FOLLOWER in nodes and not by_role:
+            accepts = "follower alone or with leader, in a cluster of two or more nodes, and not in a membership change"
+            return [str(invalid_value("fault.nodes", "follower", accepts))]
         checks = [
             ("at_us", self.at_us, self.at_us >= 0, "0 or more microseconds"),
             ("for_us", self.for_us, self.for_us >= 0, "0 or more microseconds"),
@@ -129,10 +146,14 @@ class Fault(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=Tru
 def _numbers(node: int | str, count: int, regions: tuple[str, ...]) -> tuple[int, ...]:
     if isinstance(node, int):
         return (node,)
+    if node == "follower":
+        return (FOLLOWER,)
     found = (LEADER,) if node == WHO_LEADS else resolve_nodes(node, count, regions, LEADER)
     if not found:
         named = "".join(f", dc:{name}" for name in regions)
-        raise invalid_value("fault.nodes", node, f"nodes from 0 to {count - 1}, leader{named}")
+        raise invalid_value(
+            "fault.nodes", node, f"nodes from 0 to {count - 1}, leader, follower{named}"
+        )
     return found
 
 

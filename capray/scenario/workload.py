@@ -31,6 +31,7 @@ LEVELS = "shares that are 1 together, or less: the others have the store's own l
 ALONE = "false where clients also delete, update or write what is gone after a while"
 ABOVE_0 = "a number above 0 and at most 100"
 LEADER = -1  # among the nodes' numbers: whoever leads
+FOLLOWER = -2  # In the nodes of a fault, this stands for a node that follows the leader.
 OF_LOGS = {"write": "append", "read": "poll"}  # what a read and a write are where keys are logs
 # asked by clients on machines of their own
 FOR_THE_NAMED = ("cas", "acquire", "release", "increment", "write-for")

@@ -19,7 +19,6 @@ from capray.record.record import Record
 from capray.scenario.faults import Fault
 from capray.scenario.partition_shapes import resolve
 from capray.scenario.scenario import Scenario
-from capray.scenario.workload import LEADER
 from capray.searching.claims import (
     INVARIANTS,
     OWN,
@@ -246,7 +245,7 @@ def _met_by(trial: Trial, fault: Fault) -> tuple[str, set[str]]:
     """Whom a fault strikes, by their roles, and which kinds of messages are on their way from them
     or to them."""
     network = trial.network
-    struck = [network.leader if node == LEADER else node for node in fault.numbers]
+    struck = fault.targets(network.leader, network.roles) if fault.nodes else ()
     what = fault.kind if fault.kind != "partition" else "cut"
     roles = sorted({network.roles.get(node, "node") for node in struck}) or [_side(trial, fault)]
     whom, met = f"{what} of {' and '.join(roles)}", set()

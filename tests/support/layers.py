@@ -31,7 +31,8 @@ MAY_IMPORT = {
     "play": "errors atomic_write theme record replica policies scenario simulation engines checkers measures",
     "rendering": "errors atomic_write theme record scenario real sweep report studies why play",
     "choose": "errors atomic_write theme record policies scenario engines measures sweep report play",
+    "configs": "errors text_files theme record policies scenario simulation engines measures play choose",
     "browser": "errors text_files atomic_write theme record replica policies scenario engines measures searching play",
-    "commands": "errors text_files atomic_write theme record replica policies scenario engines checkers measures real sweep report studies benchmarks why searching play rendering choose browser",
+    "commands": "errors text_files atomic_write theme record replica policies scenario engines checkers measures real sweep report studies benchmarks why searching play rendering choose configs browser",
 }
 FILES = sorted(PACKAGE.rglob("*.py"))

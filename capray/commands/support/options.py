@@ -125,7 +125,28 @@ Disk = Annotated[
 ]
 Rate = Annotated[float | None, Option(help="The number of requests per second per node.")]
 Set = Annotated[
-    list[str], Option("--set", help="A setting of the policy, as KEY=VALUE. Repeatable.")
+    list[str],
+    Option(
+        "--set",
+        help="A setting of the policy, as KEY=VALUE. The product's own names "
+        "and units work too, as in tickTime=2000. Repeatable.",
+    ),
+]
+Config = Annotated[
+    list[Path],
+    Option(
+        help="A configuration file of your own cluster, such as patroni.yml, server.properties or "
+        "docker-compose.yml. It provides the policy, the nodes and the settings. Repeatable.",
+        metavar="FILE",
+    ),
+]
+RunRequire = Annotated[
+    list[str],
+    Option(
+        help="A condition on a metric, such as lost_writes=0 or 'gap_write<=30s'. The exit code "
+        "is 1 if a trial violates the condition. Repeatable.",
+        metavar="CONDITION",
+    ),
 ]
 Fear = Annotated[
     list[str],

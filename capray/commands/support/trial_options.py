@@ -6,6 +6,9 @@ May not know: what is done with the trial.
 
 from __future__ import annotations
 
+import re
+import warnings
+from collections.abc import Sequence
 from pathlib import Path
 from typing import Any
 
@@ -13,7 +16,9 @@ import msgspec
 
 from capray.choose.named_fault_templates import apply_fault_profiles, parse_fault_profile
 from capray.commands.support.options import AT, FOR
-from capray.errors import duration_us, invalid_value, warn_input
+from capray.configs.cluster import ClusterConfig
+from capray.configs.set_options import translate_set_options
+from capray.errors import InputError, InputWarning, duration_us, invalid_value, warn_input
 from capray.play.site.incidents import story_file
 from capray.scenario.faults import FIELD_DURATIONS, draw_duration
 from capray.scenario.scenario import Scenario, from_dict
@@ -21,6 +26,8 @@ from capray.scenario.stories.story import Story, apply_variant, is_story, story_
 from capray.scenario.toml_format import read_toml
 from capray.scenario.transaction_clients import apply_setting_overrides
 from capray.scenario.unused_settings import describe_hidden_settings
+
+_CONFIG_NAME = re.compile(r"(?i)\.(?:ya?ml|conf|cfg|cnf|properties|service|env|cql)$")
 
 
 class FaultOptions(msgspec.Struct, frozen=True):
@@ -41,6 +48,7 @@ class NamedTrial(msgspec.Struct, frozen=True, kw_only=True):
     story: Story | None = None  # which it tells
     raw: dict[str, Any] = {}  # the file's plain data, with all options
     file: Path | None = None
+    config: ClusterConfig | None = None  # The result of reading the files of `--config`.
 
     @property
     def told_from(self) -> tuple[dict[str, Any], Path, str] | None:
@@ -58,6 +66,7 @@ def trial_from_options(
     cut: FaultOptions,
     rate: float | None,
     settings: list[str],
+    config_files: Sequence[Path] = (),
     **fields: object,
 ) -> NamedTrial:
     """The trial of a scenario's or a story's file, over which the options go; `fields` are those of
@@ -66,9 +75,17 @@ def trial_from_options(
     raw = _read_scenario(file, variant)
     seed = _checked_seed(raw.get("seed", 0) if seed is None else seed)
     raw |= drop_unset_options(**fields)
+    config = None
+    if config_files:
+        from capray.commands.support.config_options import read_config_under
+
+        config = read_config_under(config_files, raw, settings)
+        raw = config.scenario(**{name: raw[name] for name in raw if name != "settings"})
     if rate is not None:
         raw["workload"] = {**_table(raw, "workload"), "rate": rate}
-    overrides = parse_settings(settings)
+    overrides = parse_settings(
+        translate_set_options(raw.get("policy", Scenario().policy), settings)
+    )
     raw = apply_setting_overrides(raw, overrides)
     if cut.shape is not None:
         raw["faults"] = _faults(cut.shape, cut, seed)
@@ -77,7 +94,11 @@ def trial_from_options(
             raise invalid_value("fear", " ".join(cut.fears), "no --partition beside it")
         raw = apply_fault_profiles(raw, [parse_fault_profile(one) for one in cut.fears])
     story = story_from_dict(raw) if is_story(raw) else None
-    scenario = story.scenario() if story else from_dict(raw)
+    with warnings.catch_warnings():
+        if config is not None:  # Files set many keys that a given trial does not exercise.
+            for name in config.settings.keys() - overrides.keys():
+                warnings.filterwarnings("ignore", f"{name} has no effect", InputWarning)
+        scenario = story.scenario() if story else from_dict(raw)
     for note in describe_hidden_settings(scenario, overrides):
         warn_input(note)
     for group in scenario.clients:
@@ -86,12 +107,17 @@ def trial_from_options(
                 f"--rate has no effect on the client group {group.name!r}, because the group has "
                 f"its own rate of {group.rate:g}"
             )
-    return NamedTrial(scenario=scenario, seed=seed, story=story, raw=raw, file=file)
+    return NamedTrial(scenario=scenario, seed=seed, story=story, raw=raw, file=file, config=config)
 
 
 def _read_scenario(path: Path | None, variant: str) -> dict[str, Any]:
     """A scenario's or a story's file (or an incident's, by its name) as plain data; without one,
     the defaults."""
+    if path is not None and _CONFIG_NAME.search(path.name):
+        raise InputError(
+            f"scenario: {str(path)!r} looks like a database's configuration file and not like a "
+            f"scenario in TOML. Use `capray run --config {path}`"
+        )
     path = story_file(path)
     raw: dict[str, Any] = read_toml(path) if path else {}
     raw.pop("choose", None)  # what `capray choose` reads of the same file

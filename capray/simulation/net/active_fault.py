@@ -22,7 +22,6 @@ from capray.scenario.partition_shapes import (
     resolve,
 )
 from capray.scenario.remote_clients import blocked_links_with_clients
-from capray.scenario.workload import LEADER
 from capray.simulation.net.lane import LinkDegradation
 
 if TYPE_CHECKING:
@@ -63,9 +62,7 @@ class ActiveFault:
         self.what = fault.what
         self.nodes = network.scenario.nodes
         self.leader = network.leader
-        self.struck = tuple(
-            [self.leader if node == LEADER else int(node) for node in fault.nodes or (LEADER,)]
-        )
+        self.struck = fault.targets(self.leader, network.roles)
         # for faults of the user's own, named by how many of those came before
         earlier = sum(":" in one.kind for one in network.windows[:index])
         self.stream = Stream(network.seed, "fault", earlier)

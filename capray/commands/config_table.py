@@ -1,0 +1,112 @@
+"""`capray run --config` without a fault: simulate the usual faults, and print the table."""
+
+from __future__ import annotations
+
+import json
+import sys
+from typing import Any
+
+from capray.atomic_write import replace_file
+from capray.commands.run import RunRequest
+from capray.commands.terminal.wrap_and_progress import columns, show_progress_line, wrap_line
+from capray.configs import describe
+from capray.configs.cluster import ClusterConfig
+from capray.configs.fault_table import FaultTable, build_fault_table
+from capray.engines.engine import Engine
+from capray.errors import TrialsFailed, invalid_value
+
+PAGE = "config.html"
+WIDTH = 100
+
+
+def run_fault_table(request: RunRequest, config: ClusterConfig, raw: dict[str, Any]) -> None:
+    """Simulate the usual faults on the scenario `raw`, print the table, and write its page.
+
+    Raises TrialsFailed after printing if a trial violates a condition of `--require`.
+    """
+    out, where, constraints = request.out, request.where, request.constraints
+    files = {"history": request.history, "shiviz": request.shiviz, "figure": request.figure}
+    for option, value in {**files, "measure": ", ".join(request.measures)}.items():
+        if value:
+            raise invalid_value(option, str(value), "a single trial, so add --fear or --partition")
+    if out is not None and out.exists() and not out.is_dir():
+        raise invalid_value("out", str(out), "a directory")
+    where.validate()
+    with Engine(where, "config") as engine:
+        table = build_fault_table(raw, request.seed, engine, _show_progress)
+    violations = table.violations(constraints)
+    if out is not None:
+        from capray.configs.page import render_page
+
+        out.mkdir(parents=True, exist_ok=True)
+        replace_file(out / PAGE, render_page(config, table, violations))
+    if request.as_json:
+        print(json.dumps(describe.as_json(config, table, constraints)))
+    else:
+        lines = [
+            *_summary(config, table),
+            "",
+            *_table(table),
+            "",
+            *_wrap(" ".join(describe.footnotes(table))),
+        ]
+        lines += ["", *_inputs(config, request.every_measure)]
+        print("\n".join(lines if out is None else [*lines, "", f"Report: {out / PAGE}"]))
+    if violations:
+        raise TrialsFailed("; ".join(violations))
+
+
+def _show_progress(stage: str, done: int, total: int) -> None:
+    """Update the progress line in a terminal, and otherwise print one line for each stage."""
+    if not show_progress_line(f"{stage}: {done} of {total} trials") and not done:
+        print(f"{stage} ({total} {'trial' if total == 1 else 'trials'})", file=sys.stderr)
+
+
+def _wrap(text: str) -> list[str]:
+    return wrap_line(text, min(WIDTH, columns())) if text else []
+
+
+def _summary(config: ClusterConfig, table: FaultTable) -> list[str]:
+    lines = [*_wrap(describe.headline(table)), *_wrap(describe.fix_sentence(table))]
+    if table.fix:
+        lines += ["", *(f"  {line}" for line in describe.fix_lines(table.fix))]
+    return [*lines, "", describe.title(config)]
+
+
+def _table(table: FaultTable) -> list[str]:
+    """Return the lines of the table, with one group of columns for each consistency level."""
+    levels, by_fault = describe.grid(table.rows)
+    headings = describe.HEADINGS if levels == [""] else [("Outage",), ("Lost",), ("Stale",)]
+    rows = [["", *(words for _ in levels for words in line)] for line in zip(*headings)]
+    if levels != [""]:
+        rows.insert(0, ["", *(level for level in levels for _ in headings)])
+    for label, own in by_fault.items():
+        rows.append([label, *(cell for row in own for cell in describe.cells(row))])
+    widths = [max(map(len, column)) for column in zip(*rows)]
+    return [
+        "  ".join([label.ljust(widths[0]), *map(str.rjust, cells, widths[1:])])
+        for label, *cells in rows
+    ]
+
+
+def _inputs(config: ClusterConfig, show_all: bool) -> list[str]:
+    """Return the lines that say which keys were used, which were not, and what was assumed."""
+    used = describe.used_settings(config)
+    width = max((len(pair) for pair, _ in used), default=0)
+    lines = ["Settings used:" if used else "The files change no setting, so the defaults apply."]
+    lines += [f"  {pair.ljust(width)}  ({source})" for pair, source in used]
+    if config.not_modelled:
+        lines += [
+            "Keys that matter but are not modelled:",
+            *_wrap("  " + ", ".join(config.not_modelled)),
+        ]
+    if config.notes:
+        lines.append("Assumptions:")
+        for note in config.notes:
+            first, *rest = _wrap(f"    {note}")
+            lines += [f"  - {first.lstrip()}", *rest]
+    if config.ignored and show_all:
+        lines += ["Ignored keys:", *_wrap("  " + ", ".join(config.ignored))]
+    elif config.ignored:
+        lines.append(f"Ignored keys: {len(config.ignored)} (--all lists them)")
+    return lines

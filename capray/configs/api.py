@@ -1,0 +1,45 @@
+"""The Python equivalent of `capray run --config`."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Any
+
+from capray.choose.constraints import parse_constraint
+from capray.configs.cluster import ClusterConfig
+from capray.configs.describe import as_json
+from capray.configs.fault_table import build_fault_table
+from capray.engines.engine import Engine, EngineConfig
+
+
+def simulate_faults(
+    config: ClusterConfig, require: Sequence[str] = (), seed: int = 0
+) -> dict[str, Any]:
+    """Simulate the usual faults on a cluster, as `capray run --config FILE --json` does.
+
+    The trials run in worker processes, so a script must call this function under
+    `if __name__ == "__main__":`.
+
+    Args:
+        config: The cluster, as `read_config` returns it.
+        require: Conditions that every trial must meet, such as `"lost_writes=0"`.
+        seed: The first of the seeds with which each fault is simulated.
+
+    Returns:
+        The fields of `config`, and `faults` (one dict per row of the table), `summary` (a sentence
+        about the worst row), `fix` (a verified change of settings, or None) and `violations` (one
+        sentence per violated condition).
+
+    Raises:
+        InputError: A condition or a setting is not valid.
+
+    >>> result = simulate_faults(ClusterConfig(policy="redis", nodes=1), ["lost_writes=0"])
+    >>> result["violations"]
+    ['lost_writes=0 is violated when the primary crashes']
+    >>> result["fix"]["lines"]
+    {'redis.conf': ['appendonly yes', 'appendfsync always']}
+    """
+    constraints = [parse_constraint(text) for text in require]
+    with Engine(EngineConfig(engine="local"), "config") as engine:
+        table = build_fault_table(config.scenario(), seed, engine, lambda *_: None)
+    return as_json(config, table, constraints)

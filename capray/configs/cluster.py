@@ -1,0 +1,128 @@
+"""The result of reading configuration files, and the draft from which that result is built."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+from typing import Any
+
+import msgspec
+
+from capray.configs.entries import Entry, Section, last_value
+
+ASSUMED_NODES = 3
+
+
+class ClusterConfig(msgspec.Struct, frozen=True, kw_only=True):
+    """A cluster as its configuration files describe it. `read_config` returns this class.
+
+    It holds no password, address or line of the files.
+
+    Attributes:
+        policy: The name of the policy that models the product.
+        nodes: The number of nodes.
+        settings: The policy's settings, as a scenario takes them.
+        used: For each setting that a key provided, the file and the key.
+        not_modelled: The keys that affect behaviour under faults but have no effect in the model.
+        unreadable: The needed keys whose values are placeholders or are invalid.
+        ignored: The names of the other keys.
+        notes: The assumptions that capray made, as sentences.
+
+    >>> config = ClusterConfig(policy="etcd", nodes=3, settings={"election_timeout": "2s"})
+    >>> simulate(config.scenario(duration="1s"), seed=1).nodes
+    3
+    """
+
+    policy: str
+    nodes: int
+    settings: dict[str, Any] = {}
+    used: dict[str, str] = {}
+    not_modelled: list[str] = []
+    unreadable: list[str] = []
+    ignored: list[str] = []
+    notes: list[str] = []
+
+    def scenario(self, **fields: Any) -> dict[str, Any]:
+        """Return a scenario for this cluster, as plain data that `simulate` takes.
+
+        Args:
+            **fields: Other fields of the scenario, such as `faults`. They override the cluster's
+                own fields, and `settings` is merged into the cluster's settings.
+
+        Returns:
+            The scenario as a dict.
+        """
+        overrides = fields.get("settings", {})
+        settings = {**self.settings, **overrides} if isinstance(overrides, dict) else overrides
+        return {"policy": self.policy, "nodes": self.nodes, **fields, "settings": settings}
+
+
+@dataclass
+class Draft:
+    """A cluster while it is being read. The functions in `topology.py` complete it.
+
+    Attributes:
+        sections: The sections that belong to the product.
+        others: The sections of other products, such as the etcd beside Patroni.
+        nodes: The number of nodes. It is 0 until the user or `set_nodes` has given it.
+        overridden: The names of the settings that the user gives outside the files.
+    """
+
+    sections: list[Section]
+    others: list[Section]
+    nodes: int = 0
+    overridden: frozenset[str] = frozenset()
+    settings: dict[str, Any] = field(default_factory=dict)
+    used: dict[str, str] = field(default_factory=dict)
+    not_modelled: list[str] = field(default_factory=list)
+    unreadable: list[str] = field(default_factory=list)
+    ignored: list[str] = field(default_factory=list)
+    notes: list[str] = field(default_factory=list)
+    consulted: set[str] = field(default_factory=set)  # These keys are not reported as ignored.
+
+    @property
+    def entries(self) -> list[Entry]:
+        """The entries of all sections of the product."""
+        return [entry for section in self.sections for entry in section.entries]
+
+    @property
+    def servers(self) -> list[Section]:
+        """For each server that a container or a chart starts, the section that starts it."""
+        return [section for section in self.sections for _ in range(section.nodes)]
+
+    def value(self, *keys: str, section: Section | None = None) -> str:
+        """Return the last value of any of `keys`, in one section or in all, or "" if it is unset."""
+        self.consulted.update(keys)
+        return last_value(section.entries if section else self.entries, *keys)
+
+    def has_image(self, *words: str) -> bool:
+        """Return whether the name of some server's image contains all of `words`."""
+        return any(all(word in section.image for word in words) for section in self.sections)
+
+    def is_set(self, setting: str) -> bool:
+        """Return whether the files or the user give a setting."""
+        return setting in self.settings or setting in self.overridden
+
+    def assume(self, note: str, **settings: Any) -> None:
+        """Apply the settings that nobody gave, and add the note if there was such a setting."""
+        missing = {name: value for name, value in settings.items() if not self.is_set(name)}
+        if missing:
+            self.settings |= missing
+            self.notes.append(note)
+
+    def set_nodes(self, count: int) -> bool:
+        """Set the number of nodes to the files' `count` (0 if unknown), unless the user gave one.
+
+        Returns whether the number equals `count`, so that the files' per-node roles still apply.
+        """
+        if not self.nodes and not count:
+            self.notes.append(
+                f"The files do not give the number of nodes, so {ASSUMED_NODES} are assumed. "
+                "Use --nodes to change that."
+            )
+        elif self.nodes and count and self.nodes != count:
+            self.notes.append(
+                f"The files describe {count} nodes but {self.nodes} were requested, so roles and "
+                "priorities of single nodes are not applied."
+            )
+        self.nodes = self.nodes or count or ASSUMED_NODES
+        return self.nodes == count

@@ -1,0 +1,83 @@
+"""Render a fault table as a self-contained HTML page, for `capray run --config --out`."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from html import escape
+
+from capray.configs import describe
+from capray.configs.cluster import ClusterConfig
+from capray.configs.fault_table import FaultRow, FaultTable
+from capray.play.site.story_page import static_page
+from capray.theme import make_units_nonbreaking
+
+STYLE = """
+table{border-collapse:collapse;margin:14px 0}.scroll{overflow-x:auto}
+td,th{padding:7px 22px 7px 0;text-align:left;border-bottom:1px solid var(--rule);font-weight:400}
+thead th{color:var(--faint);vertical-align:bottom}.harmless{color:var(--faint)}
+.worst{font-weight:700}li{max-width:80ch;margin:4px 0}pre{max-width:80ch}
+.bar{display:block;height:4px;min-width:2px;margin-top:3px;border-radius:2px;background:var(--ink)}
+@media(max-width:760px){td,th{padding-right:10px;font-size:14px}}
+"""
+BAR_WIDTH = 110  # pixels, for a value that equals the length of the fault
+
+
+def render_page(config: ClusterConfig, table: FaultTable, violations: Sequence[str]) -> str:
+    """Return the page with the table, the fix, and what was used and assumed."""
+    parts = [
+        f'<p class="faint">{escape(describe.title(config))}</p>',
+        f"<h1>{_text(describe.headline(table))}</h1>",
+        *(f"<p><b>The requirement {_text(violation)}.</b></p>" for violation in violations),
+        _table(table.rows, table.worst),
+        f'<p class="faint">{_text(" ".join(describe.footnotes(table)))}</p>',
+    ]
+    if sentence := describe.fix_sentence(table):
+        parts.append(f"<h2>What would help</h2><p>{_text(sentence)}</p>")
+    if table.fix:
+        lines = "\n".join(describe.fix_lines(table.fix))
+        parts += [f"<pre>{escape(lines)}</pre>", _table(table.fix.rows, None)]
+    lists = {
+        "Settings used": [f"{pair} ({source})" for pair, source in describe.used_settings(config)],
+        "Keys that matter but are not modelled": config.not_modelled,
+        "Assumptions": config.notes,
+    }
+    for heading, items in lists.items():
+        if items:
+            parts.append(f"<h2>{heading}</h2><ul>{''.join(f'<li>{escape(i)}' for i in items)}</ul>")
+    if config.ignored:
+        summary = f"<summary>Ignored keys ({len(config.ignored)})</summary>"
+        parts.append(f"<details>{summary}<p>{escape(', '.join(config.ignored))}</p></details>")
+    return static_page(f"Faults in {describe.title(config)}", "\n".join(parts), STYLE)
+
+
+def _text(sentence: str) -> str:
+    return escape(make_units_nonbreaking(sentence))
+
+
+def _table(rows: Sequence[FaultRow], worst: FaultRow | None) -> str:
+    levels, by_fault = describe.grid(rows)
+    groups = "".join(f'<th colspan="3">Consistency level {escape(level)}' for level in levels)
+    headings = "".join(f"<th>{' '.join(words)}" for _ in levels for words in describe.HEADINGS)
+    head = f"<tr><td>{groups}</tr>" if levels != [""] else ""
+    body = "".join(
+        f'<tr><th scope="row">{escape(label)}{"".join(_cells(row, row is worst) for row in own)}'
+        for label, own in by_fault.items()
+    )
+    head += f"<tr><th>Fault{headings}"
+    return f'<div class="scroll"><table><thead>{head}</thead><tbody>{body}</tbody></table></div>'
+
+
+def _cells(row: FaultRow, is_worst: bool) -> str:
+    """Return the cells of a row, each with a bar whose length shows the value."""
+    lost_us, outage_us, stale_share = row.outcome
+    length_us = max(row.fault.fault["for_us"], 90_000_000)
+    html = ""
+    for text, share in zip(
+        describe.cells(row), (outage_us / length_us, lost_us / length_us, stale_share)
+    ):
+        bar = (
+            f'<i class="bar" style="width:{min(share, 1) * BAR_WIDTH:.0f}px"></i>' if share else ""
+        )
+        style = "harmless" if not share else "worst" if is_worst else ""
+        html += f'<td class="{style}">{_text(text)}{bar}'
+    return html
