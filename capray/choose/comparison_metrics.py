@@ -1,12 +1,12 @@
-"""On which counts settings are compared, each a column of a trial's measurement.
+"""The metrics on which `capray choose` compares configurations.
 
-Decides: which counts there are, what difference is none, and what a setting is said to gain or to
-give up by them.
-May not know: how settings are run, which of them are best.
+Each `Criterion` names a column of a trial's result row, the smallest difference that matters, and
+the phrases that describe a good or a bad value.
 
-While one cut parts the cluster, both sides are counted apart. Any other fear is judged by the whole
-trial, for its harm often comes after it: a leader that stood still loses writes when it goes on.
-What a request takes is that of the time before anything broke.
+If the only fault is one network partition, availability is measured separately on its two sides
+while it lasts. Other faults are judged over the whole trial, because their damage often comes
+later. For example, a paused leader loses writes when it resumes. Latency is measured before the
+first fault.
 """
 
 from __future__ import annotations
@@ -17,17 +17,26 @@ from typing import Any, NamedTuple
 from capray.theme import format_duration, percent
 
 Row = Mapping[str, Any]
-SAME = 0.03  # of all requests: a smaller difference is none
-NONE, ALL = 0.02, 0.95  # a side of which so few, or so many, were answered
+SAME = 0.03  # Fractions of requests that differ by at most this much count as equal.
+# At or below NONE a side counts as unavailable, and at or above ALL as available.
+NONE, ALL = 0.02, 0.95
 AT_ONCE_US = 100
 
 
 class Criterion(NamedTuple):
-    """`head`: its two lines above a column, none for what has none; `column`: where its value
-    stands; `better`: 1 where more is better, -1 where less is. Differences up to `slack`, or up to
-    the `part` of the larger value, are none. `gains`: what a good setting does, without a
-    superlative, for another may be better by less than the slack; `gives_up`: what
-    another one lacks, from its value and its other columns."""
+    """A metric on which configurations are compared, with its tolerance and its wording.
+
+    Attributes:
+        head: The two lines of the column heading. Both are empty if the metric has no column.
+        column: The name of the metric in a result row.
+        better: 1 if higher values are better, and -1 if lower values are better.
+        slack: Absolute differences up to this size are ignored.
+        part: Differences up to this fraction of the larger value are ignored.
+        show: Formats a value for a table cell.
+        gains: Describes a good value as a verb phrase. It uses no superlative, because another
+            configuration may be better by less than the tolerance.
+        gives_up: Describes a bad value as a noun phrase, given the value and its row.
+    """
 
     head: tuple[str, str]
     column: str
@@ -39,14 +48,17 @@ class Criterion(NamedTuple):
     gives_up: Callable[[float, Row], str]
 
     def value(self, row: Row) -> float | None:
-        """Its value in a row; a verdict is 1 or 0."""
-        found = row.get(self.column)
-        if isinstance(found, str):
-            return {"valid": 1.0, "invalid": 0.0}.get(found)
-        return None if found is None else float(found)
+        """Return this metric's value in a row. A valid verdict is 1, and an invalid one is 0."""
+        value = row.get(self.column)
+        if isinstance(value, str):
+            return {"valid": 1.0, "invalid": 0.0}.get(value)
+        return None if value is None else float(value)
 
     def apart(self, one: float | None, other: float | None) -> int:
-        """1 where the first is better, -1 where the other is, 0 where no one can tell."""
+        """Return 1 if the first value is better, -1 if it is worse, and 0 within the tolerance.
+
+        The result is also 0 if either value is missing.
+        """
         if one is None or other is None:
             return 0
         if abs(one - other) <= max(self.slack, self.part * max(abs(one), abs(other))):
@@ -54,20 +66,21 @@ class Criterion(NamedTuple):
         return self.better if one > other else -self.better
 
 
-def _wait(us: float) -> str:
-    return format_duration(us) if us >= AT_ONCE_US else "at once"
+def _format_latency(us: float) -> str:
+    return format_duration(us) if us >= AT_ONCE_US else f"<{format_duration(AT_ONCE_US)}"
 
 
 def _number(value: float) -> str:
     return f"{value:,.0f}" if value == int(value) or value >= 10 else f"{value:.1f}"
 
 
-def _writes(count: float) -> str:
-    return f"{_number(count)} write{'s' * (count != 1)}"
+def _counted(count: float, noun: str) -> str:
+    """Format a count with its noun, such as "1 write" or "12 writes"."""
+    return f"{_number(count)} {noun}" if count == 1 else f"{_number(count)} {noun}s"
 
 
-def _missing(row: Row, side: str) -> list[str]:
-    """Which of writes and reads nobody had an answer to on a side."""
+def _unavailable_operations(row: Row, side: str) -> list[str]:
+    """Return "writes", "reads" or both if almost none succeeded on that side of a partition."""
     return [
         f"{kind}s"
         for kind in ("write", "read")
@@ -75,70 +88,71 @@ def _missing(row: Row, side: str) -> list[str]:
     ]
 
 
-def _cut_off(share: float, row: Row) -> str:
-    missing, others = _missing(row, "minority"), _missing(row, "majority")
-    if missing and missing == others:
-        return f"all {' and '.join(missing)}, everywhere"
-    what = " and ".join(missing) or f"{percent(1 - share)} of answers"
-    return f"{what} where the network is cut off"
+def _describe_side_cost(share: float, row: Row, side: str) -> str:
+    unavailable = _unavailable_operations(row, side)
+    other_side = "majority" if side == "minority" else "minority"
+    if not unavailable:
+        return f"{percent(1 - share)} failed requests on the {side} side"
+    if unavailable != _unavailable_operations(row, other_side):
+        return f"no {' or '.join(unavailable)} on the {side} side"
+    # Both sides lack the same operations, which is reported only once.
+    return f"no {' or '.join(unavailable)} on either side" if side == "minority" else ""
 
 
-def _others(share: float, row: Row) -> str:
-    missing = _missing(row, "majority")
-    if missing and missing == _missing(row, "minority"):
-        return ""
-    return f"{' and '.join(missing) or f'{percent(1 - share)} of answers'} among the others"
+def _describe_stale_cost(share: float, row: Row) -> str:
+    baseline = row.get("stale_share_ordered_before") or 0.0
+    before = f" ({percent(baseline)} even before the fault)" if baseline > SAME else ""
+    return f"{percent(share)} stale reads{before}"
 
 
-def _old(share: float, row: Row) -> str:
-    daily = row.get("stale_share_ordered_before") or 0.0
-    quiet = f" (of {percent(daily)} on a quiet day)" if daily > SAME else ""
-    return f"the truth of {percent(share)} of reads{quiet}"
+def _describe_availability(share: float) -> str:
+    return "stays available" if share > 0.99 else f"serves {percent(share)} of requests"
 
 
-def _answers(share: float) -> str:
-    return "answers everybody" if share > 0.99 else f"answers {percent(share)}"
-
-
-def _answers_there(share: float) -> str:
-    whom = "all" if share > 0.99 else percent(share)
-    return f"answers {whom} where the network is cut off"
-
-
-def _truth(share: float) -> str:
-    return f"is out of date in only {percent(share)} of reads" if share else "is never out of date"
+def _describe_freshness(share: float) -> str:
+    return f"serves only {percent(share)} stale reads" if share else "serves no stale reads"
 
 
 CUT_OFF = Criterion(
-    ("answered", "cut off"),
+    ("minority", "available"),
     "availability_during_minority",
     1,
     SAME,
     0,
     percent,
-    _answers_there,
-    _cut_off,
+    lambda share: f"{_describe_availability(share)} on the minority side",
+    lambda share, row: _describe_side_cost(share, row, "minority"),
 )
 OTHERS = CUT_OFF._replace(
-    head=("answered", "others"),
+    head=("majority", "available"),
     column="availability_during_majority",
-    gains=lambda share: f"answers {percent(share)} of the others",
-    gives_up=_others,
+    gains=lambda share: f"{_describe_availability(share)} on the majority side",
+    gives_up=lambda share, row: _describe_side_cost(share, row, "majority"),
 )
 ANSWERED = CUT_OFF._replace(
-    head=("", "answered"),
+    head=("", "available"),
     column="availability",
-    gains=_answers,
-    gives_up=lambda share, _: f"{percent(1 - share)} of answers",
+    gains=_describe_availability,
+    gives_up=lambda share, _: f"{percent(1 - share)} failed requests",
 )
-# where clusters differ: a machine that is down answers nothing, and is more of a small cluster
+# This replaces ANSWERED when clusters are compared. A crashed node serves nothing and is a larger
+# fraction of a small cluster, so overall availability would always favour the larger cluster.
 AT_WORST = ANSWERED._replace(
-    head=("answered", "at worst"),
+    head=("worst node", "available"),
     column="availability_worst_node",
-    gains=lambda share: f"{_answers(share)} at each machine that is up",
-    gives_up=lambda share, _: f"{percent(1 - share)} of answers at a machine that is up",
+    gains=lambda share: f"{_describe_availability(share)} on every running node",
+    gives_up=lambda share, _: f"{percent(1 - share)} failed requests on the worst running node",
 )
-OLD = Criterion(("out of", "date"), "stale_share_ordered", -1, SAME, 0, percent, _truth, _old)
+OLD = Criterion(
+    ("stale", "reads"),
+    "stale_share_ordered",
+    -1,
+    SAME,
+    0,
+    percent,
+    _describe_freshness,
+    _describe_stale_cost,
+)
 OLD_WHILE_CUT = OLD._replace(column="stale_share_ordered_during")
 LOST = Criterion(
     ("writes", "lost"),
@@ -147,62 +161,62 @@ LOST = Criterion(
     0,
     0.1,
     _number,
-    lambda count: f"loses only {_writes(count)}" if count else "loses no write",
-    lambda count, _: f"{_writes(count)} told ok",
+    lambda count: (
+        f"loses only {_counted(count, 'acknowledged write')}"
+        if count
+        else "loses no acknowledged writes"
+    ),
+    lambda count, _: f"the loss of {_counted(count, 'acknowledged write')}",
 )
 TRUTH = Criterion(
     ("", ""),
     "linearizable",
     1,
-    0.5,  # of the runs
+    0.5,  # The fractions of linearizable trials must differ by more than this.
     0,
     str,
-    lambda _: "tells one truth",
+    lambda _: "stays linearizable",
     lambda _, row: (
         ""
         if row.get("lost_writes") or row.get("stale_reads_ordered")
-        else "one truth while a write is under way"
+        else "violations of linearizability"
     ),
 )
 NO_WRITE = Criterion(
-    ("no write", "for"),
+    ("write", "outage"),
     "gap_write_us",
     -1,
     500_000,
     0.1,
     format_duration,
-    lambda us: f"takes writes again after {format_duration(us)}",
-    lambda us, _: f"writes for {format_duration(us)}",
+    lambda us: f"accepts writes again after {format_duration(us)}",
+    lambda us, _: f"a write outage of {format_duration(us)}",
 )
 LEADERS = Criterion(
-    ("new", "leaders"),
+    ("leader", "changes"),
     "leader_changes",
     -1,
     1,
     0,
     _number,
-    lambda count: (
-        "keeps its leader"
-        if not count
-        else f"has only {_number(count)} new leader{'s' * (count != 1)}"
-    ),
-    lambda count, _: f"{_number(count)} changes of the leader",
+    lambda count: f"has only {_counted(count, 'leader change')}" if count else "keeps its leader",
+    lambda count, _: _counted(count, "leader change"),
 )
 WRITE = Criterion(
-    ("a write", "takes"),
+    ("write", "latency"),
     "latency_p50_before_write_us",
     -1,
     1_000,
     0.1,
-    _wait,
-    lambda us: f"writes in {format_duration(us)}",
-    lambda us, _: f"{format_duration(us)} a write",
+    _format_latency,
+    lambda us: f"has a median write latency of {format_duration(us)}",
+    lambda us, _: f"a median write latency of {format_duration(us)}",
 )
 READ = WRITE._replace(
-    head=("a read", "takes"),
+    head=("read", "latency"),
     column="latency_p50_before_read_us",
-    gains=lambda us: f"reads in {format_duration(us)}",
-    gives_up=lambda us, _: f"{format_duration(us)} a read",
+    gains=lambda us: f"has a median read latency of {format_duration(us)}",
+    gives_up=lambda us, _: f"a median read latency of {format_duration(us)}",
 )
 COPIES = Criterion(
     ("", ""),
@@ -211,25 +225,26 @@ COPIES = Criterion(
     0,
     0,
     _number,
-    lambda count: f"keeps only {_number(count)} copies",
-    lambda count, _: f"room for {_number(count)} copies",
+    lambda count: f"stores only {_counted(count, 'replica')} of each key",
+    lambda count, _: f"storage for {_counted(count, 'replica')}",
 )
-MACHINES = COPIES._replace(  # a column only where clusters differ
+MACHINES = COPIES._replace(  # Rows have this column only when clusters are compared.
     column="machines",
-    gains=lambda count: f"needs only {_number(count)}",
-    gives_up=lambda count, _: f"the price of {_number(count)} machines",
+    gains=lambda count: f"needs only {_counted(count, 'node')}",
+    gives_up=lambda count, _: f"hardware for {_counted(count, 'node')}",
 )
 A_YEAR = Criterion(
-    ("no answer", "a year"),
+    ("downtime", "per year"),
     "no_answer_a_year_us",
     -1,
     1_000_000,
     0.1,
     format_duration,
-    lambda us: f"turns people away for only {format_duration(us)} a year",
-    lambda us, _: f"answers for {format_duration(us)} a year",
+    lambda us: f"has only {format_duration(us)} of downtime per year",
+    lambda us, _: f"{format_duration(us)} of downtime per year",
 )
-WEIGHED = "right_a_year"  # a column: the share that was right, by how often each trouble comes
+# The column with the fraction of correct responses, weighted by each fault's yearly duration.
+WEIGHED = "right_a_year"
 WHILE_CUT = (
     A_YEAR,
     CUT_OFF,
@@ -247,40 +262,46 @@ WHOLE = (A_YEAR, ANSWERED, LOST, OLD, TRUTH, NO_WRITE, LEADERS, WRITE, READ, COP
 
 
 def select_criteria(rows: Sequence[Row]) -> tuple[Criterion, ...]:
-    """The counts that say something of these trials, of several settings."""
-    led = all(row.get(LEADERS.column) is not None for row in rows)
-    every: Sequence[Criterion] = WHILE_CUT if all(map(is_single_partition, rows)) else WHOLE
+    """Return the criteria that apply to the faults of these trials and that have values."""
+    has_leader = all(row.get(LEADERS.column) is not None for row in rows)
+    criteria: Sequence[Criterion] = WHILE_CUT if all(map(is_single_partition, rows)) else WHOLE
     if MACHINES.column in rows[0]:
-        every = [{ANSWERED: AT_WORST, COPIES: MACHINES}.get(one, one) for one in every]
+        criteria = [
+            {ANSWERED: AT_WORST, COPIES: MACHINES}.get(criterion, criterion)
+            for criterion in criteria
+        ]
     return tuple(
-        one
-        for one in every
-        if (led or one not in (NO_WRITE, LEADERS))
-        and any(one.value(row) is not None for row in rows)
+        criterion
+        for criterion in criteria
+        if (has_leader or criterion not in (NO_WRITE, LEADERS))
+        and any(criterion.value(row) is not None for row in rows)
     )
 
 
 def is_single_partition(row: Row) -> bool:
-    """Whether the cluster was parted once, and nothing else broke."""
+    """Return whether the only fault of a row's trial was a single network partition."""
     sides = row.get("availability_during_minority") is not None
     return sides and "availability_during_1" not in row
 
 
 def wrong_answer_share(row: Row) -> float:
-    """Of all requests those that were answered with something old, or told ok and lost: while it
-    was cut, or in the whole trial."""
+    """Return the fraction of a trial's requests that were stale reads or lost writes.
+
+    With a single partition, only requests during the partition count. With transactions, the column
+    `harmful` supplies the count.
+    """
     if "harmful" in row:
         return float(row["harmful"] / max(1, row["operations"]))
-    while_ = "_during" if is_single_partition(row) else ""
-    found = [row.get(f"{kind}{while_}") or 0 for kind in ("stale_reads_ordered", "lost_writes")]
-    return float(sum(found) / max(1, row[f"operations{while_}"]))
+    phase = "_during" if is_single_partition(row) else ""
+    counts = [row.get(f"{kind}{phase}") or 0 for kind in ("stale_reads_ordered", "lost_writes")]
+    return float(sum(counts) / max(1, row[f"operations{phase}"]))
 
 
 def correct_answer_share(row: Row) -> float:
-    """Of all requests those that were answered, and right."""
+    """Return the fraction of a trial's requests that succeeded and were neither stale nor lost."""
     if WEIGHED in row:
         return float(row[WEIGHED])
-    whole = AT_WORST if MACHINES.column in row else ANSWERED
+    criterion = AT_WORST if MACHINES.column in row else ANSWERED
     return float(
-        row["availability_during" if is_single_partition(row) else whole.column] or 0
+        row["availability_during" if is_single_partition(row) else criterion.column] or 0
     ) - wrong_answer_share(row)

@@ -1,9 +1,7 @@
-"""What somebody will not accept: `lost_writes=0`, `availability>=0.99`; and which wishes exclude
-each other.
+"""The requirements of `capray choose --require`, such as `lost_writes=0` or `availability>=0.99`.
 
-Decides: how a wish is read, when a setting grants it, why none grants all.
-May not know: settings, how trials are run.
-A wish is about a measure of docs/measures.md, and is held against its mean over all runs.
+A requirement limits the mean of a metric over all trials of a configuration. This module parses
+requirements, checks them, and finds the smallest set that no configuration meets.
 """
 
 from __future__ import annotations
@@ -28,11 +26,11 @@ HOLDS: dict[str, Callable[[float, float], bool]] = {
 }
 ANSWERS = ("availability", "cap_available", "gap", "failover")
 TRUTH = ("stale", "lost_writes", "linearizable", "conflicts", "divergence", "gamma")
-Means = Mapping[str, float | None]  # of one setting, by measure
+Means = Mapping[str, float | None]  # The mean of each metric for one configuration.
 
 
 class Constraint(NamedTuple):
-    """`text`: as it was typed; `limit` in the measure's unit."""
+    """A requirement on a metric's mean. `text` is as typed, and `limit` is in the metric's unit."""
 
     text: str
     measure: str
@@ -40,19 +38,21 @@ class Constraint(NamedTuple):
     limit: float
 
     def granted(self, means: Means) -> bool:
-        """Whether a setting grants it; never, where it was not measured."""
+        """Return whether a configuration's means meet this requirement. A missing mean does not."""
         mean = means.get(self.measure)
         return mean is not None and HOLDS[self.sign](mean, self.limit)
 
     def short_by(self, means: Means) -> float:
-        """How far a setting is from it, as a part of the larger of the two values."""
+        """Return the relative distance of a configuration from meeting this requirement (0 to
+        1).
+        """
         mean = means.get(self.measure)
         if mean is None:
             return 1.0
         return 0.0 if self.granted(means) else abs(mean - self.limit) / max(mean, self.limit)
 
     def shown(self, means: Means) -> str:
-        """What a setting has in its place."""
+        """Format a configuration's mean of the required metric."""
         mean = means.get(self.measure)
         if mean is None:
             return "not measured"
@@ -60,16 +60,18 @@ class Constraint(NamedTuple):
 
 
 def parse_constraint(text: str) -> Constraint:
-    """`lost_writes=0`, `gap_write<=5s`.  Raises InputError."""
-    found = FORM.fullmatch(text)
-    if found is None:
-        raise invalid_value("require", text, "MEASURE=VALUE, MEASURE<=VALUE or MEASURE>=VALUE")
-    name, sign, value = found.groups()
+    """Parse a requirement such as `lost_writes=0` or `gap_write<=5s`, or raise InputError."""
+    match = FORM.fullmatch(text)
+    if match is None:
+        raise invalid_value("require", text, "METRIC=VALUE, METRIC<=VALUE or METRIC>=VALUE")
+    name, sign, value = match.groups()
     known = known_measures()
-    measure = next((one for one in (current_name(name), f"{name}_us") if one in known), "")
+    measure = next((column for column in (current_name(name), f"{name}_us") if column in known), "")
     if not measure:
-        near = get_close_matches(name, known, 3, 0.5) or ["availability", "lost_writes"]
-        raise invalid_value("require", text, f"a measure of a trial, such as {', '.join(near)}")
+        suggestions = get_close_matches(name, known, 3, 0.5) or ["availability", "lost_writes"]
+        raise invalid_value(
+            "require", text, f"a metric of a trial, such as {', '.join(suggestions)}"
+        )
     return Constraint(text, measure, sign, _limit(value, measure, text))
 
 
@@ -83,7 +85,9 @@ def _limit(value: str, measure: str, text: str) -> float:
         number = -1.0
     if not 0 <= number < float("inf"):
         raise invalid_value(
-            "require", text, "a number of 0 or more; a time with its unit: gap_write<=5s"
+            "require",
+            text,
+            "a number of 0 or more, or a duration with its unit, as in gap_write<=5s",
         )
     return number / 100 if value.endswith("%") else number
 
@@ -91,14 +95,17 @@ def _limit(value: str, measure: str, text: str) -> float:
 def find_conflicting_constraints(
     wishes: Sequence[Constraint], every: Sequence[Means]
 ) -> tuple[Constraint, ...]:
-    """The fewest wishes that no setting grants together; none where one grants all."""
+    """Return the smallest set of requirements that no configuration meets at the same time.
+
+    The result is empty if some configuration meets all requirements.
+    """
     for size in range(1, len(wishes) + 1):
-        for some in combinations(wishes, size):
-            if not any(all(wish.granted(means) for wish in some) for means in every):
-                return some
+        for subset in combinations(wishes, size):
+            if not any(all(wish.granted(means) for wish in subset) for means in every):
+                return subset
     return ()
 
 
 def is_cap_tradeoff(some: Sequence[Constraint]) -> bool:
-    """Whether they ask for answers and for one truth at once."""
+    """Return whether the requirements include both an availability and a consistency metric."""
     return all(any(wish.measure.startswith(kind) for wish in some) for kind in (ANSWERS, TRUTH))

@@ -1,15 +1,15 @@
-"""Which settings get more runs: a race, in which those that are clearly worse end early.
+"""The racing algorithm that decides how many trials each candidate configuration gets.
 
-Decides: how many runs each setting gets, and when one is out.
-May not know: what a setting or a count means, where trials are run.
-Source: S-Race (Zhang, Georgiopoulos and Anagnostopoulos, GECCO 2013), a race over several counts at
-once: a setting is out once another one has beaten it in so many runs that chance does not explain
-it, by a sign test. Its correction for many pairs is left out, for it would take twice the runs.
+Candidates run in rounds, and those that are clearly worse are eliminated after each round. The
+method is S-Race (Zhang, Georgiopoulos and Anagnostopoulos, GECCO 2013), which compares several
+metrics at once with a sign test. Its correction for multiple comparisons is omitted, because it
+would double the number of trials.
 
-- In one run a setting beats another that is better on no count, and worse on one. Under one seed
-  all meet the same requests.
-- Settings that gave the same numbers to the last digit in five runs are one, and the first runs on.
-- All have the same number of runs at each look, so that the answer depends on the seed alone.
+- Under one seed, all candidates receive the same requests. A candidate wins that seed against
+  another if it is better on at least one metric and worse on none.
+- Candidates with identical results after five seeds are duplicates, and only the first continues.
+- All remaining candidates have the same number of trials after each round, so the outcome depends
+  only on the seed.
 """
 
 from __future__ import annotations
@@ -27,19 +27,28 @@ from capray.choose.comparison_metrics import (
 )
 from capray.sweep.stats import paired_difference
 
-ROUNDS = (1, 5, 7, 10)  # runs of each setting at each look: five can win a sign test
+# The total number of trials per candidate after each round. A sign test needs at least five.
+ROUNDS = (1, 5, 7, 10)
 CHANCE = 0.05
-TIE = 0.01  # of all requests: who answers so few more does not stand first for it
+TIE = 0.01  # Fractions of correct responses that differ by at most this much are a tie.
 OF_ITS_OWN = (
     "record",
     "linearizable",
-)  # a digest names the settings; a verdict may run out of time
-Rows = Mapping[int, Mapping[int, Row]]  # setting -> seed -> what it came to
+    # These columns are ignored when looking for duplicates. The digest covers the settings, and the
+    # checker may run out of budget.
+)
+Rows = Mapping[int, Mapping[int, Row]]  # The result rows, by candidate and seed.
 
 
 class Standing(NamedTuple):
-    """Where the race stands: who is still in it, best first; of the others who beat them, or did
-    the same; and whether more runs could change the order."""
+    """The state of the race after a round.
+
+    Attributes:
+        runs: The number of trials that each remaining candidate has had.
+        left: The remaining candidates, best first.
+        beaten_by: For each eliminated candidate, the candidate that beat or duplicated it.
+        certain: Whether the ranking is settled, so that more trials are unnecessary.
+    """
 
     runs: int
     left: tuple[int, ...]
@@ -48,7 +57,7 @@ class Standing(NamedTuple):
 
 
 def beats(one: Row, other: Row, counts: Sequence[Criterion]) -> bool:
-    """Whether the first is worse on no count, and better on one."""
+    """Return whether the first trial is better on at least one criterion and worse on none."""
     signs = [count.apart(count.value(one), count.value(other)) for count in counts]
     return min(signs, default=0) >= 0 and max(signs, default=0) > 0
 
@@ -56,8 +65,7 @@ def beats(one: Row, other: Row, counts: Sequence[Criterion]) -> bool:
 def surely_beats(
     one: Mapping[int, Row], other: Mapping[int, Row], counts: Sequence[Criterion]
 ) -> bool:
-    """Whether the first beat the second in more runs than chance explains (a one-sided sign
-    test)."""
+    """Return whether the first candidate won significantly more seeds (a one-sided sign test)."""
     both = one.keys() & other.keys()
     won = sum(beats(one[seed], other[seed], counts) for seed in both)
     lost = sum(beats(other[seed], one[seed], counts) for seed in both)
@@ -66,13 +74,16 @@ def surely_beats(
 
 
 def ranking_key(rows: Mapping[int, Row]) -> tuple[float, float]:
-    """Where a setting stands, the best first: by the share of requests that were answered, and
-    right; of those that are as good to a hundredth by the share that was answered wrongly."""
-    good, old = (
-        fsum(map(of, rows.values())) / len(rows)
-        for of in (correct_answer_share, wrong_answer_share)
+    """Return the key that sorts candidates from best to worst, given a candidate's rows by seed.
+
+    Candidates are ranked by their mean fraction of correct responses, rounded to 1%. Ties go to the
+    candidate with fewer stale reads and lost writes.
+    """
+    correct, wrong = (
+        fsum(map(metric, rows.values())) / len(rows)
+        for metric in (correct_answer_share, wrong_answer_share)
     )
-    return -round(good, 2), old
+    return -round(correct, 2), wrong
 
 
 def race(
@@ -82,19 +93,23 @@ def race(
     rows: Rows,
     counts: Callable[[], Sequence[Criterion]],
 ) -> Iterator[Standing]:
-    """Run settings, by their numbers, until their order is certain, and yield each look. `run` puts
-    what it is asked for (a setting, a seed) into `rows`."""
+    """Run rounds of trials until the ranking is settled, and yield the standing after each round.
+
+    `settings` is the number of candidates. `run` receives (candidate, seed) pairs and must store
+    their results in `rows`. The race also ends after the last of `ROUNDS`.
+    """
     left, beaten_by = list(range(settings)), dict[int, int]()
     ran = 0
     for runs in ROUNDS:
         seeds = range(first_seed + ran, first_seed + runs)
-        run([(one, seed) for seed in seeds for one in left])
-        if ran:  # one run puts out nobody
-            beaten_by |= _alike(left, rows)
-            left = [one for one in left if one not in beaten_by]
-            beaten_by |= _beaten(left, rows, counts())
+        run([(candidate, seed) for seed in seeds for candidate in left])
+        if ran:  # A single trial is too little evidence to eliminate a candidate.
+            beaten_by |= _find_duplicates(left, rows)
+            left = [candidate for candidate in left if candidate not in beaten_by]
+            beaten_by |= _find_beaten(left, rows, counts())
         left = sorted(
-            (one for one in left if one not in beaten_by), key=lambda it: ranking_key(rows[it])
+            (candidate for candidate in left if candidate not in beaten_by),
+            key=lambda number: ranking_key(rows[number]),
         )
         ran = runs
         certain = runs > 1 and _is_certain(left, rows)
@@ -103,40 +118,44 @@ def race(
             return
 
 
-def _alike(left: Sequence[int], rows: Rows) -> dict[int, int]:
-    """Those that did in every run just what one before them did."""
+def _find_duplicates(left: Sequence[int], rows: Rows) -> dict[int, int]:
+    """Map each candidate whose results are identical to an earlier candidate's to that
+    candidate.
+    """
     seen: dict[object, int] = {}
-    out = {}
-    for one in left:
+    duplicates = {}
+    for candidate in left:
         numbers = tuple(
             tuple(value for name, value in row.items() if name not in OF_ITS_OWN)
-            for _, row in sorted(rows[one].items())
+            for _, row in sorted(rows[candidate].items())
         )
-        if (first := seen.setdefault(numbers, one)) != one:
-            out[one] = first
-    return out
+        if (first := seen.setdefault(numbers, candidate)) != candidate:
+            duplicates[candidate] = first
+    return duplicates
 
 
-def _beaten(left: Sequence[int], rows: Rows, counts: Sequence[Criterion]) -> dict[int, int]:
-    """Those that another one surely beats, and the best of these."""
-    out = {}
-    for one in left:
+def _find_beaten(left: Sequence[int], rows: Rows, counts: Sequence[Criterion]) -> dict[int, int]:
+    """Map each significantly beaten candidate to the best-ranked candidate that beats it."""
+    winners = {}
+    for candidate in left:
         better = [
-            other for other in left if other != one and surely_beats(rows[other], rows[one], counts)
+            other
+            for other in left
+            if other != candidate and surely_beats(rows[other], rows[candidate], counts)
         ]
         if better:
-            out[one] = min(better, key=lambda other: ranking_key(rows[other]))
-    return out
+            winners[candidate] = min(better, key=lambda other: ranking_key(rows[other]))
+    return winners
 
 
 def _is_certain(order: Sequence[int], rows: Rows) -> bool:
-    """Whether each is surely as good as the next one, as far as a person would care."""
-    for one, other in pairwise(order):
+    """Return whether each candidate is at worst `TIE` behind the next, with 95% confidence."""
+    for candidate, other in pairwise(order):
         ours, theirs = (
-            {seed: correct_answer_share(row) for seed, row in rows[it].items()}
-            for it in (one, other)
+            {seed: correct_answer_share(row) for seed, row in rows[number].items()}
+            for number in (candidate, other)
         )
-        found = paired_difference(theirs, ours)
-        if found.low is None or found.low < -TIE:
+        difference = paired_difference(theirs, ours)
+        if difference.low is None or difference.low < -TIE:
             return False
     return True

@@ -1,10 +1,8 @@
-"""What jitter would change, for who gives nothing but distances.
+"""A check of whether a recommendation of `capray choose` survives network jitter.
 
-Decides: which jitter is tried, and what is said of it.
-May not know: how settings are run.
-
-Over such links every message is on time, which favours short time-outs. So the question is asked
-again with a jitter of a tenth of the longest distance, on average. That share is our choice.
+If the user gives only constant latencies between regions, no message is ever late, which favours
+short timeouts. The comparison is then repeated with exponential jitter whose mean is a tenth of the
+longest latency. That fraction was chosen for capray.
 """
 
 from __future__ import annotations
@@ -18,14 +16,16 @@ from capray.errors import show_us
 from capray.scenario.latency.distributions import Constant
 from capray.theme import join_names
 
-PART = 10  # of the longest distance
+PART = 10  # The mean jitter is the longest latency divided by this number.
 MILLISECOND_US = 1_000
-MOST = 2  # numbers that are named
+MOST = 2  # At most this many changed metrics are mentioned.
 
 
 def jitter_us(settings: Sequence[Candidate]) -> int:
-    """The mean of the jitter that is tried; 0 where a link has one of its own, or no distances."""
-    links = [one.scenario.link_used for one in settings]
+    """Return the mean jitter to test, or 0 unless all links have constant inter-region
+    latencies.
+    """
+    links = [candidate.scenario.link_used for candidate in settings]
     if not all(
         link.regions and isinstance(link.latency, Constant) and not (link.between or link.by_class)
         for link in links
@@ -36,27 +36,30 @@ def jitter_us(settings: Sequence[Candidate]) -> int:
 
 
 def with_jitter(asked: TuningQuestion, mean_us: int) -> TuningQuestion:
-    """The same question over links with that jitter."""
+    """Return a copy of the tuning question whose links add exponential jitter with this mean."""
     latency = {"shape": "exponential", "mean_us": mean_us}
     raw = {**asked.raw, "link": {**asked.raw["link"], "latency": latency}}
-    return asked._replace(raw=raw, beside=tuple(with_jitter(it, mean_us) for it in asked.beside))
+    return asked._replace(
+        raw=raw, beside=tuple(with_jitter(other, mean_us) for other in asked.beside)
+    )
 
 
 def describe_jitter_effect(calm: Findings, rough: Findings, mean_us: int) -> str:
-    """The advice with jitter; where it is the same, the numbers that are not."""
+    """Describe how the results with jitter (`rough`) differ from those without it (`calm`)."""
     line = f'latency = {{ shape = "exponential", mean = "{show_us(mean_us)}" }}'
-    begun = f"Your links have distances alone, so every message is on time. With jitter ({line})"
-    ours, theirs = RecommendationText(calm), RecommendationText(rough)
-    if ours.advised[0] != theirs.advised[0]:
-        return f"{begun} the answer is another: {theirs.said}"
-    first = ours.advised[0]
+    opening = f"Your links have constant latencies. With jitter ({line}),"
+    calm_text, rough_text = RecommendationText(calm), RecommendationText(rough)
+    if calm_text.advised[0] != rough_text.advised[0]:
+        return f"{opening} the recommendation changes. {rough_text.said}"
+    first = calm_text.advised[0]
     changed = [
-        f"{' '.join(count.head).strip()} {count.show(now)} in place of {count.show(was)}"
+        f'"{" ".join(count.head).strip()}" changes from {count.show(was)} to {count.show(now)}'
         for count in calm.counts
         if count.head[1]
         and (was := calm.means[first][count.column]) is not None
         and (now := rough.means[first].get(count.column)) is not None
         and count.apart(was, now)
     ]
-    numbers = f": {join_names(changed[:MOST])}" if changed else ", and so are the numbers"
-    return f"{begun} the advice is the same{numbers}."
+    if not changed:
+        return f"{opening} the recommendation and its metrics stay the same."
+    return f"{opening} the recommendation stays the same, but {join_names(changed[:MOST])}."

@@ -1,12 +1,11 @@
-"""What people fear, by name: each as it stands in a scenario, so that one trial meets all of them,
-one after another.
+"""The named faults of the option `--fear`, and their translation into a scenario's faults.
 
-Decides: what a fear does, how long it lasts where nobody says it, when it comes.
-May not know: settings, measures.
+`capray choose`, `capray run` and `capray why` accept these names. One trial injects all named
+faults in sequence, with 20 s of recovery after each. For example:
 
-    region-cut                 the region where the leader stands is cut off, for a minute
-    pause=3s                   the leader's process stands still for 3 s
-    region-cut=10min/year      ten minutes once a year
+    region-cut                 The leader's region is partitioned from the others for a minute.
+    pause=3s                   The leader's process is paused for 3 s.
+    region-cut=10min/year      The partition lasts ten minutes and occurs once a year.
 """
 
 from __future__ import annotations
@@ -20,17 +19,24 @@ from capray.errors import UNITS_US, duration_us, invalid_value, show_us
 from capray.scenario.links import disk_preset
 from capray.theme import format_duration
 
-Raw = dict[str, Any]  # a scenario as plain data
-FIRST_US, REST_US = 10_000_000, 20_000_000  # before the first, and after each
+Raw = dict[str, Any]  # A scenario as plain data.
+FIRST_US, REST_US = 10_000_000, 20_000_000  # The time before the first fault, and after each fault.
 MINUTE, SECOND = UNITS_US["min"], UNITS_US["s"]
-STALLS = 0.002  # of a disk's synced writes, where it stalls: one in 20 s at 25 writes a second
-PATIENCE_US = 5_000_000  # etcd's own clients wait that long for a server whose disk stalls
-OFTEN = {"hour": 8766, "day": 365.25, "week": 52.18, "month": 12, "year": 1}  # in a year
+STALLS = 0.002  # The fraction of fsyncs that stall, which is one in 20 s at 25 writes per second.
+PATIENCE_US = 5_000_000  # etcd's clients wait this long for a server whose disk stalls.
+# The number of each period in a year.
+OFTEN = {"hour": 8766, "day": 365.25, "week": 52.18, "month": 12, "year": 1}
 
 
 class FaultTemplate(NamedTuple):
-    """`said`: what happens, with how long it lasts (`{long}`), and to whom: `{who}` is the leader or
-    one machine, `{whose}` the leader's or one. `usual_us`: how long where nobody says it."""
+    """The definition of a named fault.
+
+    Attributes:
+        said: A description with the placeholders `{long}` for the duration, and `{who}` and
+            `{whose}` for the affected node.
+        usual_us: The default duration.
+        fault: Returns the fields of the scenario's fault, given the duration.
+    """
 
     said: str
     usual_us: int
@@ -39,12 +45,12 @@ class FaultTemplate(NamedTuple):
 
 KINDS: dict[str, FaultTemplate] = {
     "region-cut": FaultTemplate(
-        "{whose} region is cut off for {long}",
+        "{whose} region is partitioned from the others for {long}",
         MINUTE,
         lambda us: {"kind": "partition", "shape": "dc:leader|rest"},
     ),
     "leader-cut": FaultTemplate(
-        "{who} is cut off for {long}",
+        "{who} is isolated for {long}",
         MINUTE,
         lambda us: {"kind": "partition", "shape": "isolate-leader"},
     ),
@@ -52,20 +58,19 @@ KINDS: dict[str, FaultTemplate] = {
         "{who} loses power for {long}", MINUTE, lambda us: {"kind": "crash-host"}
     ),
     "two-crashes": FaultTemplate(
-        "two machines lose power for {long}",
+        "two nodes lose power for {long}",
         MINUTE,
         lambda us: {"kind": "crash-host", "nodes": [0, 1]},
     ),
-    "region-crash": FaultTemplate(  # nodes are dealt round, so no region has more than the first
+    # Nodes are assigned to regions round-robin, so region 0 is the largest.
+    "region-crash": FaultTemplate(
         "the largest region loses power for {long}",
         MINUTE,
         lambda us: {"kind": "crash-host", "nodes": ["dc:0"]},
     ),
-    "pause": FaultTemplate(
-        "{who} stands still for {long}", 3 * SECOND, lambda us: {"kind": "pause"}
-    ),
+    "pause": FaultTemplate("{who} is paused for {long}", 3 * SECOND, lambda us: {"kind": "pause"}),
     "slow-disk": FaultTemplate(
-        "every disk stalls for {long} now and then", 3 * SECOND, lambda us: {}
+        "every disk occasionally stalls for {long}", 3 * SECOND, lambda us: {}
     ),
     "clock": FaultTemplate(
         "{whose} clock is {long} ahead for a minute",
@@ -76,7 +81,7 @@ KINDS: dict[str, FaultTemplate] = {
 
 
 class FaultProfile(NamedTuple):
-    """One of KINDS, how long it lasts, and how often a year it comes (0: nobody knows)."""
+    """A named fault with its duration and its occurrences per year (0 if they were not given)."""
 
     name: str
     us: int
@@ -84,37 +89,48 @@ class FaultProfile(NamedTuple):
 
     @property
     def typed(self) -> str:
-        """As one types it for a single trial, where it comes once."""
+        """The value of `--fear` that injects this fault into a single trial, without a
+        frequency.
+        """
         usual = self.us == KINDS[self.name].usual_us
         return self.name if usual else f"{self.name}={show_us(self.us)}"
 
     def said(self, has_leader: bool) -> str:
-        """`the leader is cut off for 20 s`; in a store without one `one machine`."""
-        who, whose = ("the leader", "the leader's") if has_leader else ("one machine", "one")
+        """Describe the fault in a clause, such as "the leader is isolated for 20 s"."""
+        who, whose = ("the leader", "the leader's") if has_leader else ("one node", "one node's")
         return KINDS[self.name].said.format(who=who, whose=whose, long=format_duration(self.us))
 
 
 def parse_fault_profile(text: str) -> FaultProfile:
-    """`crash`, `pause=3s`, `region-cut=10min/year`.  Raises InputError."""
-    asked, _, often = text.partition("/")
-    name, equals, length = asked.partition("=")
+    """Parse a value of `--fear`, such as `crash`, `pause=3s` or `region-cut=10min/year`.
+
+    Raises InputError for an unknown name, duration or period.
+    """
+    fault, _, period = text.partition("/")
+    name, equals, length = fault.partition("=")
     if name not in KINDS:
         raise invalid_value(
-            "fear", text, f"one of {', '.join(KINDS)}, each also with a length: pause=3s"
+            "fear", text, f"one of {', '.join(KINDS)}, optionally with a duration, as in pause=3s"
         )
     us = duration_us(length, f"fear {name}") if equals else KINDS[name].usual_us
     if us <= 0:
-        raise invalid_value(f"fear {name}", length, "a length above 0")
-    if "/" in text and often not in OFTEN:
-        raise invalid_value("fear", text, f"how often after the /: {', '.join(OFTEN)}")
-    return FaultProfile(name, us, OFTEN.get(often, 0.0))
+        raise invalid_value(f"fear {name}", length, "a duration above 0")
+    if "/" in text and period not in OFTEN:
+        raise invalid_value(
+            "fear", text, f"one of these periods after the slash: {', '.join(OFTEN)}"
+        )
+    return FaultProfile(name, us, OFTEN.get(period, 0.0))
 
 
 def default_fault_profiles(
     regions: bool, places: bool = False, sizes: Collection[int] = ()
 ) -> list[FaultProfile]:
-    """Where nobody names any: a cut, a crash, a pause. Of clusters that differ in their `places` or
-    `sizes` what these are for: the loss of a region, of two machines, of one."""
+    """Return the faults that `capray choose` tests if the user names none.
+
+    The default is a partition, a crash and a pause. If several cluster files with regions are
+    compared (`places`), a region crashes instead. If several cluster `sizes` are compared, one or
+    two nodes crash.
+    """
     if places and regions:
         return [parse_fault_profile("region-crash")]
     if len(sizes) > 1:
@@ -122,26 +138,35 @@ def default_fault_profiles(
             parse_fault_profile("two-crashes" if min(sizes) > 1 and max(sizes) > 4 else "crash")
         ]
     return [
-        parse_fault_profile(one)
-        for one in ("region-cut" if regions else "leader-cut", "crash", "pause")
+        parse_fault_profile(name)
+        for name in ("region-cut" if regions else "leader-cut", "crash", "pause")
     ]
 
 
 def apply_fault_profiles(raw: Raw, fears: Sequence[FaultProfile]) -> Raw:
-    """The scenario in which all of them come, in that order, in place of its own faults."""
-    out = {name: value for name, value in raw.items() if name not in ("duration", "duration_us")}
+    """Return a copy of the scenario data in which the named faults occur in sequence.
+
+    They replace the scenario's own faults. `slow-disk` changes the disk instead of adding a fault.
+    """
+    scenario = {
+        name: value for name, value in raw.items() if name not in ("duration", "duration_us")
+    }
     at, faults = FIRST_US, []
     for fear in fears:
         if fault := KINDS[fear.name].fault(fear.us):
             faults.append({"at_us": at, "for_us": fear.us, **fault})
             at += faults[-1]["for_us"] + REST_US
         else:
-            out |= _with_stalls(out, fear.us)
-    return {**out, "faults": faults} if faults else out | {"duration_us": FIRST_US + MINUTE}
+            scenario |= _with_stalls(scenario, fear.us)
+    return (
+        {**scenario, "faults": faults} if faults else scenario | {"duration_us": FIRST_US + MINUTE}
+    )
 
 
 def _with_stalls(raw: Raw, us: int) -> Raw:
-    """Disks of which some synced writes take that long, and clients that wait for them."""
+    """Return scenario fields for disks whose fsyncs sometimes stall, with a longer client
+    timeout.
+    """
     disk = raw.get("disk", "ssd")
     usual = msgspec.to_builtins(disk_preset(disk)) if isinstance(disk, str) else disk
     stall = {"shape": "constant", "value_us": us}

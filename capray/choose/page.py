@@ -1,15 +1,22 @@
-"""The answer as a page: the figure, what no setting grants, all settings with their ranges and the
-runs that show them.
+"""The HTML report of `capray choose --out`.
 
-Decides: the page's order.
-May not know: how settings were compared.
+The report shows the recommendation, a figure of the best configurations, a table of all
+configurations with confidence intervals, and the commands that reproduce their numbers.
 """
 
 from __future__ import annotations
 
 from html import escape
 
-from capray.choose.comparison_metrics import LOST, OLD, OLD_WHILE_CUT, Row, is_single_partition
+from capray.choose.comparison_metrics import (
+    CUT_OFF,
+    LOST,
+    OLD,
+    OLD_WHILE_CUT,
+    OTHERS,
+    Row,
+    is_single_partition,
+)
 from capray.choose.recommended_settings import ConfigSnippet, Recommendation
 from capray.choose.trials import CandidateTrials
 from capray.errors import show_us
@@ -24,8 +31,8 @@ from capray.report.summary_by_database import DatabaseSummary, PartitionSummary,
 from capray.theme import make_units_nonbreaking
 
 WRONG = {count.head for count in (LOST, OLD, OLD_WHILE_CUT)}
-SIDES = "answered"  # columns whose numbers stand beside the dots
-LONG = 32  # letters of a name in the figure
+SIDES = {CUT_OFF.head, OTHERS.head}  # The figure shows these columns as dots instead of bars.
+LONG = 32  # The most characters that a configuration's name may have in the figure.
 STYLE = """
 .phone{display:none}@media(max-width:760px){.desk{display:none}.phone{display:block}}
 table{border-collapse:collapse;font-size:14px}td,th{padding:6px 14px 6px 0;text-align:left;vertical-align:top;border-bottom:1px solid var(--rule)}
@@ -40,21 +47,21 @@ pre{white-space:pre-wrap;overflow-wrap:anywhere}
 BODY = """
 <p class="faint">{about}</p><h1>{said}</h1><p>{remark}</p>{to_copy}
 {figure}<p>{shared}</p>{no}<p>{jitter}</p>
-<details open><summary>All {count} settings</summary><div class="scroll"><table><tr><th>{head}</tr>{rows}</table></div>
-<p class="faint">Large: the run with seed {seed}, the most typical. Small: the range that holds the mean of all
-runs with 95% certainty.</p></details>
-<details><summary>Run a setting yourself</summary>{commands}</details>"""
+<details open><summary>All {count} configurations</summary><div class="scroll"><table><tr><th>{head}</tr>{rows}</table></div>
+<p class="faint">The large numbers are from seed {seed}, the most typical trial. The small numbers are
+the 95% confidence interval of the mean over all trials.</p></details>
+<details><summary>Commands that reproduce these numbers</summary>{commands}</details>"""
 
 
 def choice_page(answer: Recommendation, whole: Recommendation, trials: CandidateTrials) -> str:
-    """The whole page. `whole`: the answer with every setting."""
-    drawn = _drawn(answer, trials)
-    no = f'<p class="no"><b>{escape(answer.wish)}</b><br>{escape(answer.why)}</p>'
-    heads = [whole.named, *(" ".join(head).strip() for head in whole.heads), "left out for"]
+    """Render the HTML report. `whole` is the same recommendation with all configurations in it."""
+    grid = _build_grid(answer, trials)
+    tradeoff = f'<p class="no"><b>{escape(answer.wish)}</b><br>{escape(answer.why)}</p>'
+    heads = [whole.named, *(" ".join(head).strip() for head in whole.heads), "no better than"]
     rows = [
         [
-            _two(line.name, f"{line.runs} run{'s' * (line.runs > 1)}"),
-            *map(_two, line.cells, line.ranges),
+            _with_small_line(line.name, "1 trial" if line.runs == 1 else f"{line.runs} trials"),
+            *map(_with_small_line, line.cells, line.ranges),
             escape(line.than),
         ]
         for line in whole.lines
@@ -63,11 +70,11 @@ def choice_page(answer: Recommendation, whole: Recommendation, trials: Candidate
         about=escape(make_units_nonbreaking(f"{answer.about}.")),
         said=escape(make_units_nonbreaking(answer.said)),
         remark=escape(make_units_nonbreaking(answer.remark)),
-        to_copy="".join(map(_to_copy, answer.to_copy)),
+        to_copy="".join(map(_render_snippet, answer.to_copy)),
         shared=escape(answer.shared),
         jitter=escape(make_units_nonbreaking(answer.jitter)),
-        figure=render_responsive(lambda wide: draw_settings_grid(drawn, wide, PAGE)),
-        no=no if answer.wish else "",
+        figure=render_responsive(lambda wide: draw_settings_grid(grid, wide, PAGE)),
+        no=tradeoff if answer.wish else "",
         count=len(rows),
         head="<th>".join(map(escape, heads)),
         rows="".join(f"<tr>{''.join(map(_cell, heads, row))}</tr>" for row in rows),
@@ -77,47 +84,49 @@ def choice_page(answer: Recommendation, whole: Recommendation, trials: Candidate
             for line in whole.lines
         ),
     )
-    return static_page("Which settings?", body, STYLE)
+    return static_page("Recommended configuration", body, STYLE)
 
 
-def _to_copy(one: ConfigSnippet) -> str:
-    lines = [line for file, own in one.files.items() for line in (f"# {file}", *own)]
-    return f'<p class="faint">{escape(one.title)}</p><pre>{escape(chr(10).join(lines))}</pre>'
+def _render_snippet(snippet: ConfigSnippet) -> str:
+    lines = [
+        line for file, file_lines in snippet.files.items() for line in (f"# {file}", *file_lines)
+    ]
+    return f'<p class="faint">{escape(snippet.title)}</p><pre>{escape(chr(10).join(lines))}</pre>'
 
 
 def _cell(head: str, cell: str) -> str:
-    """On a phone a row's cells stand below its name, each with its column's head."""
+    """Render a table cell that carries its column heading, which narrow screens show as a label."""
     return f'<td data-is="{escape(head)}">{cell}'
 
 
-def _two(large: str, small: str) -> str:
+def _with_small_line(large: str, small: str) -> str:
     return f"{escape(large)}<small>{escape(small)}</small>"
 
 
-def _drawn(answer: Recommendation, trials: CandidateTrials) -> SettingsGrid:
-    """What the figure shows of the best settings."""
+def _build_grid(answer: Recommendation, trials: CandidateTrials) -> SettingsGrid:
+    """Collect the data for the figure that compares the recommended configurations."""
     lines = answer.lines
     rows = [trials.rows[line.number][answer.seed] for line in lines]
-    cut = _cut(answer, trials) if all(map(is_single_partition, rows)) else None
+    cut = _summarize_sides(answer, trials) if all(map(is_single_partition, rows)) else None
     counts = {count.head: count for count in trials.counts}
     columns = []
     for at, head in enumerate(answer.heads):
         values = [abs(counts[head].value(row) or 0.0) for row in rows]
         most = max(values) or 1.0
-        if cut is None or head[0] != SIDES:
+        if cut is None or head not in SIDES:
             cells = tuple(line.cells[at] for line in lines)
             bars = tuple(value / most for value in values)
             columns.append(MeasureBars(" ".join(head).strip(), cells, bars, head in WRONG))
-    gives_up = tuple(f"Gives up {line.gives_up}." if line.gives_up else "" for line in lines)
+    gives_up = tuple(f"Cost: {line.gives_up}." if line.gives_up else "" for line in lines)
     called = tuple(line.called for line in lines)
-    if max(map(len, called)) > LONG:  # then the values alone, and above them what they are
+    if max(map(len, called)) > LONG:  # Show only the values, below the settings' names.
         names = tuple(line.name for line in lines)
         return SettingsGrid(answer.named, names, gives_up, tuple(columns), cut)
     return SettingsGrid("", called, gives_up, tuple(columns), cut)
 
 
-def _cut(answer: Recommendation, trials: CandidateTrials) -> PartitionSummary:
-    """What each did on both sides, in the answer's order."""
+def _summarize_sides(answer: Recommendation, trials: CandidateTrials) -> PartitionSummary:
+    """Summarize the requests on both sides of the partition for each configuration shown."""
     stores: list[DatabaseSummary] = []
     for line in answer.lines:
         scenario = trials.settings[line.number].scenario

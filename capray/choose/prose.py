@@ -1,7 +1,8 @@
-"""The answer as a person would say it: what to do, what comes of it, and what no setting can.
+"""The sentences in which `capray choose` states its recommendation.
 
-Decides: the sentences.
-May not know: how settings were compared, how this is printed or drawn.
+`RecommendationText` turns `Findings` into advice, remarks on the other configurations, and a
+statement of the trade-off that no configuration avoids. The terminal and the HTML report share
+these sentences.
 """
 
 from __future__ import annotations
@@ -16,18 +17,24 @@ from capray.choose.setting_advice_and_safety import is_safer, phrase_advice
 from capray.errors import UNITS_US, duration_us
 from capray.theme import join_names, policy_name
 
-CUT_WISH = "Everybody answered, and one truth: no setting."
+CUT_WISH = "No configuration stayed both linearizable and available on both sides."
 CUT_WHY = (
-    "Who is cut off cannot ask the others. It answers alone and may be wrong, or it does not "
-    "answer. That is the CAP theorem."
+    "During a network partition, nodes in the minority cannot reach the other nodes. They must "
+    "either answer from data that may be stale or fail the request. This is the CAP theorem."
 )
-WAIT_WISH = "Never wait, and never vote in vain: no setting."
-WAIT_WHY = "Who hears nothing cannot tell a dead leader from a slow one."
-MOST_GAINS, MOST_SAME = 2, 3  # that a sentence names
+WAIT_WISH = "No configuration was best at both failing over quickly and avoiding harmful failovers."
+WAIT_WHY = (
+    "A timeout cannot distinguish a dead leader from a slow one. A short timeout replaces a leader "
+    "that would have recovered, and a long timeout prolongs the write outage."
+)
+MOST_GAINS, MOST_SAME = 2, 3  # The most benefits, and equivalent values, in one sentence.
 
 
 class RecommendationText:
-    """What is said of findings. `advised`: the one or two settings that `said` advises."""
+    """The wording of a recommendation.
+
+    `said` is the advice, and `advised` lists the one or two candidates that it recommends.
+    """
 
     def __init__(self, found: Findings) -> None:
         self.found, self.settings = found, found.trials.settings
@@ -36,65 +43,83 @@ class RecommendationText:
         self.said = self._granted() if found.wishes else self._dilemma() or self._best()
 
     def about(self) -> str:
-        """`Cassandra, 9 machines in 3 regions, and one region is cut off for 1 min`."""
-        scenarios = [one.scenario for one in self.settings]
-        stores = dict.fromkeys(policy_name(one.policy, scenarios[0].nodes) for one in scenarios)
-        sizes = _either({one.nodes for one in scenarios})
-        regions = {min(len(one.regions), one.nodes) or 1 for one in scenarios}
-        where = f" in {_either(regions)} regions" if max(regions) > 1 else ""
-        led = scenarios[0].policy_class.has_leader
-        broke = [fear.said(led) for fear in self.found.trials.asked.fears]
-        broke = broke or ["what its file says goes wrong"]
-        return f"{join_names(list(stores))}, {sizes} machines{where}, and {join_names(broke)}"
+        """Describe the compared databases, the cluster and the faults, without a final full
+        stop.
+        """
+        scenarios = [item.scenario for item in self.settings]
+        stores = dict.fromkeys(policy_name(item.policy, scenarios[0].nodes) for item in scenarios)
+        sizes = _join_with_or({item.nodes for item in scenarios})
+        regions = {min(len(item.regions), item.nodes) or 1 for item in scenarios}
+        where = f" in {_join_with_or(regions)} regions" if max(regions) > 1 else ""
+        has_leader = scenarios[0].policy_class.has_leader
+        faults = [fear.said(has_leader) for fear in self.found.trials.asked.fears]
+        faults = faults or ["the faults in the scenario file occur"]
+        return f"{join_names(list(stores))} on {sizes} simulated nodes{where}. In each trial, {join_names(faults)}"
 
     # ---- what to do ------------------------------------------------------------------------------
-    def _advice(self, one: int, names: Sequence[str] = ()) -> str:
-        """`wait 5 s for a silent leader`: of these values, or of those that made a difference."""
-        setting = self.settings[one]
+    def _advice(self, candidate: int, names: Sequence[str] = ()) -> str:
+        """Phrase a candidate as an instruction, such as "set down_after=5s".
+
+        Only the settings `names` are mentioned. By default, those are the settings that affected
+        the results.
+        """
+        setting = self.settings[candidate]
         if not names:
-            same = [self.settings[other] for other in self._same(one)]
-            idle = differing_setting_names([setting, *same])
-            names = [name for name in setting.moved if name not in idle] or list(setting.moved)
-        said = phrase_advice(setting.moved, names) if names else ""
-        store = f"take {_store(setting)}" if self.stores else ""
-        return ", and ".join(filter(None, (store, said)))
+            same = [self.settings[other] for other in self._equivalent(candidate)]
+            without_effect = differing_setting_names([setting, *same])
+            names = [name for name in setting.moved if name not in without_effect] or list(
+                setting.moved
+            )
+        instruction = phrase_advice(setting.moved, names) if names else ""
+        store = f"use {_database_name(setting)}" if self.stores else ""
+        return " and ".join(filter(None, (store, instruction)))
 
-    def _same(self, one: int) -> list[int]:
-        """Those of its store that did as well."""
-        policy = self.settings[one].policy
-        return [it for it in self.found.same_as(one) if self.settings[it].policy == policy]
+    def _equivalent(self, candidate: int) -> list[int]:
+        """Return the other candidates of the same policy that performed as well as this
+        candidate.
+        """
+        policy = self.settings[candidate].policy
+        return [
+            other
+            for other in self.found.same_as(candidate)
+            if self.settings[other].policy == policy
+        ]
 
-    def _does(self, one: int, count: Criterion) -> str:
+    def _describe_gain(self, one: int, count: Criterion) -> str:
         return count.gains(count.value(self.found.row(one)) or 0.0)
 
-    def _it(self, one: int) -> str:
-        """Return the subject for a sentence: the database without its failover tool, or "it"."""
-        name = _store(self.settings[one]).partition(",")[0].removesuffix(" Sentinel")
-        return "it" if self.stores or " " in name else name
+    def _subject(self, one: int) -> str:
+        """Return a sentence's subject: the database without its failover tool, or "the cluster"."""
+        name = _database_name(self.settings[one]).partition(",")[0].removesuffix(" Sentinel")
+        return "the cluster" if self.stores or " " in name else name
 
     def _best(self) -> str:
-        """The best one and what it does; the one that does what it cannot."""
+        """Recommend the best candidate, and an alternative if another wins on some criterion."""
         found = self.found
         first = found.best[0]
         if lacks := found.lacks(first, found.best):
             second = next(one for one in found.best if lacks[0] not in found.lacks(one, found.best))
             has = found.lacks(second, [first])[0]
-            return self._or(first, self._does(first, has), second, self._does(second, lacks[0]))
+            return self._describe_alternatives(
+                first,
+                self._describe_gain(first, has),
+                second,
+                self._describe_gain(second, lacks[0]),
+            )
         better = [
             count
             for count in sorted(found.counts, key=lambda it: it not in (LOST, NO_WRITE))
             if any(found.apart(first, other, count) > 0 for other in found.others)
         ]
         if not better:
-            return (
-                f"Nothing that was tried did better than the rest. {_begun(self._advice(first))}."
-            )
-        does = dict.fromkeys(self._does(first, count) for count in better)
-        then = ", and ".join(list(does)[:MOST_GAINS])
-        return f"{_begun(self._advice(first))}. Then {self._it(first)} {then}."
+            advice = _capitalize(self._advice(first))
+            return f"No configuration was significantly better than the others. {advice}."
+        does = dict.fromkeys(self._describe_gain(first, count) for count in better)
+        gains = " and ".join(list(does)[:MOST_GAINS])
+        return f"{_capitalize(self._advice(first))}. With that, {self._subject(first)} {gains}."
 
-    def _or(self, first: int, does: str, second: int, other_does: str) -> str:
-        """Two pieces of advice, the second one where it differs."""
+    def _describe_alternatives(self, first: int, does: str, second: int, other_does: str) -> str:
+        """Present two candidates as alternatives, each with its benefit, and set `advised`."""
         self.advised = [first, second]
         both = [self.settings[one] for one in self.advised]
         apart = differing_setting_names(both) if both[0].policy == both[1].policy else []
@@ -107,12 +132,17 @@ class RecommendationText:
         ):
             ours = self._advice(first, apart)
         return (
-            f"{_begun(ours)}: then {self._it(first)} {does}. "
-            f"Or {other}: then it {other_does}. No setting does both."
+            f"If you {ours}, {self._subject(first)} {does}. "
+            f"If you {other} instead, {self._subject(second)} {other_does}. "
+            "No configuration that was tried does both."
         )
 
     def _dilemma(self) -> str:
-        """While the network is cut: who answers everybody, and who tells one truth."""
+        """Recommend an available and a linearizable candidate for a network partition.
+
+        Returns "" if the fault is not a single partition, or if either kind of candidate is
+        missing.
+        """
         found = self.found
         if CUT_OFF not in found.counts:
             return ""
@@ -121,39 +151,41 @@ class RecommendationText:
         if everybody is None or truth is None:
             return ""
         if everybody != truth:
-            return self._or(everybody, "answers everybody", truth, "tells one truth")
+            return self._describe_alternatives(
+                everybody, "stays available on both sides", truth, "stays linearizable"
+            )
         self.advised = [truth]
-        then = f"Then {self._it(truth)} answers everybody, and tells one truth."
-        return f"{_begun(self._advice(truth))}. {then}"
+        then = f"With that, {self._subject(truth)} stays linearizable and available on both sides."
+        return f"{_capitalize(self._advice(truth))}. {then}"
 
     def _granted(self) -> str:
-        """What grants all wishes, or which exclude each other."""
+        """Recommend a candidate that meets the requirements, or name those that cannot be met."""
         found = self.found
-        first, some = found.best[0], found.excluded()
-        if not some:
+        first, conflicting = found.best[0], found.excluded()
+        if not conflicting:
             wished = join_names([wish.text for wish in found.wishes])
             if all(map(found.grants, range(len(self.settings)))):
-                return f"All that were tried have {wished}. {_begun(self._advice(first))}."
-            names = found.deciding(first)
-            values = f" ({format_setting_values(self.settings[first], names)})" if names else ""
-            return f"{_begun(self._advice(first, names))}{values}. Then you have {wished}."
+                return f"Every configuration meets {wished}. {_capitalize(self._advice(first))}."
+            return f"To meet {wished}, {self._advice(first, found.deciding(first))}."
         means = found.means[first]
-        nearest = join_names([f"{wish.measure} {wish.shown(means)}" for wish in some])
-        texts = join_names([wish.text for wish in some])
-        near = f"To come nearest, {self._advice(first)}: then you have {nearest}."
-        if len(some) == 1:
-            return f"None of the {len(self.settings)} settings tried has {texts}. {near}"
-        return f"{texts} exclude each other, and no setting has both. {near}"
+        nearest = join_names([f"{wish.measure} is {wish.shown(means)}" for wish in conflicting])
+        texts = join_names([wish.text for wish in conflicting])
+        near = f"To come closest, {self._advice(first)}. With that, {nearest}."
+        if len(conflicting) == 1:
+            return f"None of the {len(self.settings)} configurations meets {texts}. {near}"
+        return f"No configuration meets {texts} at the same time. {near}"
 
     # ---- what else -------------------------------------------------------------------------------
     def remark(self) -> str:
-        """What did the same, and what nobody would guess."""
-        return " ".join(filter(None, (self._did_the_same(), self._between())))
+        """Mention values that performed equally well, and a worse value between the two best."""
+        return " ".join(
+            filter(None, (self._describe_equivalent_values(), self._describe_worse_middle_value()))
+        )
 
-    def _did_the_same(self) -> str:
-        """`min_insync_replicas 2 and 1 did the same`: of the first that is advised."""
+    def _describe_equivalent_values(self) -> str:
+        """List the values that performed as well as the recommended value, or return ""."""
         first = self.settings[self.advised[0]]
-        same = [self.settings[one] for one in self._same(self.advised[0])]
+        same = [self.settings[one] for one in self._equivalent(self.advised[0])]
         if not same:
             return ""
         names = differing_setting_names([first, *same])
@@ -161,40 +193,51 @@ class RecommendationText:
         more = [f"{len(values) - MOST_SAME} more"] if len(values) > MOST_SAME + 1 else []
         some = join_names([*values[:MOST_SAME], *more] if more else values)
         fears = len(self.found.trials.asked.fears)
-        why = "these fears do not" if fears > 1 else "this fear does not"
-        said = f"{' / '.join(names)} {some} did the same: {why} tell them apart."
+        faults = "this fault" if fears == 1 else "these faults"
+        said = f"For {' / '.join(names)}, the values {some} performed equally under {faults}."
         safer = any(is_safer(first, one) for one in same)
-        return f"{said} {values[0]} is safer in other troubles." if safer else said
+        return f"{said} The value {values[0]} is safer under other faults." if safer else said
 
-    def _between(self) -> str:
-        """A value between the first two that is worse than either."""
+    def _describe_worse_middle_value(self) -> str:
+        """Mention a worse value that lies between those of the two best candidates, or return
+        "".
+        """
         found = self.found
         if len(found.best) < 2:
             return ""
         first, second = found.best[:2]
         one, other = (self.settings[it].moved for it in (first, second))
         apart = differing_setting_names([self.settings[first], self.settings[second]])
-        if len(apart) != 1 or None in (sizes := [_size(it.get(apart[0])) for it in (one, other)]):
+        if len(apart) != 1 or None in (
+            sizes := [_parse_magnitude(it.get(apart[0])) for it in (one, other)]
+        ):
             return ""
         rest = {name: value for name, value in one.items() if name != apart[0]}
         low, high = sorted(size or 0.0 for size in sizes)
         for middle in reversed(found.others):
             moved = self.settings[middle].moved
-            if rest.items() <= moved.items() and low < (_size(moved.get(apart[0])) or low) < high:
+            if (
+                rest.items() <= moved.items()
+                and low < (_parse_magnitude(moved.get(apart[0])) or low) < high
+            ):
                 for count in found.counts:
                     if found.apart(first, middle, count) > 0 < found.apart(second, middle, count):
                         row = found.row(middle)
                         gone = count.gives_up(count.value(row) or 0.0, row)
-                        return f"What lies between is worse: {moved[apart[0]]} gives up {gone}."
+                        value = f"{apart[0]}={moved[apart[0]]}"
+                        return f"A value in between is worse than both: {value} leads to {gone}."
                 for end in (first, second):
                     if found.instead_of(middle) == end and apart == ["nodes"]:
                         fewer = self.settings[end].moved["nodes"]
-                        return f"{moved['nodes']} machines are no better than {fewer}."
+                        return f"{moved['nodes']} nodes are no better than {fewer}."
         return ""
 
     def impossible(self) -> tuple[str, str]:
-        """What no setting grants, and why; nothing where one does, or wishes were about other
-        things."""
+        """Return the trade-off that no configuration avoided and its explanation.
+
+        Both strings are empty if there is no such trade-off, or if the requirements concern
+        something else.
+        """
         found = self.found
         asked = is_cap_tradeoff(found.excluded()) if found.wishes else True
         both = (found.answers_all(one) and found.tells_truth(one) for one in found.best)
@@ -209,25 +252,25 @@ class RecommendationText:
 
 
 def format_setting_values(setting: Candidate, names: Sequence[str]) -> str:
-    """`acks all and min_insync_replicas 2`."""
-    return join_names([f"{name} {setting.moved[name]}" for name in names])
+    """Format some settings of a candidate, such as "acks=all and min_insync_replicas=2"."""
+    return join_names([f"{name}={setting.moved[name]}" for name in names])
 
 
-def _store(setting: Candidate) -> str:
+def _database_name(setting: Candidate) -> str:
     return policy_name(setting.policy, setting.scenario.nodes)
 
 
-def _begun(said: str) -> str:
-    return said[:1].upper() + said[1:]
+def _capitalize(text: str) -> str:
+    return text[:1].upper() + text[1:]
 
 
-def _either(numbers: set[int]) -> str:
-    """`3, 4 or 5`."""
+def _join_with_or(numbers: set[int]) -> str:
+    """Join numbers in ascending order, as in "3, 4 or 5"."""
     return join_names([str(one) for one in sorted(numbers)]).replace(" and ", " or ")
 
 
-def _size(value: str | None) -> float | None:
-    """A time or a number as it is typed, to be compared with its like; None of anything else."""
+def _parse_magnitude(value: str | None) -> float | None:
+    """Parse a number or a duration (as microseconds), and return None for any other value."""
     number = (value or "").rstrip("".join(UNITS_US))
     if not value or not number.replace(".", "", 1).isdecimal():
         return None

@@ -1,7 +1,8 @@
-"""What is asked: stores, a cluster, what one fears and wishes, and the settings that may move.
+"""The input of `capray choose`, and the candidate configurations that follow from it.
 
-Decides: which settings are tried, what they are called, and the plain `capray run` of each.
-May not know: how trials are run, which setting is best.
+A `TuningQuestion` holds the policies, the cluster, the faults, the requirements and the settings to
+vary. `enumerate_candidates` expands it into one scenario for each valid combination of values. This
+module also names the candidates and formats the `capray run` command that reproduces each of them.
 """
 
 from __future__ import annotations
@@ -32,22 +33,34 @@ from capray.scenario.transaction_clients import PREFIX, apply_setting_overrides
 from capray.scenario.unused_settings import describe_hidden_settings, reason_unused
 from capray.theme import policy_name
 
-Raw = dict[str, Any]  # a scenario as plain data
-Moves = Mapping[str, tuple[str, ...]]  # settings that go together -> their values
-REQUESTS = 4_000  # of a trial, where nobody says how many: enough to tell shares apart
-MOST_A_SECOND = 20  # of each client: what a scenario has by default
-MOST = 60  # settings: more would take hours
+Raw = dict[str, Any]  # A scenario as plain data.
+# Maps settings to the values to try. Settings that vary together are separated by spaces.
+Moves = Mapping[str, tuple[str, ...]]
+# The default number of requests per trial, which is enough to compare percentages.
+REQUESTS = 4_000
+MOST_A_SECOND = 20  # A scenario's default request rate per client, which is never exceeded.
+MOST = 60  # The most candidates that are accepted, because more would take hours.
 MOST_CHOICES = 8  # `--move NAME` tries all values of a setting that has at most this many
-OF_THE_CLUSTER = ("nodes", "link", "disk")  # what may move beside a store's settings
-CLUSTER = "cluster"  # what several files are values of
-# a value: commas are its own within brackets or quotes
+OF_THE_CLUSTER = ("nodes", "link", "disk")  # The scenario fields that can be varied like settings.
+CLUSTER = "cluster"  # The name of the pseudo-setting whose values are the cluster files.
+# Matches one value in a list. Commas inside parentheses or quotes belong to the value.
 VALUE = re.compile(r"""(?:\([^()]*\)|"[^"]*"|'[^']*'|[^,()"'])*""")
 
 
 class TuningQuestion(NamedTuple):
-    """`raw`: the cluster, without a policy's own settings; `typed`: what stands in every plain run
-    that shows a line of the answer; `fears`: none where the cluster's file has faults of its own;
-    `beside`: the same question of other clusters' files; `file`: its own, where there are such."""
+    """A request to compare configurations, as given to `capray choose`.
+
+    Attributes:
+        stores: The names of the policies to compare.
+        raw: The cluster's scenario as plain data, without the varied settings.
+        fears: The faults to test. This is empty if the scenario's own faults are used.
+        wishes: The requirements from `--require`.
+        moves: The settings to vary, from `--move`.
+        typed: The arguments that every reproducing `capray run` command needs.
+        seed: The first seed.
+        beside: The same question for each further cluster file.
+        file: The name of this cluster's file, if it has one.
+    """
 
     stores: tuple[str, ...]
     raw: Raw
@@ -61,8 +74,11 @@ class TuningQuestion(NamedTuple):
 
 
 class Candidate(NamedTuple):
-    """One that is tried. `moved`: those of its values that others have otherwise; `typed`: all that
-    is set, as NAME=VALUE; `asked`: the question of its own cluster."""
+    """One configuration that `capray choose` simulates.
+
+    `moved` holds the values of the varied settings. `typed` lists the varied and the fixed settings
+    as NAME=VALUE, and `asked` is the question for this candidate's cluster.
+    """
 
     policy: str
     moved: Mapping[str, str]
@@ -72,43 +88,57 @@ class Candidate(NamedTuple):
 
 
 def split_by_cluster(asked: TuningQuestion) -> list[tuple[dict[str, str], TuningQuestion]]:
-    """The question of each single cluster, after the values that tell that from the others."""
+    """Split a question into one question for each cluster file, size, link and disk.
+
+    Each question is paired with the values that distinguish its cluster from the others.
+    """
     files = [asked._replace(beside=()), *asked.beside]
     moved = {name: values for name, values in asked.moves.items() if name in OF_THE_CLUSTER}
     if bare := next((name for name, values in moved.items() if not values), ""):
         raise invalid_value("move", bare, f"{bare}=VALUE,VALUE,...")
     moves = {names: values for names, values in asked.moves.items() if names not in moved}
-    found = []
-    for one, values in product(files, product(*moved.values())):
-        own = dict(zip(moved, values))
-        fields = {name: int(it) if it.isdecimal() else it for name, it in own.items()}
-        typed = (*one.typed, *(word for name, it in own.items() for word in (f"--{name}", it)))
-        single = one._replace(raw={**one.raw, **fields}, typed=typed, moves=moves)
-        found.append(({CLUSTER: one.file, **own} if asked.beside else own, single))
-    return found
+    clusters = []
+    for question, values in product(files, product(*moved.values())):
+        cluster_values = dict(zip(moved, values))
+        fields = {
+            name: int(value) if value.isdecimal() else value
+            for name, value in cluster_values.items()
+        }
+        typed = (
+            *question.typed,
+            *(word for name, value in cluster_values.items() for word in (f"--{name}", value)),
+        )
+        single = question._replace(raw={**question.raw, **fields}, typed=typed, moves=moves)
+        clusters.append(
+            ({CLUSTER: question.file, **cluster_values} if asked.beside else cluster_values, single)
+        )
+    return clusters
 
 
 def fill_question_defaults(asked: TuningQuestion) -> TuningQuestion:
-    """The question with what nobody said: what is feared, and how much clients ask."""
+    """Return the question with default faults and a default request rate if it has none.
+
+    Raises InputError for a regional fault in a cluster without regions.
+    """
     validate_frequencies(asked.fears)
     singles = [one for _, one in split_by_cluster(asked)]
-    calm = [_plain(one._replace(fears=()), one.stores[0]) for one in singles]
+    calm = [_baseline_scenario(one._replace(fears=()), one.stores[0]) for one in singles]
     fears, regions = asked.fears, all(one.regions for one in calm)
     if not fears and not any(one.raw.get("faults") for one in singles):
         sizes = {one.nodes for one in calm}
         fears = tuple(default_fault_profiles(regions, bool(asked.beside), sizes))
     if not regions and (fear := next((it for it in fears if it.name.startswith("region")), None)):
         raise invalid_value(
-            "fear", fear.name, "a cluster with regions: --link wan-3dc, or your own"
+            "fear", fear.name, "a cluster with regions, from --link wan-3dc or from a scenario file"
         )
-    plain = [_plain(one._replace(fears=fears), one.stores[0]) for one in singles]
+    plain = [_baseline_scenario(one._replace(fears=fears), one.stores[0]) for one in singles]
     rate = REQUESTS * 1e6 / max(one.nodes * one.load_us for one in plain)
     first, *beside = (_at_rate(one._replace(fears=fears), rate) for one in (asked, *asked.beside))
     return first._replace(beside=tuple(beside))
 
 
 def _at_rate(asked: TuningQuestion, rate: float) -> TuningQuestion:
-    """The question with fewer requests a second, unless it says how many."""
+    """Lower the question's request rate to about `rate`, unless the user has set a rate."""
     load = asked.raw.get("workload", {})
     if "rate" in load or rate >= MOST_A_SECOND:
         return asked
@@ -118,35 +148,40 @@ def _at_rate(asked: TuningQuestion, rate: float) -> TuningQuestion:
 
 
 def _scenario(asked: TuningQuestion, policy: str, settings: Mapping[str, str]) -> Scenario:
-    """The trial of one setting.  Raises InputError."""
+    """Build the scenario for a policy with these settings, or raise InputError."""
     raw = apply_setting_overrides({**asked.raw, "policy": policy}, settings)
-    with warnings.catch_warnings():  # said of one trial, and here are many
+    with warnings.catch_warnings():  # Notes would repeat for every candidate.
         warnings.simplefilter("ignore", InputWarning)
         return from_dict(apply_fault_profiles(raw, asked.fears) if asked.fears else raw)
 
 
-def _plain(asked: TuningQuestion, policy: str) -> Scenario:
-    """The same with what nearly everybody has."""
-    return _scenario(asked, policy, _fixed(asked, policy))
+def _baseline_scenario(asked: TuningQuestion, policy: str) -> Scenario:
+    """Build a policy's scenario with its customary settings and nothing varied."""
+    return _scenario(asked, policy, _fixed_settings(asked, policy))
 
 
 # ---- which settings ------------------------------------------------------------------------------
 def enumerate_candidates(asked: TuningQuestion) -> list[Candidate]:
-    """All that are tried. Raises InputError where there are none to choose among."""
+    """Return every valid combination of cluster, policy and varied settings.
+
+    Raises InputError if there are fewer than two or more than `MOST` combinations.
+    """
     clusters = split_by_cluster(asked)
-    found = [
-        one._replace(moved={**own, **one.moved})
-        for own, single in clusters
+    candidates = [
+        candidate._replace(moved={**cluster_values, **candidate.moved})
+        for cluster_values, single in clusters
         for policy in single.stores
-        for one in _of_store(single, policy, by_itself=len(clusters) == 1)
+        for candidate in _candidates_for_policy(single, policy, by_itself=len(clusters) == 1)
     ]
-    if len(found) < 2:
-        takes = "NAME=VALUE,VALUE,... of a setting: there is nothing to choose among"
+    if len(candidates) < 2:
+        takes = "NAME=VALUE,VALUE,... for a setting, because there is nothing to choose among"
         raise invalid_value("move", ", ".join(asked.moves) or "nothing", takes)
-    if len(found) > MOST:
-        raise invalid_value("move", f"{len(found)} settings", f"at most {MOST}: name fewer values")
-    _note_ineffective_settings(asked, found)
-    return found
+    if len(candidates) > MOST:
+        raise invalid_value(
+            "move", f"{len(candidates)} configurations", f"at most {MOST}, so list fewer values"
+        )
+    _note_ineffective_settings(asked, candidates)
+    return candidates
 
 
 def _note_ineffective_settings(asked: TuningQuestion, candidates: Sequence[Candidate]) -> None:
@@ -162,16 +197,21 @@ def _note_ineffective_settings(asked: TuningQuestion, candidates: Sequence[Candi
         warn_input(note)
 
 
-def _of_store(asked: TuningQuestion, policy: str, by_itself: bool) -> Iterator[Candidate]:
-    """Those of one store that its cluster can have. `by_itself`: what the store names moves where
-    nobody names anything."""
-    fixed = _fixed(asked, policy)
+def _candidates_for_policy(
+    asked: TuningQuestion, policy: str, by_itself: bool
+) -> Iterator[Candidate]:
+    """Yield the valid candidates of one policy on one cluster.
+
+    If `by_itself` is true and the user named no settings to vary, the policy's usual ones vary.
+    """
+    fixed = _fixed_settings(asked, policy)
     moves = _moves(asked, policy) if by_itself or asked.moves else {}
     refused: list[InputError] = []
     moved = {
-        names: _accepted(asked, policy, fixed, names, moves[names], refused) for names in moves
+        names: _accepted_values(asked, policy, fixed, names, moves[names], refused)
+        for names in moves
     }
-    # one that this cluster allows a single value of is left as it is
+    # Do not vary a setting if only one of its usual values is valid on this cluster.
     moved = {
         names: values for names, values in moved.items() if len(values) > 1 or names in asked.moves
     }
@@ -181,7 +221,7 @@ def _of_store(asked: TuningQuestion, policy: str, by_itself: bool) -> Iterator[C
         own = {
             name: value
             for names, joined in zip(moved, values)
-            for name, value in _apart(names, joined).items()
+            for name, value in _split_joint_values(names, joined).items()
         }
         try:
             scenario = _scenario(asked, policy, fixed | own)
@@ -195,7 +235,7 @@ def _of_store(asked: TuningQuestion, policy: str, by_itself: bool) -> Iterator[C
         raise refused[0]
 
 
-def _accepted(
+def _accepted_values(
     asked: TuningQuestion,
     policy: str,
     fixed: Mapping[str, str],
@@ -203,33 +243,37 @@ def _accepted(
     values: Sequence[str],
     refused: list[InputError],
 ) -> tuple[str, ...]:
-    """The values that this cluster can have."""
-    found = []
+    """Return the values that are valid on this cluster, and append the errors to `refused`.
+
+    An invalid value that the user typed raises InputError instead.
+    """
+    accepted = []
     for value in values:
         try:
-            _scenario(asked, policy, {**fixed, **_apart(names, value)})
-            found.append(value)
+            _scenario(asked, policy, {**fixed, **_split_joint_values(names, value)})
+            accepted.append(value)
         except InputError as error:
             refused.append(error)
             if asked.moves.get(names):  # the user typed this value
                 raise
-    return tuple(found)
+    return tuple(accepted)
 
 
-def _apart(names: str, joined: str) -> dict[str, str]:
-    """`w r` and `1 3` as a value for each name; one name has all that stands there."""
+def _split_joint_values(names: str, joined: str) -> dict[str, str]:
+    """Pair jointly varied names with their values, so "w r" and "1 3" give w=1 and r=3."""
     several = " " in names
     return dict(zip(names.split(), shlex.split(joined) if several else [joined]))
 
 
 def default_settings_to_vary(policy: str) -> Moves:
-    """What a store's settings say of themselves."""
-    found = load(policy).Settings.usual
-    return found if isinstance(found, Mapping) else {}  # a setting of one's own may be called so
+    """Return the settings and values that a policy lists in `Settings.usual`."""
+    usual = load(policy).Settings.usual
+    # A custom policy may have a setting named `usual`.
+    return usual if isinstance(usual, Mapping) else {}
 
 
-def _fixed(asked: TuningQuestion, policy: str) -> dict[str, str]:
-    """What nearly everybody has, where nobody set or moved it."""
+def _fixed_settings(asked: TuningQuestion, policy: str) -> dict[str, str]:
+    """Return the policy's usual settings that have one value and were neither set nor varied."""
     own = {
         *asked.raw.get("settings", {}),
         *(name for names in asked.moves for name in names.split()),
@@ -242,8 +286,11 @@ def _fixed(asked: TuningQuestion, policy: str) -> dict[str, str]:
 
 
 def _moves(asked: TuningQuestion, policy: str) -> Moves:
-    """The settings that move: those that were named, or all that the store names and nobody set. One
-    without values has its usual ones, or all its values if there are few."""
+    """Return the settings to vary for a policy, with their values.
+
+    These are the settings from `--move`, or else the policy's usual ones that the user has not set.
+    A setting without values gets its usual values, or all its values if there are few.
+    """
     usual = {
         names: values
         for names, values in default_transaction_settings(
@@ -252,17 +299,19 @@ def _moves(asked: TuningQuestion, policy: str) -> Moves:
         if len(values) > 1
     }
     if not asked.moves:
-        own = asked.raw.get("settings", {})
+        user_settings = asked.raw.get("settings", {})
         return {
-            names: values for names, values in usual.items() if not own.keys() & {*names.split()}
+            names: values
+            for names, values in usual.items()
+            if not user_settings.keys() & {*names.split()}
         }
-    found = {}
+    moves = {}
     for names, values in asked.moves.items():
         if not values:
             known = next((both for both in usual if names in both.split()), "")
             names, values = (known, usual[known]) if known else (names, _all_values(policy, names))
-        found[names] = values
-    return found
+        moves[names] = values
+    return moves
 
 
 def _all_values(policy: str, name: str) -> tuple[str, ...]:
@@ -280,7 +329,9 @@ def _all_values(policy: str, name: str) -> tuple[str, ...]:
         raise invalid_value("move", name, f"a setting of {policy}, such as {', '.join(near)}")
     choices = _choices(fields[name].type) if name in fields else []
     if not 1 < len(choices) <= MOST_CHOICES:
-        raise invalid_value("move", name, f"{name}=VALUE,VALUE,...: {policy} names no usual ones")
+        raise invalid_value(
+            "move", name, f"{name}=VALUE,VALUE,..., because {policy} has no default values to try"
+        )
     choices.sort(key=lambda choice: choice != fields[name].default)
     return tuple(str(one).lower() if isinstance(one, bool) else str(one) for one in choices)
 
@@ -299,47 +350,58 @@ def _choices(kind: Any) -> list[Any]:
 def name_candidates(
     settings: Sequence[Candidate], among: Sequence[Candidate] = ()
 ) -> tuple[str, list[str]]:
-    """What tells these settings apart: what it is called (`write / read` of two consistencies), and
-    the values of each. `among`: all that were tried, where these are not all."""
-    if len({one.policy for one in (*settings, *among)}) > 1:
-        stores = [policy_name(one.policy, one.scenario.nodes) for one in settings]
-        values = [" / ".join(one.moved.values()) for one in settings]
+    """Return a column heading and a name for each candidate, from the settings that differ.
+
+    A suffix that all those settings share is dropped, as in the heading "write / read". `among`
+    holds all candidates if `settings` is only a subset.
+    """
+    if len({candidate.policy for candidate in (*settings, *among)}) > 1:
+        stores = [policy_name(candidate.policy, candidate.scenario.nodes) for candidate in settings]
+        values = [" / ".join(candidate.moved.values()) for candidate in settings]
         return "database", [" ".join(pair).strip() for pair in zip(stores, values)]
     head = apart = differing_setting_names(settings) or list(settings[0].moved)
     if len(apart) > 1 and len({name.rpartition("_")[2] for name in apart}) == 1:
         head = [name.rpartition("_")[0] or name for name in apart]
-    found = [" / ".join(one.moved.get(name, "-") for name in apart) for one in settings]
-    return " / ".join(head), found
+    labels = [
+        " / ".join(candidate.moved.get(name, "-") for name in apart) for candidate in settings
+    ]
+    return " / ".join(head), labels
 
 
 def differing_setting_names(settings: Sequence[Candidate]) -> list[str]:
-    """The names of what these have otherwise than one another."""
+    """Return the names of the varied settings whose values differ among these candidates."""
     names = dict.fromkeys(name for one in settings for name in one.moved)
     return [name for name in names if len({one.moved.get(name) for one in settings}) > 1]
 
 
 def parse_settings_to_vary(texts: Sequence[str]) -> dict[str, tuple[str, ...]]:
-    """From `election_timeout`, `down_after=1s,5s`, `r w=1 1,2 2`, `names=ANY 1 (1, 2),*` and
-    `standbys="1,2","1,2,3"`.  Raises InputError."""
-    found: dict[str, tuple[str, ...]] = {}
+    """Parse the values of `--move` into a mapping from setting names to values.
+
+    Accepted forms include `election_timeout`, `down_after=1s,5s`, `r w=1 1,2 2`, `names=ANY 1 (1,
+    2),*` and `standbys="1,2","1,2,3"`. Raises InputError for any other form.
+    """
+    moves: dict[str, tuple[str, ...]] = {}
     for text in texts:
         names, equals, values = text.partition("=")
         names = " ".join(names.replace("-", "_").split())
-        several = _values(values, len(names.split())) if equals else ()
+        parsed = _values(values, len(names.split())) if equals else ()
         mixed = " " in names and not {*names.split()}.isdisjoint(OF_THE_CLUSTER)
-        if not names or names in found or several is None or mixed:
-            takes = "NAME, or NAME=VALUE,VALUE,..., each name once; a value with a comma in quotes"
+        if not names or names in moves or parsed is None or mixed:
+            takes = "NAME or NAME=VALUE,VALUE,..., with each name once and a value with a comma in quotes"
             raise invalid_value("move", text, takes)
-        found[names] = several
-    return found
+        moves[names] = parsed
+    return moves
 
 
 def _values(text: str, names: int) -> tuple[str, ...] | None:
-    """What stands between a text's commas, each once; None where a bracket or a quote is open, or
-    a value is missing for one of so many `names`."""
+    """Split a comma-separated list of values, and remove duplicates.
+
+    Returns None if a parenthesis or quote is unclosed, or if an entry does not have one value for
+    each of the `names` settings.
+    """
     values, at = [], 0
-    while at <= len(text) and (found := VALUE.match(text, at)):
-        value, at = found[0].strip(), found.end() + 1
+    while at <= len(text) and (match := VALUE.match(text, at)):
+        value, at = match[0].strip(), match.end() + 1
         if text[at - 1 : at] not in ("", ",") or not value:
             return None
         if names == 1:
@@ -360,7 +422,7 @@ def _words(value: str) -> list[str]:
 
 # ---- the plain run -------------------------------------------------------------------------------
 def format_run_command(asked: TuningQuestion, setting: Candidate, seed: int) -> str:
-    """The `capray run` that gives a line's numbers."""
+    """Return the `capray run` command that reproduces a candidate's trial with this seed."""
     asked = setting.asked or asked
     words = ["capray", "run", *asked.typed]
     words += ["--policy", setting.policy] if setting.policy != asked.raw.get("policy") else []

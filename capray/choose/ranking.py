@@ -1,10 +1,8 @@
-"""What the runs of all settings come to: which are best, which did the same, which values decide.
+"""The selection of the best configurations from the finished trials of `capray choose`.
 
-Decides: which settings stand in the answer, and in which order.
-May not know: how trials were run, the words of the answer.
-
-A setting stands there if no other is as good on every count and better on one, by the means over
-all runs.
+The best candidates form the Pareto front: by the means over all trials, no other candidate is at
+least as good on every criterion and significantly better on one. If some candidates meet the user's
+requirements, only those are considered.
 """
 
 from __future__ import annotations
@@ -20,8 +18,11 @@ from capray.sweep.stats import paired_difference
 
 
 class Findings:
-    """What the runs of all settings come to. `best`: those that stand in the answer, `others`: the
-    rest, both the best first."""
+    """The ranking of all candidates after the race, with methods that compare them.
+
+    `best` lists the recommended candidates and `others` lists the rest, both best first. `than`
+    maps each of the others to a candidate that is preferred to it.
+    """
 
     def __init__(self, trials: CandidateTrials, standing: Standing) -> None:
         self.trials, self.wishes, self.counts = trials, trials.asked.wishes, trials.counts
@@ -41,7 +42,7 @@ class Findings:
         return ranking_key(self.trials.rows[one])
 
     def apart(self, one: int, other: int, count: Criterion) -> int:
-        """1 where the first is better on average, and surely; -1 where the other is."""
+        """Return 1 if the first candidate is significantly better, -1 if worse, and otherwise 0."""
         if (one, other, count.column) not in self.known:
             sign = count.apart(self.means[one][count.column], self.means[other][count.column])
             sure = sign and self._are_apart(one, other, count)
@@ -49,8 +50,12 @@ class Findings:
         return self.known[one, other, count.column]
 
     def _are_apart(self, one: int, other: int, count: Criterion) -> bool:
-        """Whether the 95 % interval of their difference, run by run, leaves out 0; or only one of
-        them ever had any, as of lost writes: a single one proves that it can."""
+        """Return whether two candidates differ significantly on a criterion.
+
+        They do if the 95% confidence interval of their paired differences excludes 0 or cannot be
+        computed. They also do if only one of them ever had a nonzero value, because a single lost
+        write proves that a configuration can lose writes.
+        """
         ours, theirs = (
             {seed: count.value(row) for seed, row in self.trials.rows[it].items()}
             for it in (one, other)
@@ -62,8 +67,11 @@ class Findings:
         return all(self.apart(one, other, count) >= 0 for count in self.counts)
 
     def _best(self, left: Sequence[int]) -> list[int]:
-        """Those that no other is as good as; of equal ones the better known. With wishes the
-        settings that grant them come first, and where there are any, they are all."""
+        """Return the Pareto front of the remaining candidates, and record the rest in `than`.
+
+        Among equally good candidates, the one with the lowest index is kept. If any candidates meet
+        the requirements, the front contains only such candidates.
+        """
         short = {one: sum(wish.short_by(self.means[one]) for wish in self.wishes) for one in left}
         ordered = sorted(left, key=short.__getitem__)
         granted = [one for one in ordered if not short[one]] or ordered
@@ -73,7 +81,7 @@ class Findings:
                 other
                 for other in granted
                 if other != one
-                and other not in self.than  # else, within a slack, all could put one another out
+                and other not in self.than  # Otherwise ties could eliminate every candidate.
                 and self._as_good(other, one)
                 and (other < one or not self._as_good(one, other))
             ]
@@ -84,7 +92,7 @@ class Findings:
         return best
 
     def lacks(self, one: int, among: Sequence[int]) -> list[Criterion]:
-        """The counts on which another one of these is better."""
+        """Return the criteria on which some candidate in `among` beats the candidate `one`."""
         return [
             count
             for count in self.counts
@@ -92,12 +100,15 @@ class Findings:
         ]
 
     def tells(self, count: Criterion, lines: Sequence[int]) -> bool:
-        """Whether a column tells any of these apart; a single one from all others."""
+        """Return whether the candidates in `lines` differ significantly on a criterion.
+
+        A single candidate is compared with all other candidates.
+        """
         others = lines if len(lines) > 1 else range(len(self.means))
         return any(self.apart(one, other, count) for one in lines for other in others)
 
     def same_as(self, one: int) -> list[int]:
-        """Those that were left out though they did just as well."""
+        """Return the candidates that were not recommended although they did as well as `one`."""
         return [
             other
             for other in sorted(self.than)
@@ -107,40 +118,48 @@ class Findings:
         ]
 
     def instead_of(self, one: int) -> int:
-        """The one in the answer for which a setting is left out; itself, where it stands there."""
+        """Return the recommended candidate that is preferred to `one`, which may be `one`
+        itself.
+        """
         while one in self.than:
             one = self.than[one]
         return one
 
     def seed_of(self, one: int) -> int:
-        """Of the run whose numbers are shown."""
+        """Return the seed whose results are shown for a candidate."""
         rows = self.trials.rows[one]
         return self.seed if self.seed in rows else min(rows)
 
     def row(self, one: int) -> Row:
-        """These numbers."""
+        """Return the result row of the trial that is shown for a candidate."""
         return self.trials.rows[one][self.seed_of(one)]
 
     def answers_all(self, one: int) -> bool:
-        """On both sides of the cut."""
+        """Return whether a candidate's mean availability was at least 95% on both sides."""
         return all((self.means[one][count.column] or 0.0) >= ALL for count in (CUT_OFF, OTHERS))
 
     def tells_truth(self, one: int) -> bool:
-        """In every run."""
+        """Return whether a candidate was linearizable in every trial that has a verdict."""
         return self.means[one].get(TRUTH.column) == 1
 
-    # ---- wishes ----------------------------------------------------------------------------------
+    # ---- requirements----------------------------------------------------------------------------
     def grants(self, one: int) -> bool:
-        """Whether a setting grants all wishes."""
+        """Return whether a candidate meets all requirements."""
         return all(wish.granted(self.means[one]) for wish in self.wishes)
 
     def excluded(self) -> tuple[Constraint, ...]:
-        """The wishes that no setting grants together. Who is out of the race is better on none."""
+        """Return the smallest set of requirements that no remaining candidate meets at once.
+
+        Eliminated candidates can be ignored, because the race also compares the required metrics.
+        """
         return find_conflicting_constraints(self.wishes, [self.means[one] for one in self.left])
 
     def deciding(self, one: int) -> tuple[str, ...]:
-        """The fewest of a setting's values with which all that were tried of its store grant the
-        wishes; none where all of them do."""
+        """Return the fewest settings of a candidate whose values guarantee the requirements.
+
+        Every tested candidate of the same policy with these values meets the requirements. The
+        result is empty if all candidates of that policy meet them.
+        """
         settings = self.trials.settings
         own = settings[one].moved
         failing = [

@@ -1,9 +1,8 @@
-"""The answer: which settings to take, what each gives up, and the lines for the configuration.
+"""The result of `capray choose` as data that the terminal and the HTML report display.
 
-Decides: what stands in it.
-May not know: how trials were run, how this is printed or drawn.
-
-The numbers are those of a single run, the same seed for all, which anybody can run again.
+`build_recommendation` combines the advice, a table row for each configuration and the lines for the
+database's configuration files. The table shows the same seed for every configuration instead of
+means, so that `capray run` reproduces its numbers exactly.
 """
 
 from __future__ import annotations
@@ -34,15 +33,24 @@ from capray.policies.common.render_config_files import render_config_files
 from capray.theme import join_names, percent
 
 DASH = "\u2013"
-FEW = 4  # settings: of so few all are shown beside the one that is best
-ALWAYS = (CUT_OFF, OTHERS, ANSWERED, AT_WORST, LOST)  # columns, where none tells settings apart
+FEW = 4  # If one of at most this many candidates is best, all of them are shown.
+ALWAYS = (CUT_OFF, OTHERS, ANSWERED, AT_WORST, LOST)  # The columns to show if no metric differs.
 
 
 class SettingRow(NamedTuple):
-    """A setting. `number`: its place among all that were tried; `called`: its name where nothing
-    says what it is a value of; `cells`: a value for each column of
-    the answer; `ranges`: what holds its mean with 95 % certainty; `than`: for one that is left out,
-    the one that is as good."""
+    """One configuration's row in the table of `capray choose`.
+
+    Attributes:
+        number: The candidate's index.
+        name: The values of its varied settings.
+        called: A name that is understandable without the column heading.
+        cells: The formatted value for each column.
+        ranges: The 95% confidence interval of the mean for each column.
+        gives_up: A description of where other configurations are better.
+        command: The `capray run` command that reproduces the cells.
+        runs: The number of trials that the candidate had.
+        than: The name of the preferred configuration, or "" if this one is recommended.
+    """
 
     number: int
     name: str
@@ -56,19 +64,32 @@ class SettingRow(NamedTuple):
 
 
 class ConfigSnippet(NamedTuple):
-    """The lines of a setting that is advised, by their files; `title`: of which."""
+    """Lines to copy into a database's configuration files, by file name, under a title."""
 
     title: str
     files: Mapping[str, Sequence[str]]
 
 
 class Recommendation(NamedTuple):
-    """`about`: the question, `said`: the answer in a sentence, `remark`: what surprises; `named`:
-    what the names are values of; `heads`: the two lines above each column; `lines`: the best first;
-    `shared`: what all of these have, and others that were tried have not;
-    `left_out`: how many are no better; `wish` and `why`: what no setting grants; `seed`: of the run
-    that is shown; `jitter`: what that would change, where the links have none; `every`: all settings
-    were asked for, with their ranges."""
+    """Everything that `capray choose` reports.
+
+    Attributes:
+        about: A description of the cluster and the faults.
+        said: The advice.
+        remark: Remarks on equivalent or surprisingly bad values.
+        named: The heading of the column of configuration names.
+        heads: The two heading lines of each metric column.
+        lines: The table's rows, best first.
+        left_out: The number of configurations that the table omits.
+        wish: The trade-off that no configuration avoided, or "".
+        why: The explanation of that trade-off.
+        certain: Whether the ranking is settled.
+        seed: The seed whose results the table shows.
+        shared: A sentence on the varied settings that are the same in all rows.
+        to_copy: The configuration file lines for the recommended configurations.
+        jitter: A description of how jitter changes the result, if that was tested.
+        every: Whether all configurations and their confidence intervals were requested.
+    """
 
     about: str
     said: str
@@ -90,63 +111,68 @@ class Recommendation(NamedTuple):
 def build_recommendation(
     trials: CandidateTrials, standing: Standing, every: bool = False
 ) -> Recommendation:
-    """What the race has shown; `every`: also the settings that are no better."""
-    found = Findings(trials, standing)
-    said = RecommendationText(found)
-    few = len(found.best) == 1 and len(trials.settings) <= FEW
-    numbers = [*found.best, *found.others] if every or few else found.best
-    settings = [trials.settings[one] for one in numbers]
-    table = _Table(found, numbers)
-    wish, why = said.impossible()
+    """Build the recommendation from a finished race. With `every`, list all configurations."""
+    findings = Findings(trials, standing)
+    text = RecommendationText(findings)
+    few = len(findings.best) == 1 and len(trials.settings) <= FEW
+    numbers = [*findings.best, *findings.others] if every or few else findings.best
+    settings = [trials.settings[number] for number in numbers]
+    table = _Table(findings, numbers)
+    wish, why = text.impossible()
     return Recommendation(
-        about=said.about(),
-        said=said.said,
-        remark=said.remark(),
+        about=text.about(),
+        said=text.said,
+        remark=text.remark(),
         named=table.named,
         heads=tuple(count.head for count in table.counts),
         lines=tuple(map(table.line, numbers)),
         left_out=len(trials.settings) - len(numbers),
         wish=wish,
         why=why,
-        certain=standing.certain or len(found.best) < 2,
-        seed=found.seed,
+        certain=standing.certain or len(findings.best) < 2,
+        seed=findings.seed,
         every=every,
-        shared="" if said.stores else _shared(settings, trials.settings),
-        to_copy=_to_copy([trials.settings[one] for one in said.advised]),
+        shared="" if text.stores else _shared(settings, trials.settings),
+        to_copy=_to_copy([trials.settings[number] for number in text.advised]),
     )
 
 
 def _shared(shown: Sequence[Candidate], tried: Sequence[Candidate]) -> str:
-    """`All with synchronous_mode true.`: what no name of a line says."""
+    """Name the varied settings that are the same in all shown rows, which the row names omit."""
     apart = differing_setting_names(shown)
     names = [
         name
         for name in differing_setting_names(tried)
         if name not in apart and name in shown[0].moved
     ]
-    return f"All with {format_setting_values(shown[0], names)}." if names and apart else ""
+    return f"All rows have {format_setting_values(shown[0], names)}." if names and apart else ""
 
 
 def _to_copy(advised: Sequence[Candidate]) -> tuple[ConfigSnippet, ...]:
-    """Of a second setting the lines that the first one has not."""
+    """Render the configuration file lines of the first candidate, and the changes for a second."""
     first, *others = (
         render_config_files(one.policy, dict(pair.split("=", 1) for pair in one.typed))
         for one in advised
     )
-    found = [ConfigSnippet("For the first:" if others else "To copy:", first)]
+    snippets = [
+        ConfigSnippet("Configuration for the first option:" if others else "Configuration:", first)
+    ]
     for files in others:
-        own = {
+        new_lines = {
             file: [line for line in lines if line not in first.get(file, ())]
             for file, lines in files.items()
         }
-        found.append(
-            ConfigSnippet("For the second:", {file: own[file] for file in own if own[file]})
+        snippets.append(
+            ConfigSnippet(
+                "Changes for the second option:",
+                {file: new_lines[file] for file in new_lines if new_lines[file]},
+            )
         )
-    return tuple(one for one in found if one.files)
+    return tuple(one for one in snippets if one.files)
 
 
 class _Table:
-    """Some settings as they are shown, with the `counts` that tell them apart."""
+    """A builder of table rows, whose columns are the criteria on which the candidates differ."""
 
     def __init__(self, found: Findings, numbers: Sequence[int]) -> None:
         self.found, self.trials = found, found.trials
@@ -157,7 +183,7 @@ class _Table:
         self.counts = self.counts or [one for one in found.counts if one in ALWAYS]
 
     def line(self, one: int) -> SettingRow:
-        """A setting as it is shown."""
+        """Build the table row of a candidate."""
         found, than = self.found, self.found.instead_of(one)
         return SettingRow(
             number=one,
@@ -174,37 +200,43 @@ class _Table:
         )
 
     def _range(self, one: int, count: Criterion) -> str:
-        found = self.trials.summary(one, count.column)
-        if found.low is None or found.high is None:
+        summary = self.trials.summary(one, count.column)
+        if summary.low is None or summary.high is None:
             return ""
-        most = 1.0 if count.show is percent else found.high
-        low, high = count.show(max(0.0, found.low)), count.show(min(found.high, most))
+        most = 1.0 if count.show is percent else summary.high
+        low, high = count.show(max(0.0, summary.low)), count.show(min(summary.high, most))
         return low if low == high else f"{low} to {high}"
 
     def _gives_up(self, one: int) -> str:
-        """What another one has, and this one has not."""
+        """Describe a candidate's values on the criteria where a remaining candidate is better."""
         row, lacks = self.found.row(one), self.found.lacks(one, self.found.left)
-        said = [
+        costs = [
             count.gives_up(count.value(row) or 0.0, row) + self._unavoidable_loss(count)
             for count in lacks
         ]
-        return join_names([*dict.fromkeys(filter(None, said))]) if any(said) else ""
+        return join_names([*dict.fromkeys(filter(None, costs))]) if any(costs) else ""
 
     def _unavoidable_loss(self, count: Criterion) -> str:
         """Say how much availability even the best setting loses, because the faults cause that."""
         if count not in (ANSWERED, AT_WORST):
             return ""
         loss = 1 - max(count.value(self.found.row(one)) or 0.0 for one in self.found.left)
-        return f" (even the most available setting loses {percent(loss)})" if loss > SAME else ""
+        return (
+            f" ({percent(loss)} fail even in the most available configuration)"
+            if loss > SAME
+            else ""
+        )
 
     def _called(self, one: int) -> str:
-        """`QUORUM` for `QUORUM / QUORUM`; a value that says little by itself with its setting."""
+        """Name a candidate without a heading, as in "down_after=5s" or "QUORUM" (for both
+        levels).
+        """
         words, heads = self.names[one].split(" / "), self.named.split(" / ")
         if words[0].isupper():
             return words[0] if len({*words}) == 1 else self.names[one]
         if len(words) != len(heads) or heads in (["database"], ["cluster"]):
             return self.names[one]
-        own, *others = [" ".join(pair) for pair in zip(heads, words)]
+        own, *others = ["=".join(pair) for pair in zip(heads, words)]
         return f"{own} with {join_names(others)}" if others else own
 
 

@@ -1,12 +1,13 @@
-"""What is tried, and on which counts, where clients have transactions.
+"""The settings that `capray choose` varies and the metrics that it compares for transactions.
 
-Decides: which settings move then, and the words for their values.
-May not know: how settings are run, which of them are best.
+If a scenario has a `[transactions]` table, the isolation level and the application's locking style
+are varied. Configurations are then compared on application-level errors, such as a wrong total
+balance, instead of stale reads.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from typing import Any
 
 from capray.choose.comparison_metrics import ANSWERED, LOST, NO_WRITE, WRITE, Criterion, Row
@@ -23,53 +24,80 @@ USUAL_FOR_MYSQL = {
     STYLE: USUAL[STYLE],
     "wait_timeout": ("8h", "10s"),
 }
-OF_THE_STORE = ("synchronous", "synchronous_mode")  # that move too
+# The policy's usual settings that are still varied.
+OF_THE_STORE = ("synchronous", "synchronous_mode")
 
 
 def default_transaction_settings(
     raw: Mapping[str, Any], usual: Mapping[str, tuple[str, ...]], policy: str = ""
 ) -> dict[str, tuple[str, ...]]:
-    """A store's `usual` settings, where a scenario has transactions: of those that move only the
-    ones that decide what is lost, and the application's that it does not name."""
-    how = raw.get("transactions")
-    if not isinstance(how, dict):
+    """Adapt a policy's `usual` settings to a scenario that may run transactions.
+
+    Without transactions, the settings are unchanged. With transactions, those in `USUAL` are
+    varied, and among the policy's own only synchronous replication is.
+    """
+    transactions = raw.get("transactions")
+    if not isinstance(transactions, dict):
         return dict(usual)
-    own = {names: it for names, it in usual.items() if len(it) == 1 or names in OF_THE_STORE}
-    is_open = "style" not in how and how.get("work", "transfers") == "transfers"
     varied = USUAL_FOR_MYSQL if policy == "mysql" else USUAL
-    return {**{name: it for name, it in varied.items() if name != STYLE or is_open}, **own}
+    from_policy = {
+        names: values
+        for names, values in usual.items()
+        if len(values) == 1 or names in OF_THE_STORE
+    }
+    vary_style = (
+        "style" not in transactions and transactions.get("work", "transfers") == "transfers"
+    )
+    return {
+        **{name: values for name, values in varied.items() if name != STYLE or vary_style},
+        **from_policy,
+    }
 
 
-def _harm(head: str, column: str, never: str, said: Callable[[str], str]) -> Criterion:
-    """Something that had better not happen at all; `said` of how much of it."""
-    top, _, bottom = head.partition("|")
+def _harm(head: tuple[str, str], column: str, never: str, template: str) -> Criterion:
+    """Build a criterion for an application-level error whose count should be zero.
+
+    `never` describes a count of zero, and `template` formats any other count.
+    """
     return LOST._replace(
-        head=(top, bottom),
+        head=head,
         column=column,
-        gains=lambda count: f"has only {said(LOST.show(count))}" if count else never,
-        gives_up=lambda count, _: f"right books: {said(LOST.show(count))}",
+        gains=lambda count: f"has only {template.format(LOST.show(count))}" if count else never,
+        gives_up=lambda count, _: template.format(LOST.show(count)),
     )
 
 
 WAIT = NO_WRITE._replace(
-    head=("longest", "wait"),
+    head=("longest", "lock wait"),
     column="waited_for_locks_max_us",
-    gains=lambda us: f"lets nobody wait for a row longer than {format_duration(us)}",
-    gives_up=lambda us, _: f"{format_duration(us)} of waiting for a row",
+    gains=lambda us: f"has no lock wait longer than {format_duration(us)}",
+    gives_up=lambda us, _: f"lock waits of up to {format_duration(us)}",
 )
 AGAIN = ANSWERED._replace(
-    head=("try", "again"),
+    head=("", "aborted"),
     column="aborted",
     better=-1,
-    gains=lambda share: f"has {percent(share)} try again" if share else "has nobody try again",
-    gives_up=lambda share, _: f"the first try of {percent(share)}",
+    gains=lambda share: (
+        f"aborts only {percent(share)} of transactions" if share else "aborts no transactions"
+    ),
+    gives_up=lambda share, _: f"{percent(share)} aborted transactions",
 )
 COUNTS = (
-    _harm("money|wrong", "money_wrong", "keeps the sum", "{} too much or too little".format),
-    _harm("below|zero", "overdrawn", "overdraws nobody", "{} below zero".format),
-    _harm("paid|twice", "paid_twice", "pays nothing twice", "{} paid twice".format),
-    _harm("nobody|on call", "nobody_on_call", "keeps a doctor on call", "{} empty shifts".format),
-    _harm("told ok,|gone", "transfers_lost", "loses nothing", "{} told ok and gone".format),
+    _harm(
+        ("balance", "error"),
+        "money_wrong",
+        "preserves the total balance",
+        "an error of {} in the total balance",
+    ),
+    _harm(("", "overdrafts"), "overdrawn", "overdraws no account", "{} overdrafts"),
+    _harm(("paid", "twice"), "paid_twice", "applies no transfer twice", "{} duplicate transfers"),
+    _harm(("empty", "shifts"), "nobody_on_call", "keeps a doctor on call", "{} empty shifts"),
+    _harm(
+        ("commits", "lost"),
+        "transfers_lost",
+        "loses no acknowledged commits",
+        "{} lost acknowledged commits",
+    ),
     ANSWERED,
     AGAIN,
     WAIT,
@@ -78,13 +106,20 @@ COUNTS = (
 
 
 def add_money_wrong_column(row: dict[str, Any]) -> dict[str, Any]:
-    """A trial's row, with by how much its sum is wrong either way."""
+    """Return the row with a column `money_wrong`, which is money created plus money lost.
+
+    A row without these metrics is returned unchanged.
+    """
     if row.get("money_created") is None:
         return row
     return {**row, "money_wrong": row["money_created"] + row["money_lost"]}
 
 
 def select_transaction_criteria(rows: Sequence[Row]) -> tuple[Criterion, ...]:
-    """The counts that say something of these trials; none where they have no transactions."""
-    some = [row for row in rows if "aborted" in row]
-    return tuple(one for one in COUNTS if any(one.value(row) is not None for row in some))
+    """Return the transaction criteria that have values, or () if the trials ran no transactions."""
+    transaction_rows = [row for row in rows if "aborted" in row]
+    return tuple(
+        criterion
+        for criterion in COUNTS
+        if any(criterion.value(row) is not None for row in transaction_rows)
+    )

@@ -1,7 +1,7 @@
-"""The trials of a race, on any engine, and what is known of each setting.
+"""The execution of the trials of `capray choose`, and the store of their results.
 
-Decides: what a trial comes to; which run stands for all.
-May not know: which setting is best.
+`CandidateTrials` runs the trials that the elimination race requests, in a local process pool or on
+Ray. It also picks the most typical seed, whose results are shown to the user.
 """
 
 from __future__ import annotations
@@ -33,26 +33,29 @@ from capray.scenario.scenario import Scenario
 from capray.sweep.compare import is_regression
 from capray.sweep.stats import Summary, summarize
 
-# trials done, of how many so far, messages, the newest row
+# The arguments are the finished trials, the trials scheduled so far, the messages and the latest
+# row.
 Progress = Callable[[int, int, int, dict[str, Any] | None], None]
 
 
 def measure_candidate_trial(scenario: Scenario, record: Record) -> dict[str, Any]:
-    """A trial's row: its measures, as `capray run` has them, and how many copies a key has."""
+    """Return a trial's metrics, plus `copies` (the replicas per key) and any `money_wrong`."""
     return {**add_money_wrong_column(measure(record)), "copies": len(scenario.placement("k0"))}
 
 
-def _begin() -> None:
-    """In a process for trials: an interrupt is its parent's to answer."""
+def _initialize_worker() -> None:
+    """Prepare a pool worker. It ignores Ctrl-C, because the parent process handles interrupts."""
     signal.signal(signal.SIGINT, signal.SIG_IGN)
     relax_gc()
 
 
 def run_in_process_pool(jobs: Sequence[Job]) -> Iterator[Ending]:
-    """Run trials on all processors of this machine. Ray takes longer to start than these take to a
-    first ranking."""
+    """Run trials on all CPU cores of this machine, and yield their results as they finish.
+
+    A process pool is used because Ray takes longer to start than the first round takes to run.
+    """
     workers = min(len(jobs), os.cpu_count() or 1)
-    with ProcessPoolExecutor(workers, initializer=_begin) as pool:
+    with ProcessPoolExecutor(workers, initializer=_initialize_worker) as pool:
         running = {
             pool.submit(attempt_trial, *job[1:], measure_candidate_trial): job[0] for job in jobs
         }
@@ -61,27 +64,32 @@ def run_in_process_pool(jobs: Sequence[Job]) -> Iterator[Ending]:
                 yield running[ended], ended.result(), 0
         except BrokenProcessPool:
             raise TrialsFailed(
-                "a process that ran trials died (killed, or out of memory?)"
+                "a worker process died, perhaps because it was killed or ran out of memory"
             ) from None
         finally:
             pool.shutdown(cancel_futures=True)
 
 
 class CandidateTrials:
-    """The settings of a question with all that was run of them; `rows`: by setting and seed.
-    Of settings that do the same the one before the others stays, so the safer ones come first."""
+    """The candidates of a tuning question, with their result `rows` by candidate and seed.
+
+    Safer candidates are sorted first, because the first of several equal candidates is the one that
+    is recommended.
+    """
 
     def __init__(self, asked: TuningQuestion, settings: Sequence[Candidate]) -> None:
         self.asked, self.settings = asked, safest_first(settings)
-        self.several = len({id(one.asked) for one in settings}) > 1  # clusters
+        self.several = len({id(one.asked) for one in settings}) > 1  # Compares several clusters.
         self.rows: dict[int, dict[int, Row]] = {number: {} for number in range(len(settings))}
         self.messages = 0
 
     def race(
         self, engine: Engine, progress: Progress, told: Callable[[Standing], None]
     ) -> Standing:
-        """Run them until the order is certain, or the runs are used up; `told` hears of each look.
-        Raises TrialsFailed where a trial fails by itself."""
+        """Run the elimination race, call `told` after each round, and return the final standing.
+
+        Raises TrialsFailed if a trial fails with an error.
+        """
 
         def run(wanted: Sequence[tuple[int, int]]) -> None:
             self._run(engine, wanted, progress)
@@ -109,7 +117,9 @@ class CandidateTrials:
             setting, seed = wanted[number]
             if isinstance(outcome, TrialFailure):
                 typed = format_run_command(self.asked, self.settings[setting], seed)
-                raise TrialsFailed(f"a trial failed, {outcome.reason}: {typed}")
+                raise TrialsFailed(
+                    f"a trial failed ({outcome.reason}). To reproduce it, run: {typed}"
+                )
             if self.several:
                 outcome = {**outcome, MACHINES.column: self.settings[setting].scenario.nodes}
             self.rows[setting][seed] = add_yearly_cost(outcome, self.asked.fears)
@@ -119,13 +129,13 @@ class CandidateTrials:
 
     @cached_property
     def counts(self) -> tuple[Criterion, ...]:
-        """On which settings are compared; known after the first look."""
+        """The criteria on which candidates are compared. Read this only after the first round."""
         rows = [row for own in self.rows.values() for row in own.values()]
         return select_transaction_criteria(rows) or select_criteria(rows)
 
     @property
     def all_counts(self) -> tuple[Criterion, ...]:
-        """The same, and what somebody wishes for, of which every difference counts."""
+        """The criteria in `counts`, plus one without any tolerance for each required metric."""
         wishes = [
             self.counts[0]._replace(
                 column=wish.measure,
@@ -138,12 +148,15 @@ class CandidateTrials:
         return (*self.counts, *wishes)
 
     def summary(self, setting: int, column: str) -> Summary:
-        """A measure of a setting over its runs, with its interval."""
+        """Return the mean and confidence interval of a metric over a candidate's trials."""
         return summarize([row.get(column) for row in self.rows[setting].values()])
 
     def typical_seed(self, shown: Sequence[int]) -> int:
-        """The run whose numbers stand in the answer, for anybody can run it again: that in which
-        these settings differ most as their means do; of several the nearest to the means of all."""
+        """Return the seed whose results best represent the means of the `shown` candidates.
+
+        The seed must rank the fewest pairs of candidates differently from their means. Ties go to
+        the seed whose values are closest to the means.
+        """
         others = [one for one, own in self.rows.items() if len(own) > 1 and one not in shown]
         every = [*shown, *others]
         seeds = sorted(set.intersection(*(set(self.rows[one]) for one in every)))
@@ -157,7 +170,10 @@ class CandidateTrials:
                     count.apart(own[i], own[j]) != count.apart(means[i], means[j])
                     for i, j in combinations(range(len(shown)), 2)
                 )
-                off = [_off(own[i], [*values[i].values()], means[i]) for i in range(len(every))]
+                off = [
+                    _distance_from_mean(own[i], [*values[i].values()], means[i])
+                    for i in range(len(every))
+                ]
                 away[seed][1] += _mean(off[: len(shown)]) + _mean(off[len(shown) :])
         return min(seeds, key=away.__getitem__)
 
@@ -166,8 +182,10 @@ def _mean(values: Sequence[float]) -> float:
     return sum(values) / max(1, len(values))
 
 
-def _off(value: float | None, own: Sequence[float | None], mean: float | None) -> float:
-    """How far one run's value is from the mean, as a part of how far apart all are."""
-    known = [one for one in own if one is not None]
-    apart = max(known, default=0.0) - min(known, default=0.0)
-    return 0.0 if value is None or mean is None or not apart else abs(value - mean) / apart
+def _distance_from_mean(
+    value: float | None, values: Sequence[float | None], mean: float | None
+) -> float:
+    """Return a value's distance from the mean, as a fraction of the range of all values."""
+    known = [item for item in values if item is not None]
+    spread = max(known, default=0.0) - min(known, default=0.0)
+    return 0.0 if value is None or mean is None or not spread else abs(value - mean) / spread

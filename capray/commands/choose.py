@@ -174,47 +174,53 @@ def _question(
     from capray.scenario.transaction_clients import apply_setting_overrides
 
     raw = read_toml(file) if file else {}
-    said = _merge_choose_table(raw.pop("choose", {}), own)
+    choices = _merge_choose_table(raw.pop("choose", {}), own)
     if not stores and "policy" not in raw:
         raise invalid_value(
             "policy",
             "nothing",
             "a policy's name (see `capray policies`), or a file that sets `policy`",
         )
-    given = {name: value for name, value in cluster.items() if value is not None}
+    overrides = {name: value for name, value in cluster.items() if value is not None}
     typed = [
         *filter(None, [file]),
-        *(word for name, one in given.items() for word in (f"--{name}", f"{one}")),
+        *(
+            word
+            for name, field_value in overrides.items()
+            for word in (f"--{name}", f"{field_value}")
+        ),
     ]
-    if "rate" in given:
-        raw["workload"] = {**raw.get("workload", {}), "rate": given.pop("rate")}
+    if "rate" in overrides:
+        raw["workload"] = {**raw.get("workload", {}), "rate": overrides.pop("rate")}
     pairs = parse_settings(list(settings))
     typed += [word for name, value in pairs.items() for word in ("--set", f"{name}={value}")]
     return TuningQuestion(
         stores=tuple(stores) or (raw["policy"],),
-        raw=apply_setting_overrides({**raw, **given}, pairs),
-        fears=tuple(map(parse_fault_profile, said["fear"])),
-        wishes=tuple(map(parse_constraint, said["require"])),
-        moves=parse_settings_to_vary(said["move"]),
+        raw=apply_setting_overrides({**raw, **overrides}, pairs),
+        fears=tuple(map(parse_fault_profile, choices["fear"])),
+        wishes=tuple(map(parse_constraint, choices["require"])),
+        moves=parse_settings_to_vary(choices["move"]),
         typed=tuple(typed),
         seed=seed,
         file=file,
     )
 
 
-def _merge_choose_table(table: object, own: dict[str, list[str]]) -> dict[str, list[str]]:
+def _merge_choose_table(table: object, from_options: dict[str, list[str]]) -> dict[str, list[str]]:
     """Validate a file's `[choose]` table, and use its values for the options that were not
     given.
     """
-    known = ", ".join(own)
-    if not isinstance(table, dict) or not table.keys() <= own.keys():
+    known = ", ".join(from_options)
+    if not isinstance(table, dict) or not table.keys() <= from_options.keys():
         raise invalid_value("choose", table, f"a table of {known}")
     for name, values in table.items():
-        if not isinstance(values, list) or not all(isinstance(one, str) for one in values):
+        if not isinstance(values, list) or not all(isinstance(item, str) for item in values):
             raise invalid_value(
                 f"choose.{name}", values, f'a list of strings in the form of --{name}: ["..."]'
             )
-    return {name: given or table.get(name, []) for name, given in own.items()}
+    return {
+        name: option_values or table.get(name, []) for name, option_values in from_options.items()
+    }
 
 
 # ---- while it runs -------------------------------------------------------------------------------

@@ -43,9 +43,10 @@ def test_it_finds_what_nobody_guesses(answer):
     """A patient Sentinel loses nothing, a quick one little; what lies between loses most."""
     assert [line.name for line in answer.lines] == ["5s", "500ms"] and answer.left_out == 1
     assert answer.said.startswith(
-        "Wait 5 s for a silent leader: then Redis loses no write. Or wait"
+        "If you set down_after=5s, Redis loses no acknowledged writes. If you set down_after=500ms"
     )
-    assert "2s gives up" in answer.remark and answer.wish.startswith("Never wait")
+    assert "down_after=2s leads to the loss of" in answer.remark
+    assert "failing over quickly" in answer.wish
     assert answer.heads == (LOST.head, NO_WRITE.head) and answer.lines[0].cells[0] == "0"
 
 
@@ -62,10 +63,12 @@ def test_the_plain_run_of_each_line_gives_its_numbers(answer, monkeypatch, capsy
 def test_it_is_printed_with_what_each_gives_up(answer, paused, capsys):
     print_answer(answer)
     said = capsys.readouterr().out
-    assert said.startswith("Redis Sentinel, 3 machines, and the leader stands still for 3 s.")
-    assert "\n  gives up writes for 3 s\n  capray run --nodes 3 --rate 8" in said
+    assert " ".join(said.split()).startswith(
+        "Redis Sentinel on 3 simulated nodes. In each trial, the leader is paused for 3 s."
+    )
+    assert "\n  Cost: a write outage of 3 s.\n  capray run --nodes 3 --rate 8" in said
     print_answer(build_recommendation(*paused, every=True))
-    assert "95% sure" in (said := capsys.readouterr().out) and "no better than 5" in said
+    assert "95% CI" in (said := capsys.readouterr().out) and "no better than 5" in said
 
 
 def test_wishes_that_exclude_each_other_are_named_and_what_comes_nearest(paused):
@@ -74,8 +77,8 @@ def test_wishes_that_exclude_each_other_are_named_and_what_comes_nearest(paused)
     trials = CandidateTrials(trials.asked._replace(wishes=wishes), trials.settings)
     trials.rows = paused[0].rows
     said = build_recommendation(trials, standing).said
-    assert said.startswith("lost_writes=0 and gap_write<=2.7s exclude each other")
-    assert "wait 5 s for a silent leader: then you have lost_writes 0 and gap_write_us 3 s" in said
+    assert said.startswith("No configuration meets lost_writes=0 and gap_write<=2.7s at the same")
+    assert "set down_after=5s. With that, lost_writes is 0 and gap_write_us is 3 s" in said
     trials.asked = trials.asked._replace(wishes=wishes[:1])
     granted = Findings(trials, standing)
     assert [trials.settings[one].moved["down_after"] for one in granted.best] == ["5s"]
@@ -140,15 +143,16 @@ def test_the_page_shows_what_is_answered(answer, capsys):
                 "'write_consistency read_consistency=LOCAL_QUORUM LOCAL_QUORUM,QUORUM QUORUM'"
             ),
             (
-                "Write and read at LOCAL_QUORUM: then Cassandra answers everybody. Or write and read "
-                "at QUORUM: then it tells one truth. No setting does both."
+                "Cassandra stays available on both sides. If you set write_consistency=QUORUM and "
+                "read_consistency=QUORUM instead, Cassandra stays linearizable."
             ),
         ),
         (
             "etcd --move nodes=3,4,5 --rate 1 --fear two-crashes=10s",
             (
-                "Take 5 machines: then etcd answers everybody at each machine that is up. Or take 3 "
-                "machines: then it needs only 3. No setting does both. 4 machines are no better than 3."
+                "If you use 5 nodes, etcd stays available on every running node. If you use 3 "
+                "nodes instead, etcd needs only 3 nodes. No configuration that was tried does "
+                "both. 4 nodes are no better than 3."
             ),
         ),
     ],

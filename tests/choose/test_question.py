@@ -227,7 +227,7 @@ def test_the_fewest_wishes_that_exclude_each_other_are_found():
             "fear: 'flood' is not accepted; it takes one of region-cut",
         ),
         (lambda: parse_fault_profile("pause=0s"), "fear pause: '0s'"),
-        (lambda: parse_fault_profile("pause=3s/fortnight"), "how often after the /: hour, day"),
+        (lambda: parse_fault_profile("pause=3s/fortnight"), "after the slash: hour, day"),
         (
             lambda: validate_frequencies(
                 [parse_fault_profile("crash/day"), parse_fault_profile("pause")]
@@ -235,7 +235,7 @@ def test_the_fewest_wishes_that_exclude_each_other_are_found():
             "pause/month",
         ),
         (lambda: validate_frequencies([parse_fault_profile("slow-disk/day")]), "no frequency"),
-        (lambda: parse_constraint("lost_writes"), "MEASURE=VALUE"),
+        (lambda: parse_constraint("lost_writes"), "METRIC=VALUE"),
         (lambda: parse_constraint("lost_writs=0"), "such as lost_writes"),
         (lambda: parse_constraint("availability>=much"), "a number of 0 or more"),
         (lambda: parse_settings_to_vary(["r w=1 1,2"]), "'r w=1 1,2' is not accepted"),
@@ -251,7 +251,7 @@ def test_the_fewest_wishes_that_exclude_each_other_are_found():
         (lambda: enumerate_candidates(asked("abd")), "there is nothing to choose among"),
         (
             lambda: enumerate_candidates(asked("redis")._replace(moves={"quorum": ()})),
-            "names no usual ones",
+            "has no default values to try",
         ),
         (
             lambda: enumerate_candidates(asked("redis")._replace(moves={"quorum": ("9", "2")})),
