@@ -28,6 +28,21 @@ _PACELC: dict[str, object] = {
 }
 VALUES: dict[str, dict[str, object]] = {
     "capray.benchmarks.bench": {"PARTS": ("main_job", "curves", "checking")},
+    "capray.choose.setting_advice_and_safety": {
+        "STANDBY": lambda value, _: (
+            "confirm only what a standby has"
+            if value.lower() in ("true", "1")
+            else "confirm before a standby has it"
+        ),
+        "WITH": {
+            "heartbeat_interval": "election_timeout",
+            "loop_wait": "ttl",
+            "retry_timeout": "ttl",
+            "sync_limit": "tick_time",
+            "reconnect_interval": "reconnect_attempts",
+            "min_replicas_max_lag": "min_replicas_to_write",
+        },
+    },
     "capray.choose.recommended_settings": {
         "CUT_WISH": "Everybody answered, and one truth: no setting.",
         "CUT_WHY": "Who is cut off cannot ask the others. It answers alone and may be wrong, or it does not answer. That is the CAP theorem.",
