@@ -151,7 +151,7 @@ def test_every_fault_is_named_without_which_it_ends_otherwise() -> None:
     assert found is not None and [one.at for one in found.needed] == [100_000, 500_000]
     what, _, took, _ = explain_bad_outcome(found)
     assert what.endswith("The faults decided it: 5 of 5 repetitions left requests unanswered, too.")
-    assert took.startswith("It took 2 faults, and none can be left out: at 0.1 s 1 of 3 machines")
+    assert took.startswith("It took 2 faults, and none can be left out: at 0.1 s 1 of 3 nodes")
     assert "for 2 s (A); at 0.5 s " in took and took.endswith("for 2 s (B).")
 
 
