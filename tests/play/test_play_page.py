@@ -463,4 +463,4 @@ def test_the_sides_of_a_partition_do_not_touch_and_nodes_are_named_by_their_text
         }
         return sides.length === 2""")
     label = browser.js(f"return {NODE.format(0, 1)}.getAttribute('aria-label')")
-    assert label.startswith("B –")
+    assert label.startswith("B: holds nothing") and "B –" in label

@@ -300,9 +300,9 @@ export class Ring {
     drawn.role.textContent = this.small || leads ? "" : paused ? "paused" : called;
     drawn.star.setAttribute("visibility", leads ? "visible" : "hidden");
     const says = `${this.names[node]}: ${up ? `holds ${plain(value)}` : "down"}${called && `, ${called}`}${meaning && ` (${meaning})`}`;
-    // The accessible name begins with the visible text, so that voice control can find the node.
+    // The accessible name contains the tooltip and the visible text, so that voice control can find the node.
     const visible = [this.names[node], drawn.value.textContent, drawn.role.textContent].filter(Boolean).join(" ");
-    drawn.group.setAttribute("aria-label", `${visible}. ${says}`);
+    drawn.group.setAttribute("aria-label", `${says} ${visible}`);
     drawn.title.textContent = says;
   }
 
