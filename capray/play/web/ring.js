@@ -193,7 +193,7 @@ export class Ring {
         y: this.small ? (y - HEIGHT / 2) * out + 5 : this.radius * 0.2});
       const role = draw("text", {class: "role", y: this.radius * 0.62});
       const title = draw("title");
-      group.append(title, disc, called, " ", value, " ", role, " ", star); // the spaces separate the words for screen readers
+      group.append(title, " ", disc, called, " ", value, " ", role, " ", star); // the spaces separate the words for screen readers
       this.layers.nodes.append(group);
       return {group, disc, value, role, title, star};
     });
