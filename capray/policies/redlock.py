@@ -1,12 +1,12 @@
-"""Redis servers that know nothing of each other, as the Redlock algorithm asks for: "Distributed
-Locks with Redis" (Redis documentation), "The Redlock algorithm".
+"""Independent Redis servers for the Redlock algorithm ("Distributed Locks with Redis" in the Redis
+documentation).
 
-Decides: what one server answers, by its own clock and its own memory.
-May not know: other servers; their clients (capray/clients/redlock.py).
-- What a crash takes depends on `appendonly`: without it a server comes back empty, and gives a lock
-  again that somebody holds.
-- No store of its own, so it stands in no table: `policy = "capray.policies.redlock:Servers"`, with
-  clients whose library is `redlock`.
+Each server grants a lock from its own memory and by its own clock, and never talks to the other
+servers. The client in capray/clients/redlock.py collects the majority. Without `appendonly`, a
+crashed server restarts empty and can grant a lock that another client still holds.
+
+These servers are not a replicated database, so the table of policies does not list them. Use
+`policy = "capray.policies.redlock:Servers"` with clients whose library is `redlock`.
 """
 
 from __future__ import annotations
@@ -18,16 +18,17 @@ from capray.replica import Replica, Request, Settings
 
 
 class RedlockSettings(Settings, frozen=True):
-    """Settings of each server.
+    """The settings of each Redlock server.
 
-    appendonly: what was answered is on disk first (appendfsync always); redis.conf: no
+    appendonly: Whether a server syncs a change to disk before it responds, like `appendonly yes`
+        with `appendfsync always`. The default is false, as in redis.conf.
     """
 
     appendonly: bool = False
 
 
 class Servers(Replica):
-    """One of the servers."""
+    """One of the independent Redis servers that Redlock clients ask for a lock."""
 
     name = "redlock"
     claims = "independent servers: a lock is whose a majority of them says (Redis documentation)"

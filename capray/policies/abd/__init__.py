@@ -1,1 +1,1 @@
-"""The atomic register over majorities (Attiya, Bar-Noy and Dolev 1995)."""
+"""The ABD quorum register (Attiya, Bar-Noy and Dolev 1995). Start reading at `replica.py`."""

@@ -1,5 +1,8 @@
-"""Messages of the majority register (Attiya, Bar-Noy and Dolev 1995; Lynch and Shvartsman 1997):
-two rounds, each asked and answered."""
+"""The messages of the ABD quorum register (Attiya, Bar-Noy and Dolev 1995).
+
+An operation has a query round (`Ask`, `Newest`) and a store round (`Store`, `Stored`), as in the
+version for many writers by Lynch and Shvartsman (1997).
+"""
 
 from __future__ import annotations
 
@@ -7,13 +10,13 @@ from typing import Any
 
 from capray.replica import ACK, READ, RESPONSE, WRITE, Message
 
-# (number, writer), ordered; not tuple[int, int], which mypyc would take apart and put together
-# again at every use
+# A tag orders the writes of a key by (sequence number, writer). The type is not tuple[int, int],
+# because mypyc would unpack and repack such a tuple at every use.
 Tag = tuple[int, ...]
 
 
 class Ask(Message, frozen=True):
-    """First round: what is your newest tag and value for the key?"""
+    """The query round's request for a replica's newest tag and value of a key."""
 
     kind = READ
     operation: int
@@ -21,7 +24,7 @@ class Ask(Message, frozen=True):
 
 
 class Newest(Message, frozen=True):
-    """A replica's answer to Ask."""
+    """A replica's response to `Ask`, with its newest tag and value."""
 
     kind = RESPONSE
     operation: int
@@ -30,7 +33,7 @@ class Newest(Message, frozen=True):
 
 
 class Store(Message, frozen=True):
-    """Second round: take this value if its tag is newer than yours."""
+    """The store round's request that a replica keep the value if the tag is newer than its own."""
 
     kind = WRITE
     operation: int
@@ -40,7 +43,7 @@ class Store(Message, frozen=True):
 
 
 class Stored(Message, frozen=True):
-    """A replica holds the value, or a newer one."""
+    """A replica's acknowledgement that it holds the stored value or a newer value."""
 
     kind = ACK
     operation: int

@@ -1,32 +1,37 @@
-"""The atomic register over majorities: Attiya, Bar-Noy and Dolev, JACM 1995; with many writers:
-Lynch and Shvartsman, FTCS 1997.
+"""The ABD quorum register of Attiya, Bar-Noy and Dolev (JACM 1995), with many writers as in Lynch
+and Shvartsman (FTCS 1997).
 
-Decides: which value of a key is the newest, by majorities: there is no leader, no election and no
-failure detector.
-May not know: who is reachable.
+The protocol has no leader, no election and no failure detector. Each operation has two rounds, and
+each round waits for a majority of the nodes.
 
-Each operation has two rounds, and each waits for a majority.
-- A write asks for the largest tag, then stores its value with (tag + 1, own signature).
-- A read asks for tags and values, then stores the largest back before it answers (`write_back`).
-  Without that it is a regular register (Lamport, "On interprocess communication", 1986): a write
-  that is under way, or was given up, is read and then not read any more.
+- A write asks for the highest tag, and then stores its value with the next higher tag, signed with
+  the writer's node number.
+- A read asks for tags and values. It then writes the newest value back before it responds
+  (`write_back`). Without that second round, the register is only regular (Lamport, "On interprocess
+  communication", 1986), so one read may see an unfinished write and a later read may miss that
+  write.
 
-So it is linearizable, and available on the side that holds a majority. Channels are reliable: what
-a broken connection may have lost is sent again.
+The register is linearizable. During a network partition it stays available on the majority side,
+and requests on the minority side time out. A node resends the messages that a broken connection may
+have lost, so the channels are reliable.
 
-Both papers' writers do one thing at a time and never crash. These nodes' clients do many, and
-restart. So that no tag is given twice:
-- a node numbers its writes of a key above those that it has under way;
-- a write is on its own disk before it is sent (Guerraoui and Levy, ICDCS 2004: the writer logs
-  first);
-- a node that has restarted signs with a new number as well: others may have read a write of its last
-  life from its memory, and have kept it, before its disk had it.
-All others too persist what they store before they acknowledge it, also where another operation has
-brought it: what that writes down may still be on its way to the disk.
+The papers assume that a writer has one operation at a time and never crashes. In capray, a node has
+concurrent operations and can restart. Three rules keep the tags unique:
 
-Of the two papers of 1995 and 1997 only abstracts were at hand: their phases are told as later
-accounts have them (Attiya, "Robust simulation of shared memory: 20 years after", EATCS Bulletin
-2010).
+- A node numbers a write above all of its own unfinished writes of that key.
+- A writer puts the write on its own disk before it sends the write (Guerraoui and Levy, ICDCS
+  2004).
+- A restarted node adds a random number to its signature, because other nodes may have read an
+  earlier write from its memory before that write reached its disk.
+
+Every replica syncs a value to disk before it acknowledges the value, even if a different operation
+delivered the value.
+
+Simplifications:
+
+- The rounds follow a later account of the two papers (Attiya, "Robust simulation of shared memory:
+  20 years after", EATCS Bulletin 2010), because only the papers' abstracts were available.
+- The set of nodes is fixed, and tags grow without a bound.
 """
 
 from __future__ import annotations
@@ -41,28 +46,29 @@ from capray.replica import Doing, Replica, Request, majority
 
 Held = tuple[Any, ...]  # a tag and the value that it orders
 NOTHING: Held = ((0, 0), None)  # what a replica without a value holds
-AGAIN_US = 100_000  # from the end of a connection to the next try
+AGAIN_US = 100_000  # the delay before a node resends over a broken connection
 
 
 class PendingOperation:
-    """A client's operation under way: the newest tag and value that have been seen, and who has
-    answered the round."""
+    """An unfinished client operation, with the newest value seen and the nodes that have
+    responded.
+    """
 
     __slots__ = ("answered", "f", "key", "storing", "tag", "value", "written")
 
     def __init__(self, f: str, key: str, written: Any, held: Held, me: int) -> None:
         self.f = f
         self.key = key
-        self.written = written  # what it asks to write
+        self.written = written  # the value that the client wants to write
         self.tag: Any = held[0]
         self.value = held[1]
-        self.answered = 1 << me  # a bit for each node: a datagram may come twice
+        self.answered = 1 << me  # one bit per node, because a datagram may arrive twice
         self.storing = False
 
 
 @mypyc_attr(allow_interpreted_subclasses=True)
 class Abd(Replica):
-    """A majority register; each node is a replica and coordinates its own clients' operations."""
+    """A replica of the ABD quorum register, which also coordinates its own clients' operations."""
 
     name = "abd"
     claims = (
@@ -78,9 +84,9 @@ class Abd(Replica):
         self.write_back: bool = settings.write_back
         self.peers = tuple(peer for peer in range(nodes) if peer != node)
         self.data: dict[str, Held] = {}
-        self.numbers: dict[str, int] = {}  # by key, the number of this node's newest tag
-        self.signature: Tag = (node,)  # what its tags end with
-        self.running: dict[int, PendingOperation] = {}  # by request
+        self.numbers: dict[str, int] = {}  # key -> the sequence number of this node's newest tag
+        self.signature: Tag = (node,)  # the suffix that makes this node's tags unique
+        self.running: dict[int, PendingOperation] = {}  # request id -> operation
 
     @classmethod
     def needs(cls, nodes: int, settings: Any) -> tuple[int | str, int | str]:
@@ -136,7 +142,7 @@ class Abd(Replica):
         self.later(AGAIN_US, self.send_again, peer)
 
     def send_again(self, peer: int) -> None:
-        """Ask a peer once more what it has not answered."""
+        """Resend to `peer` every request of the current rounds that `peer` has not answered."""
         for operation, state in self.running.items():
             if state.answered >> peer & 1:
                 continue
@@ -156,7 +162,7 @@ class Abd(Replica):
                 self.answer(message.operation, state)
 
     def store(self, operation: int, state: PendingOperation) -> None:
-        """A majority has answered: store the newest value, or a newer one."""
+        """Start the store round, with a new tag for a write or with the newest value for a read."""
         key = state.key
         if state.f == "write":
             number = self.numbers[key] = 1 + max(state.tag[0], self.numbers.get(key, 0))
@@ -165,8 +171,7 @@ class Abd(Replica):
         self.spread(Store(operation, key, state.tag, state.value))
 
     def spread(self, message: Store) -> None:
-        """To this node's own replica without the network, then (what that writes down being on
-        disk) to every other node over it."""
+        """Store the value locally, and send it to all peers once the local write is on disk."""
         self.hold(message)
         self.when_synced(self.on_stored, self.node, message.operation)
         self.send_all(self.peers, message)
@@ -183,8 +188,7 @@ class Abd(Replica):
             self.applied(key, message.value, tag, late=True)
 
     def keep(self, message: Store, older: Any) -> None:
-        """The value is the newest here: tell the record, and write it down before it is
-        acknowledged."""
+        """Record that this replica has applied a newer value, and write the value to disk."""
         self.applied(message.key, message.value, message.tag, () if older is None else (older,))
         self.persist(message)
 
@@ -203,10 +207,9 @@ class Abd(Replica):
 
 @mypyc_attr(allow_interpreted_subclasses=True)
 class AbdInMemory(Abd):
-    """The same register without a journal and without a record of versions, as the baselines of
-    `capray bench` have it."""
+    """The ABD register without a disk and without recorded versions, for `capray bench`."""
 
     name = "abd-in-memory"
 
     def keep(self, message: Store, older: Any) -> None:
-        """Nothing to write down."""
+        """Do nothing, because this variant has no disk."""

@@ -1,5 +1,8 @@
-"""Settings of the majority register (Attiya, Bar-Noy and Dolev 1995); apart from the replica, which
-is compiled, as a struct is not."""
+"""The settings of the ABD quorum register.
+
+The settings have a module of their own, because mypyc compiles `replica.py` and cannot compile a
+msgspec struct.
+"""
 
 from __future__ import annotations
 
@@ -7,10 +10,11 @@ from capray.replica import Settings
 
 
 class AbdSettings(Settings, frozen=True):
-    """How a read ends.
+    """The settings of the ABD quorum register.
 
-    write_back: a read stores what it found at a majority before it answers; ABD 1995: true; false:
-        one round, and reads may go backwards
+    write_back: Whether a read stores the value that it found on a majority before it responds. If
+        false, a read takes one round, and a later read may return an older value. The default is
+        true, as in the ABD paper of 1995.
     """
 
     write_back: bool = True

@@ -1,1 +1,1 @@
-"""Write to all by two-phase commit; `replica` holds the policy."""
+"""Read-one/write-all replication with two-phase commit. Start reading at `replica.py`."""

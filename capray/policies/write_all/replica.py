@@ -1,41 +1,51 @@
-"""Read one, write all, by two-phase commit: the thought experiment's C choice.
+"""Read-one/write-all replication with two-phase commit, after Bernstein, Hadzilacos and Goodman
+1987 (chapter 7), Gray 1978 (section 5.8.3.3), and Mohan, Lindsay and Obermarck 1986.
 
-Decides: when a write is committed everywhere or nowhere.
-May not know: who is reachable; silence alone refuses.
+This is the textbook way to choose consistency over availability. Every node is a participant, and
+the client's node is the coordinator. A write takes three steps:
 
-A write takes three steps. Every node is a participant; the client's node coordinates.
-1. The coordinator locks the key at home, and asks all others to prepare: lock the key, log the
-   value, vote.
-2. When all have voted yes it logs the commit. From now on the write has happened.
-3. It applies the write and tells all others, each of whom logs, applies and confirms it.
+1. The coordinator locks the key and asks all other nodes to prepare. Each node locks the key, logs
+   the value and votes.
+2. When all nodes have voted yes, the coordinator logs the commit. The write is committed from then
+   on.
+3. The coordinator applies the write and notifies the other nodes, which log, apply and acknowledge
+   it.
 
-What the client is told:
-- `ok`: every participant has logged and applied it.
-- `info`: it is decided, and not confirmed by all within `confirm_timeout`. It will happen.
-- `fail`: it was not prepared everywhere within `prepare_timeout`. That binds, though no abort is
-  logged: a write without a commit record at its coordinator is aborted, for ever (presumed abort).
+The client receives one of three outcomes:
 
-Reads are local. Of a key with a prepared write they wait: until that is decided, the old value may
-be overwritten elsewhere. So it is linearizable always.
+- `ok` means that every participant has logged and applied the write.
+- `info` means that the write is committed, but that not every participant acknowledged it within
+  `confirm_timeout`.
+- `fail` means that not every participant voted yes within `prepare_timeout`. The write will never
+  take effect, because a write without a commit record counts as aborted (presumed abort).
 
-Who waits for a lock:
-- At home a write waits for its key, and holds nothing meanwhile.
-- Elsewhere an older write waits for a younger holder. A younger one is voted down, and tries again
-  with its old age until `prepare_timeout` (wait-die, Rosenkrantz, Stearns and Lewis 1978). So there
-  is no deadlock.
+Reads are local. A read of a key with a prepared write waits for the decision, because another node
+may already have applied that write. The policy is therefore always linearizable. During a network
+partition, both sides reject every write and keep serving reads of unlocked keys.
 
-In doubt is who has voted yes and does not know the decision. The lock is kept, however long. Each
-`inquiry_interval` such a participant asks everybody (cooperative termination, BHG 7.4):
-- The coordinator answers from its log, and whoever has the commit says so.
-- Who has not voted refuses for ever, and logs that: it aborts the write.
-- Where all have voted, and the coordinator is out of reach, they wait.
+Lock conflicts follow the wait-die rule (Rosenkrantz, Stearns and Lewis 1978), which prevents
+deadlocks. On its coordinator, a write waits for the key without holding any lock. On another node,
+an older write waits for a younger holder. A younger write gets a no vote and retries with its
+original age until `prepare_timeout`.
 
-After a crash a participant wakes in doubt, since its vote is in the journal. A coordinator goes on
-telling the commits that not all have confirmed, and answers `abort` to all else.
+A participant is in doubt if it has voted yes and does not know the decision. The participant keeps
+the lock and asks all nodes every `inquiry_interval` (cooperative termination, section 7.4 of the
+book):
 
-Sources: Gray 1978 (Notes on Data Base Operating Systems, 5.8.3.3); Bernstein, Hadzilacos and
-Goodman 1987 (BHG), ch. 7; Mohan, Lindsay and Obermarck 1986 (R*). Gray's notes and the R* paper
-were not at hand but for the latter's opening: they are cited from secondary sources, one is BHG.
+- The coordinator responds from its log, and any node that has the commit reports the commit.
+- A node that has not voted logs a refusal, which aborts the write.
+- If all reachable nodes have voted yes and the coordinator is unreachable, the participants keep
+  waiting.
+
+A participant that restarts is in doubt again, because its vote is on disk. A coordinator that
+restarts resends its unacknowledged commits, and reports every other write as aborted.
+
+Simplifications:
+
+- A transaction writes exactly one key.
+- There is no failure detector, so only a timeout or a closed connection ends an attempt.
+- Gray's notes and most of the paper of 1986 were not available, so their rules come from secondary
+  sources such as the book.
 """
 
 from __future__ import annotations
@@ -70,12 +80,12 @@ from capray.policies.write_all.two_phase_messages import (
 from capray.replica import Doing, Replica, Request, Stream
 from capray.replica.status_text import node_placeholder
 
-BACKOFF_LIMIT = 4  # doublings of the pause before another attempt
+BACKOFF_LIMIT = 4  # how many times the pause between attempts may double
 
 
 @mypyc_attr(allow_interpreted_subclasses=True)
 class WriteAll(Replica):
-    """Participant, and coordinator for the clients of its node."""
+    """A participant in two-phase commit, which also coordinates its own clients' writes."""
 
     name = "write-all"
     claims = (
@@ -91,8 +101,9 @@ class WriteAll(Replica):
         self.others = tuple([peer for peer in range(nodes) if peer != node])
         self.all_others = (1 << nodes) - 1 & ~(1 << node)
         self.rows: defaultdict[str, Row] = defaultdict(Row)
-        self.transactions: dict[int, Transaction] = {}  # by request: this node coordinates them
-        self.in_doubt: dict[Tid, tuple[str, int]] = {}  # voted yes: the key, and since when
+        # request id -> a write that this node coordinates
+        self.transactions: dict[int, Transaction] = {}
+        self.in_doubt: dict[Tid, tuple[str, int]] = {}  # transaction -> (key, time of the yes vote)
         self.refused: set[Tid] = set()
         self.ticking = False
         self.handlers: dict[type, Any] = {
@@ -144,12 +155,15 @@ class WriteAll(Replica):
         self.handlers[type(message)](src, message)
 
     def _time_is_up(self, method: Callable[[Transaction], None], request: int) -> None:
-        """Of a write that is under way. It may be done: a timer does not wait for the disk."""
+        """Call `method` for the write `request` when a timer fires, unless the write has finished.
+
+        The write may have finished, because a timer does not wait for the disk.
+        """
         if request in self.transactions:
             method(self.transactions[request])
 
     def on_connected(self, peer: int) -> None:
-        """Send again the messages that the ended connection may have lost."""
+        """Resend the commits and inquiries that the previous connection to `peer` may have lost."""
         for write in self.transactions.values():
             if write.phase == LOGGED and write.missing >> peer & 1:
                 self.send(peer, Commit(self._tid(write), write.key, write.version))
@@ -157,17 +171,17 @@ class WriteAll(Replica):
             self.send(peer, Inquire(tid, key))
 
     def on_disconnected(self, peer: int) -> None:
-        """A participant's process died, and its vote with it: try again, until the time-out."""
+        """Retry the writes that wait for the vote of `peer`, because the connection has closed."""
         for write in list(self.transactions.values()):
             if write.phase == PREPARING and write.missing >> peer & 1:
                 self._try_later(write)
 
-    # ---- the coordinator: to the decision --------------------------------------------------------
+    # ---- The coordinator before the decision -----------------------------------------------------
     def _tid(self, write: Transaction) -> Tid:
         return (self.node, write.request, write.attempt)
 
     def _find(self, tid: Tid) -> Transaction | None:
-        """This node's transaction whose present attempt this is."""
+        """Return the write that this node coordinates, if `tid` is that write's current attempt."""
         write = self.transactions.get(tid[1]) if tid[0] == self.node else None
         return write if write is not None and write.attempt == tid[2] else None
 
@@ -202,7 +216,9 @@ class WriteAll(Replica):
             self._decide(write)
 
     def _decide(self, write: Transaction) -> None:
-        """All have voted: commit.  It has happened once the record is synced."""
+        """Log the commit after all nodes have voted yes. The commit takes effect once it is
+        synced.
+        """
         write.phase = DECIDED
         write.version += 1
         self.never(self._time_is_up, self._prepare_timeout, write.request)
@@ -213,13 +229,13 @@ class WriteAll(Replica):
         self.when_synced(self._on_logged, self.node, decision)
 
     def _try_later(self, write: Transaction) -> None:
-        """This attempt is aborted; another follows after a pause."""
+        """Abort the current attempt of a write, and schedule another attempt after a pause."""
         pause = self.settings.retry_us << min(write.attempt - 1, BACKOFF_LIMIT)
         self.later(pause, self._time_is_up, self._lock_or_queue, write.request)
         self._withdraw(write)
 
     def _prepare_timeout(self, write: Transaction) -> None:
-        """There is no commit record, and without the transaction there will be none."""
+        """Reject and abort a write that was not prepared on all nodes in time."""
         del self.transactions[write.request]
         self.never(self._time_is_up, self._lock_or_queue, write.request)
         self.reply(write.request, "fail", None, "not prepared everywhere")
@@ -235,7 +251,7 @@ class WriteAll(Replica):
         elif write in row.queue:
             row.queue.remove(write)
 
-    # ---- the coordinator: from the decision on ---------------------------------------------------
+    # ---- The coordinator after the decision ------------------------------------------------------
     def _on_logged(self, src: int, message: Decision) -> None:
         write = self.transactions[message.tid[1]]
         write.phase = LOGGED
@@ -251,7 +267,7 @@ class WriteAll(Replica):
         self._lock_for_next(row)
 
     def _tell_commit(self, write: Transaction) -> None:
-        """To all who have not confirmed it."""
+        """Send the commit to every participant that has not acknowledged it."""
         waiting = tuple([peer for peer in self.others if write.missing >> peer & 1])
         self.send_all(waiting, Commit(self._tid(write), write.key, write.version))
 
@@ -263,7 +279,7 @@ class WriteAll(Replica):
                 self._finish(write)
 
     def _finish(self, write: Transaction) -> None:
-        """All have confirmed it: forget it."""
+        """Forget a write that all participants have acknowledged, and respond to the client."""
         del self.transactions[write.request]
         if not write.answered:
             self.never(self._time_is_up, self._confirm_timeout, write.request)
@@ -274,7 +290,7 @@ class WriteAll(Replica):
         write.answered = True
         self.reply(write.request, "info", None, "committed, not confirmed by all")
 
-    # ---- the participant -------------------------------------------------------------------------
+    # ---- The participant -------------------------------------------------------------------------
     def _on_prepare(self, src: int, message: Prepare) -> None:
         tid, row = message.tid, self.rows[message.key]
         if tid in self.refused:
@@ -303,7 +319,7 @@ class WriteAll(Replica):
             del self.in_doubt[tid]
             self._apply(row, tid, message.key, row.pending, message.version)
         elif message.version > row.version:
-            return  # never voted on: no coordinator decides so
+            return  # This node never voted on the write, so no coordinator can have committed it.
         self.persist(message)
         self.send(tid[0], Confirm(tid))
         if held:
@@ -332,8 +348,10 @@ class WriteAll(Replica):
             self._refuse_for_ever(src, row, message)
 
     def _refuse_for_ever(self, src: int, row: Row, message: Inquire) -> None:
-        """This node has not voted on the write, or has already aborted it: from now on it never
-        will vote yes."""
+        """Log that this node will never vote yes on a write, which aborts the write.
+
+        This node has either not voted on the write or has already aborted it.
+        """
         tid = message.tid
         self.refused.add(tid)
         row.forget(tid)
@@ -341,23 +359,26 @@ class WriteAll(Replica):
         self.send(src, Abort(tid, message.key))
         self.send(tid[0], Vote(tid, False, 0))
 
-    # ---- a key's lock ----------------------------------------------------------------------------
+    # ---- The lock of a key -----------------------------------------------------------------------
     def _apply(self, row: Row, tid: Tid, key: str, value: Any, version: int) -> None:
-        """The write is visible here from now on."""
+        """Make a committed write visible on this node, and release the key's lock."""
         row.take(tid, value, version)
         self.applied(key, value, (version,), row.superseded)
         self._unlock(row)
 
     def _unlock(self, row: Row) -> None:
-        """The key is free, and the reads that waited are answered."""
+        """Release a key's lock, and respond to the reads that waited for the lock."""
         row.unlock()
         reads, row.reads = row.reads, []
         for request in reads:
             self.reply(request, "ok", row.value)
 
     def _lock_for_next(self, row: Row) -> None:
-        """Lock it for the youngest waiting writer of another node: all who still wait are then
-        older than the holder. Then for this node's own, in their order."""
+        """Give a free lock to the next waiting write.
+
+        The youngest write of another coordinator goes first, so that all remaining waiters are
+        older than the holder. This node's own writes follow in their order of arrival.
+        """
         if row.holder is not None:
             return
         if row.older:
@@ -367,15 +388,14 @@ class WriteAll(Replica):
         elif row.queue:
             self._prepare(row, row.queue.popleft())
 
-    # ---- silence and recovery --------------------------------------------------------------------
+    # ---- Timeouts and crash recovery -------------------------------------------------------------
     def _keep_ticking(self) -> None:
         if not self.ticking:
             self.ticking = True
             self.later(self.settings.inquiry_interval_us, self._ask_and_tell_again)
 
     def _ask_and_tell_again(self) -> None:
-        """Ask about what has been in doubt for an interval; repeat decisions that were not
-        confirmed within one."""
+        """Inquire about writes in doubt, and resend commits, if they are one interval old."""
         self.ticking = False
         before = self.elapsed - self.settings.inquiry_interval_us
         for tid, (key, since) in self.in_doubt.items():
@@ -419,7 +439,7 @@ class WriteAll(Replica):
             write.attempt, write.version, write.phase = tid[2], record.version, LOGGED
             write.missing, write.told_at, write.answered = self.all_others, self.elapsed, True
             self.transactions[tid[1]] = write
-        elif self.in_doubt.pop(tid, None) is not None:  # else it is the repetition of a decision
+        elif self.in_doubt.pop(tid, None) is not None:  # Otherwise the decision is a duplicate.
             row = self.rows[record.key]
             if kind is Commit:
                 row.take(tid, row.pending, record.version)

@@ -1,9 +1,9 @@
-"""Two-phase commit's messages, log records, and what a node remembers of a transaction and of a
-key; capray/policies/write_all/replica.py uses them.
+"""The messages, log records and in-memory state of two-phase commit.
 
-Decides: nothing; the protocol is there. Sources: Gray 1978, 5.8.3.3; Bernstein, Hadzilacos and
-Goodman 1987, 7.4 (which record when); Mohan, Lindsay and Obermarck 1986 (presumed abort: no record
-of an abort need be synced, and a commit is remembered until all confirm it).
+The protocol itself is in `replica.py`. The records follow Gray 1978 (section 5.8.3.3) and
+Bernstein, Hadzilacos and Goodman 1987 (section 7.4). With presumed abort (Mohan, Lindsay and
+Obermarck 1986), an abort record need not be synced, and the coordinator remembers a commit until
+every participant has acknowledged it.
 """
 
 from __future__ import annotations
@@ -15,26 +15,29 @@ import msgspec
 
 from capray.replica import ACK, WRITE, Message, messages_in
 
-Tid = tuple[int, int, int]  # coordinator, its request, attempt
-# the coordinator's clock at the request, coordinator, request: smaller is older
+Tid = tuple[int, int, int]  # a transaction id: (coordinator, request id, attempt)
+# A transaction's age is (the coordinator's clock at the request, coordinator, request id). A
+# smaller value is older.
 Age = tuple[int, int, int]
 WAITING, PREPARING, DECIDED, LOGGED = range(4)
 
 
 class OfWrite(Message, frozen=True):
-    """About one attempt to write."""
+    """The base class of messages and log records about one attempt to write."""
 
     tid: Tid
 
 
 class OfKey(OfWrite, frozen=True):
-    """The same, with the key that it is to write."""
+    """The base class of messages that also name the key to be written."""
 
     key: str
 
 
 class Prepare(OfWrite, frozen=True):
-    """Lock the key for this write and vote.  Also the participant's record of having voted yes."""
+    """The request to lock a key and vote on a write. A participant logs this message as its yes
+    vote.
+    """
 
     kind = WRITE
     age: Age
@@ -43,8 +46,11 @@ class Prepare(OfWrite, frozen=True):
 
 
 class Vote(OfWrite, frozen=True):
-    """Yes: locked and logged, the key's version here being `version`. No: it gave way to an older
-    write, or was refused."""
+    """A participant's vote on a write, with the participant's current `version` of the key.
+
+    A yes vote means that the key is locked and the write is logged. A no vote means that an older
+    write holds the lock, or that the participant has refused the write.
+    """
 
     kind = ACK
     yes: bool
@@ -52,49 +58,50 @@ class Vote(OfWrite, frozen=True):
 
 
 class Commit(OfKey, frozen=True):
-    """The decision.  Also a participant's record of it."""
+    """The decision to commit a write. A participant also logs this message."""
 
     kind = WRITE
     version: int
 
 
 class Confirm(OfWrite, frozen=True):
-    """The participant has applied and logged the commit."""
+    """A participant's acknowledgement that it has applied and logged a commit."""
 
     kind = ACK
 
 
 class Abort(OfKey, frozen=True):
-    """The decision.  Also a participant's record of it, which need not be synced."""
+    """The decision to abort a write. A participant logs this message without syncing it."""
 
 
 class Inquire(OfKey, frozen=True):
-    """A participant in doubt asks what became of the write."""
+    """The request of a participant in doubt for the decision about a write."""
 
 
 class Decision(OfKey, frozen=True):
-    """The coordinator's commit record: once synced, the write has happened. To itself as a message:
-    it is synced."""
+    """The coordinator's commit record. The write is committed as soon as this record is synced."""
 
     kind = WRITE
     value: Any
     version: int
 
 
-MESSAGES = messages_in(__name__)  # what follows is written down, and not sent
+MESSAGES = messages_in(__name__)  # The classes below are logged but never sent.
 
 
 class End(OfWrite, frozen=True):
-    """The coordinator's record that all have confirmed: it may forget."""
+    """The coordinator's log record that every participant has acknowledged a commit."""
 
 
 class Refusal(OfWrite, frozen=True):
-    """A participant's record that it will never vote yes on this write."""
+    """A participant's log record that it will never vote yes on a write."""
 
 
 class Transaction(msgspec.Struct):
-    """A coordinator's write. `missing`: bits of the nodes whose vote, later whose confirmation, is
-    awaited."""
+    """The coordinator's state of one write.
+
+    `missing` is a bit mask of the nodes whose vote, or later whose acknowledgement, is outstanding.
+    """
 
     request: int
     key: str
@@ -109,18 +116,18 @@ class Transaction(msgspec.Struct):
 
 
 class Row(msgspec.Struct, eq=False):
-    """A key on one node: what is committed, who holds the lock, who waits."""
+    """The state of one key on one node: the committed value, the lock's holder and the waiters."""
 
     value: Any = None
     version: int = 0
-    tid: Tid | None = None  # whose write `value` is
-    superseded: tuple[Any, ...] = ()  # what it replaced
+    tid: Tid | None = None  # the transaction that wrote `value`
+    superseded: tuple[Any, ...] = ()  # the value that `value` replaced
     holder: Tid | None = None
-    age: Age = (0, 0, 0)  # the holder's
-    pending: Any = None  # the holder's value
-    reads: list[int] = []  # this node's clients
-    older: list[Prepare] = []  # older than the holder, from other coordinators
-    # this node's own, which hold nothing yet
+    age: Age = (0, 0, 0)  # the age of the lock's holder
+    pending: Any = None  # the value that the lock's holder wants to write
+    reads: list[int] = []  # the ids of local reads that wait for the lock
+    older: list[Prepare] = []  # other coordinators' waiting writes, all older than the holder
+    # This node's own writes that wait for the lock. They hold no lock on any node yet.
     queue: deque[Transaction] = msgspec.field(default_factory=deque)
 
     def take(self, tid: Tid, value: Any, version: int) -> None:
@@ -131,7 +138,7 @@ class Row(msgspec.Struct, eq=False):
         self.holder, self.age, self.pending = tid, age, value
 
     def forget(self, tid: Tid) -> None:
-        """An older write does not wait here any more."""
+        """Remove the write `tid` from the writes that wait for this key's lock."""
         self.older = [each for each in self.older if each.tid != tid]
 
     def unlock(self) -> None:
