@@ -26,6 +26,7 @@ STUDIES = {
     "ladder": "capray.studies.ladder.study",
     "members": "capray.studies.replace_member",
     "mongodb": "capray.studies.mongodb.study",
+    "mysql": "capray.studies.mysql.study",
     "locks": "capray.studies.locks",
     "pacelc": "capray.studies.pacelc.study",
     "partial_partitions": "capray.studies.partial_partitions",

@@ -36,7 +36,9 @@ REJOIN_PAUSE_US = 300_000_000  # manual 20.7.7.3
 SILENT_MEMBER_US = 300_000  # a commit's wait for the Paxos slots of a silent member
 CATCH_UP_US = (2_000_000, 12_000_000)  # a partitioned member's way through the messages it missed
 LEAVE_US = 30_000_000  # the attempt to leave a group whose majority is unreachable
-RECOVERY_US, RECOVERY_AFTER_RESTART_US = 11_000_000, 16_000_000  # from joining to ONLINE
+# From joining to ONLINE. The median of the measured times divides their range into two halves.
+RECOVERY_US = (2_000_000, 11_000_000, 35_000_000)
+RECOVERY_AFTER_RESTART_US = (13_000_000, 16_000_000, 22_000_000)
 
 
 class GroupMember(Server):
@@ -157,8 +159,7 @@ class GroupMember(Server):
         channel = self.channel
         self.owner.later(TICK_US, self._tick)
         if self.is_joining:
-            for peer in self.others:
-                channel.send(peer, Join(channel.incarnation, self.flushed))
+            self._ask_to_join()
         elif channel.view is not None:
             channel.tick()
             self.minority_ticks = 0 if channel.detector.has_majority() else self.minority_ticks + 1
@@ -177,7 +178,7 @@ class GroupMember(Server):
             self.is_joining = False
             self.owner.never(self._join_failed)
             self._set_state(RECOVERING)
-            self.owner.later(self.recovery_us, self._finish_recovery)
+            self.owner.later(self._sample_us(self.recovery_us), self._finish_recovery)
         elif self.state == RECOVERING and node not in view.recovering:
             self._set_state(ONLINE)
         if view.primary == node != self.primary:
@@ -185,14 +186,19 @@ class GroupMember(Server):
         self.primary = view.primary
         self.advance()
 
+    def _sample_us(self, quantiles_us: tuple[int, ...]) -> int:
+        """Sample a time from the distribution that has these evenly spaced quantiles."""
+        part = self.owner.stream.below(len(quantiles_us) - 1)
+        least_us, most_us = quantiles_us[part : part + 2]
+        return least_us + self.owner.stream.below(most_us - least_us)
+
     def _finish_recovery(self) -> None:
         self.channel.propose_control(RECOVERED, self.owner.node, self.channel.incarnation)
 
     def on_expelled(self) -> None:
         """Schedule the ERROR state, because a view without this member has arrived."""
         was_partitioned = self.owner.elapsed - self.partitioned_at < CATCH_UP_US[1]
-        least_us, most_us = CATCH_UP_US if was_partitioned else (0, 0)
-        delay_us = least_us + self.owner.stream.below(most_us - least_us + 1)
+        delay_us = self._sample_us(CATCH_UP_US) if was_partitioned else 0
         self.owner.later(delay_us + TERMINATE_US, self._enter_error, 0)
 
     def _enter_error(self, leave_us: int) -> None:
@@ -224,6 +230,11 @@ class GroupMember(Server):
         self.channel = GroupChannel(self, self.owner.elapsed + 1)
         self.is_joining, self.minority_ticks = True, 0
         self.owner.later(JOIN_ATTEMPT_US, self._join_failed)
+        self._ask_to_join()
+
+    def _ask_to_join(self) -> None:
+        for peer in self.others:
+            self.channel.send(peer, Join(self.channel.incarnation, self.flushed))
 
     def _join_failed(self) -> None:
         self.is_joining = False

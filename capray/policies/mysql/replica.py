@@ -31,7 +31,7 @@ Simplifications:
   The delay that a silent member causes is therefore a measured constant, and the very late failover
   that real groups show under load with BEFORE does not occur.
 - The times for installing a view, learning of an expulsion, leaving a group and distributed
-  recovery are measured constants.
+  recovery are taken from the measurements, as constants or as ranges to sample from.
 - The group has no multi-primary mode, member weights or flow control. Nobody forces a new
   membership, so a group in which a majority has crashed stays unavailable.
 - Servers cannot be added, removed or wiped.

@@ -133,6 +133,8 @@ class GroupChannel:
             del self.proposals[entry.key, entry.value]
         if entry.key != BARRIER:
             self._change_view(view, entry.key, entry.value, entry.request)
+            if (entry.key, entry.node) == (JOIN, self.owner.node) and self.view is not None:
+                self._send_view(entry.value, self.view, self.flushed_by[entry.value])
         elif entry.node == self.owner.node:
             member.pass_barrier(entry.request)
 
@@ -178,6 +180,7 @@ class GroupChannel:
             if view.members.get(src) == message.incarnation:
                 self._send_view(src, view, message.flushed)
             elif src not in view.members:
+                self.flushed_by[src] = message.flushed
                 self.propose_control(JOIN, src, message.incarnation)
         elif isinstance(message, Alive):
             self.detector.hear(src)
@@ -203,7 +206,8 @@ class GroupChannel:
         if is_news and not self.has_left:
             for event in message.events if is_member else ():
                 self.member.append(event)
-            self.install(view)
+            if not is_member or len(self.member.log) == view.start:
+                self.install(view)
 
     def reconnected(self, peer: int) -> None:
         """Resynchronize with `peer`, because messages on the previous connection may be lost."""

@@ -1,0 +1,152 @@
+"""Measurements of real MySQL 8.4.2 servers, and the scenario that repeats each measurement.
+
+The servers ran in network namespaces of one busy two-core machine, with default settings except for
+GTIDs and `max_connections = 1000`. A partition dropped all packets in both directions. A client
+beside each server sent that server 20 requests per second, half of them reads, over 5 keys, and gave
+up after 1 s. The transaction workloads had eight clients, as in the study `transactions`.
+
+medians.toml holds the median of at least three runs for each setting. Runs in which the machine was
+overloaded are left out. Times count from the start of the fault.
+"""
+
+from __future__ import annotations
+
+import tomllib
+from importlib.resources import files
+from typing import Any
+
+import msgspec
+
+from capray.studies.transactions.setups import BUSY, LOCAL
+
+FAULT_AT_S = 4.2
+KILL_AFTER_S = 5  # in `source_cut_killed`, from the start of the partition to the kill
+FAULTS = {
+    "none": "no fault",
+    "holder_cut": "lock holder partitioned",
+    "holder_cut_silent": "lock holder partitioned for good",
+    "holder_gone": "lock holder closes its connection",
+    "source_cut": "source partitioned",
+    "replica_cut": "replica partitioned",
+    "source_killed": "source killed",
+    "source_cut_killed": "source restarted while partitioned",
+    "primary_cut": "primary partitioned",
+    "secondary_cut": "secondary partitioned",
+    "primary_killed": "primary killed",
+    "primary_paused": "primary paused",
+}
+METRICS = {
+    "done_pct": "transactions that wrote and committed (%)",
+    "deadlocks_per_1000": "deadlocks per 1,000 transactions",
+    "lost_per_1000": "lost updates per 1,000 transfers",
+    "nobody_pct": "rounds with nobody on call (%)",
+    "freed_s": "row lock released (s)",
+    "write_gap_s": "longest write outage (s)",
+    "async_s": "fallback to asynchronous (s)",
+    "fresh_s": "replica has a new write (s)",
+    "stalest_s": "age of the stalest read (s)",
+    "lost": "acknowledged writes lost",
+    "read_then_lost": "values read and then lost",
+    "errant": "errant transactions",
+    "expelled_s": "member expelled (s)",
+    "error_s": "member in ERROR state (s)",
+    "online_s": "member ONLINE again (s)",
+}
+
+
+class RealRun(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
+    """One measured setting.
+
+    The fault lasted `fault_s`, and the clients ran until `watched_s`. A killed server was serving
+    again at `up_s`. `work` names the transaction workload, if there was one.
+    """
+
+    fault: str
+    fault_s: int
+    watched_s: int
+    settings: dict[str, Any]
+    medians: dict[str, float]
+    configuration: str = ""
+    nodes: int = 3
+    up_s: float = 0
+    work: str = ""
+
+    @property
+    def name(self) -> str:
+        """The fault and the configuration in words."""
+        length = f" for {self.fault_s} s" if self.fault_s and not self.work else ""
+        return "; ".join(filter(None, (FAULTS[self.fault] + length, self.configuration)))
+
+    @property
+    def is_single_server(self) -> bool:
+        """Whether the run had one server and clients with transactions."""
+        return bool(self.settings["replication"] == "none")
+
+    @property
+    def duration_s(self) -> float:
+        """How long the clients of a trial run."""
+        if self.work:
+            return self.fault_s
+        # These real runs ended soon after their last event, so slower trials need more time.
+        is_open_ended = "online_s" in self.medians or "freed_s" in self.medians
+        return FAULT_AT_S + max(self.watched_s, self.fault_s) + (10 if is_open_ended else 0)
+
+    def scenario(self) -> dict[str, Any]:
+        """Return the fields of the scenario that repeats this run, but not its settings or length."""
+        if self.work == "on_call":
+            load: dict[str, Any] = {"workload": {"rate": 18}, "transactions": {"work": self.work}}
+        else:
+            load = {"workload": BUSY, "transactions": {"style": self.work}}
+        if self.work:
+            return {**LOCAL, **load, "clients": [{"count": 8}]}
+        if self.is_single_server:
+            return {**LOCAL, **self._lock_holder()}
+        # In a partition, the real runs sent one more write, to a key of its own, after 0.2 s.
+        probe = {
+            "at": f"{FAULT_AT_S + 0.2:g}s",
+            "node": 0,
+            "f": "write",
+            "key": "probe",
+            "value": -1,
+        }
+        return {
+            **LOCAL,
+            "faults": self._faults(),
+            "requests": [probe] if "cut" in self.fault else [],
+        }
+
+    def _faults(self) -> list[dict[str, Any]]:
+        role, _, kind = self.fault.partition("_")
+        node = 2 if role in ("replica", "secondary") else 0
+        window = {"nodes": [node], "at": f"{FAULT_AT_S}s", "for": f"{self.fault_s}s"}
+        delay_s = KILL_AFTER_S if kind == "cut_killed" else 0
+        downtime = {"at": f"{FAULT_AT_S + delay_s}s", "for": f"{self.up_s - delay_s:.1f}s"}
+        faults = {
+            "cut": {**window, "shape": "isolate"},
+            "paused": {**window, "kind": "pause"},
+            "killed": {**window, **downtime, "kind": "crash-process"},
+        }
+        return [faults[part] for part in kind.split("_")]
+
+    def _lock_holder(self) -> dict[str, Any]:
+        """Return a scenario whose first client locks a row at 1 s and commits 1 s into the fault."""
+        is_gone = self.fault == "holder_gone"
+        holder = {"pause": f"{FAULT_AT_S}s" if self.fault_s else "1h", "patient": not is_gone}
+        cut = {"shape": "unplug", "nodes": [1], "at": f"{FAULT_AT_S}s", "for": f"{self.fault_s}s"}
+        return {
+            "workload": {"rate": 0, "deadline": f"{FAULT_AT_S - 1}s"},
+            "transactions": {"style": "in_place", "think": 0},
+            "clients": [
+                {"name": "holder", "settings": holder},
+                {"name": "other", "settings": {"retry": "refused"}},
+            ],
+            "requests": [
+                {"at": at, "node": node, "f": "pay", "key": "a,b", "value": 1}
+                for node, at in ((1, "1s"), (2, "4s"))
+            ],
+            "faults": [] if is_gone else [cut],
+        }
+
+
+_MEDIANS = files("capray.studies.mysql").joinpath("medians.toml").read_text(encoding="utf-8")
+REAL = msgspec.convert(tomllib.loads(_MEDIANS)["runs"], tuple[RealRun, ...])

@@ -1,0 +1,222 @@
+"""What does each of MySQL's replication modes lose in a network partition, and how long is it down?
+
+The primary of three servers is partitioned from the other two for 30 s, under each mode. A client
+beside each server uses only that server. The study also repeats measurements of real MySQL 8.4.2
+servers. A real median agrees if it lies in the range of the simulated trials. Times may lie up to
+0.5 s outside of the range, and percentages half a point, because they were not measured more
+precisely. Each remaining difference comes with its reason.
+
+    python experiments/mysql.py --scale ci --engine local
+    python experiments/mysql.py --only group --json
+"""
+
+from __future__ import annotations
+
+from argparse import ArgumentParser, Namespace
+from collections.abc import Sequence
+from typing import Any
+
+from capray.errors import invalid_value
+from capray.record.record import Record
+from capray.scenario.scenario import Scenario
+from capray.studies.framework.measured_vs_published import (
+    Answer,
+    answer_from_summary,
+    clamp_summary_interval,
+    group_by,
+    render_html_table,
+)
+from capray.studies.framework.page import Page, Part
+from capray.studies.framework.study import Study, all_answers_section
+from capray.studies.mysql.differences import explain_difference
+from capray.studies.mysql.real_data import METRICS, REAL, RealRun
+from capray.studies.mysql.trial_metrics import measure_replication, measure_transactions
+from capray.sweep.grid import Grid, Sweep, Variant
+from capray.sweep.results import Row
+from capray.sweep.stats import summarize
+
+Table = tuple[Sequence[str], list[Sequence[str]]]  # the column headings and the rows
+MODES = "modes"
+PARTS = {
+    "innodb": "InnoDB on one server",
+    "replicas": "A source with two replicas",
+    "group": "Group Replication",
+}
+_FAILOVER: dict[str, Any] = {"replication": "semisync", "promote_after": "15s"}
+_NO_TIMEOUT = {**_FAILOVER, "rpl_semi_sync_source_timeout": "1h"}
+COMPARED_MODES = {
+    "Asynchronous": {**_FAILOVER, "replication": "async"},
+    "Semisynchronous": _FAILOVER,
+    "Semisynchronous, no timeout": _NO_TIMEOUT,
+    "Semisynchronous, no timeout, AFTER_COMMIT": {
+        **_NO_TIMEOUT,
+        "rpl_semi_sync_source_wait_point": "AFTER_COMMIT",
+    },
+    "Group Replication": {"replication": "group"},
+    "Group Replication, expel timeout 0": {
+        "replication": "group",
+        "group_replication_member_expel_timeout": "0s",
+    },
+}
+MODE_COLUMNS = {
+    "lost": "Acknowledged writes lost",
+    "read_then_lost": "Values read and then lost",
+    "write_gap_s": "Longest write outage (s)",
+    "stalest_s": "Stalest read (s)",
+}
+_MODE_RUNS = tuple(
+    RealRun(
+        fault="primary_cut",
+        fault_s=30,
+        watched_s=30,
+        settings=settings,
+        medians={},
+        configuration=name,
+    )
+    for name, settings in COMPARED_MODES.items()
+)
+
+
+def add_options(parser: ArgumentParser) -> None:
+    """Add the option that selects parts of the study."""
+    parser.add_argument(
+        "--only",
+        nargs="+",
+        help=f"The parts to run: {MODES}, or the real measurements of {', '.join(PARTS)}. The "
+        f"default is all parts, or only {MODES} at the scale ci.",
+    )
+
+
+def part_of(run: RealRun) -> str:
+    """Return the name of the part of the study to which a real run belongs."""
+    return {"none": "innodb", "group": "group"}.get(run.settings["replication"], "replicas")
+
+
+def _variant(run: RealRun, label: str) -> Variant:
+    clients = {} if run.is_single_server else {"routing": "local", "max_connections": 1000}
+    settings = {**clients, **run.settings}
+    return Variant(
+        label=label, policy="mysql", settings=settings, shape="none", base=run.scenario()
+    )
+
+
+def build_sweep(options: Namespace) -> Sweep:
+    """Return the sweep with the compared modes and the real runs that `options` select."""
+    parts = (MODES, *PARTS)
+    only = options.only or ((MODES,) if options.scale == "ci" else parts)
+    for name in only:
+        if name not in parts:
+            raise invalid_value("only", name, f"one of {', '.join(parts)}")
+    runs = {run.configuration: run for run in _MODE_RUNS if MODES in only}
+    runs |= {run.name: run for run in REAL if part_of(run) in only}
+    return Sweep(
+        name="mysql",
+        variants=tuple(_variant(run, label) for label, run in runs.items()),
+        grids=tuple(
+            Grid(
+                nodes=(1 if run.is_single_server else run.nodes,),
+                durations=(f"{run.duration_s:g}s",),
+                labels=(label,),
+            )
+            for label, run in runs.items()
+        ),
+        at_us=0,
+        after_us=0,
+    )
+
+
+def measure_trial(scenario: Scenario, record: Record) -> Row:
+    """Return a trial's row, with the metrics that were measured on the real servers."""
+    metrics = (
+        measure_transactions(scenario, record) if scenario.clients else measure_replication(record)
+    )
+    return {"record": record.digest(), "messages": record.counters["messages"], **metrics}
+
+
+def _summarize(metric: str, label: str, rows: Sequence[Row], real: float | None) -> Answer:
+    values = [float(row[metric]) for row in rows if row[metric] is not None]
+    least, most = min(values, default=None), max(values, default=None)
+    tolerance = 0.5 if metric.endswith(("_s", "_pct")) else 0
+    within = None
+    if real is not None:
+        within = bool(values) and min(values) - tolerance <= real <= max(values) + tolerance
+    why = explain_difference(label, metric) if within is False else None
+    summary = clamp_summary_interval(summarize(values))
+    return answer_from_summary(
+        metric, summary, label, real, within, least=least, most=most, why=why
+    )
+
+
+def collect_answers(sweep: Sweep | None, rows: Sequence[Row]) -> list[Answer]:
+    """Return the metrics of each mode, and then each real median with its simulated range."""
+    trials = group_by(rows, lambda row: str(row["label"]))
+    wanted: list[tuple[str, str, float | None]] = [
+        (metric, mode, None) for mode in COMPARED_MODES for metric in MODE_COLUMNS
+    ]
+    wanted += [(metric, run.name, real) for run in REAL for metric, real in run.medians.items()]
+    return [
+        _summarize(metric, label, trials[label], real)
+        for metric, label, real in wanted
+        if label in trials
+    ]
+
+
+def format_range(answer: Answer) -> str:
+    """Return the range of the trials, or one number if both ends look the same."""
+    if answer["least"] is None:
+        return "did not happen"
+    digits = 1 if answer.measure.endswith("_s") else 0
+    return " to ".join(dict.fromkeys(f"{answer[end]:.{digits}f}" for end in ("least", "most")))
+
+
+def tabulate_modes(answers: Sequence[Answer]) -> Table:
+    """Return the table of what each mode loses and how long it is down."""
+    by_mode = group_by((one for one in answers if one.published is None), lambda one: one.place)
+    rows: list[Sequence[str]] = [(mode, *map(format_range, own)) for mode, own in by_mode.items()]
+    return ("Mode", *MODE_COLUMNS.values()), rows
+
+
+def tabulate_comparison(answers: Sequence[Answer]) -> Table:
+    """Return the table of real medians and simulated ranges, with the reason for each difference."""
+    headings = ("Fault and configuration", "Metric", "Real median", "Simulated range", "Difference")
+    return headings, [
+        (one.place, METRICS[one.measure], f"{one.published:g}", format_range(one), one["why"] or "")
+        for one in answers
+        if one.published is not None
+    ]
+
+
+def build_page(sweep: Sweep, rows: Sequence[Row], answers: list[Answer]) -> Page:
+    """Return the study's page: the table of modes, followed by the comparison with real servers."""
+    headings, modes = tabulate_modes(answers)
+    sentences = []
+    if modes:
+        sentences.append(
+            "<b>Semisynchronous replication stalls for 10 s and then loses writes as asynchronous "
+            "replication does.</b> The primary of three servers was partitioned for 30 s. Without "
+            "Group Replication, an operator promoted a replica after 15 s."
+        )
+    if agree := [one.within for one in answers if one.within is not None]:
+        sentences.append(
+            f"{sum(agree)} of {len(agree)} medians of real servers lie in the range of the trials."
+        )
+    parts = []
+    for part, title in PARTS.items():
+        names = {run.name for run in REAL if part_of(run) == part}
+        if own := [one for one in answers if one.place in names]:
+            parts.append(Part(title, render_html_table(*tabulate_comparison(own))))
+    drawn = render_html_table(headings, modes) if modes else ""
+    return Page(
+        answer=" ".join(sentences), drawn=drawn, parts=[*parts, all_answers_section(answers)]
+    )
+
+
+STUDY = Study(
+    question="What does MySQL lose in a network partition?",
+    sweep=build_sweep,
+    options=add_options,
+    row_of=measure_trial,
+    answers=collect_answers,
+    page=build_page,
+    seeds={"ci": 2, "default": 16, "full": 16},
+)

@@ -1,0 +1,96 @@
+"""Compute from a trial the metrics that were measured on real MySQL servers (real_data.py).
+
+Times are seconds from the start of the fault. A metric is None if its event did not happen.
+"""
+
+from __future__ import annotations
+
+from bisect import bisect_right
+from collections.abc import Iterable, Sequence
+from itertools import accumulate, pairwise
+
+from capray.measures.inputs.transaction_ledger import has_written, primary_at, transaction_attempts
+from capray.record.record import Operation, Record
+from capray.scenario.scenario import Scenario
+from capray.studies.mysql.real_data import FAULT_AT_S
+from capray.studies.transactions.trial_metrics import measure_bank, measure_on_call
+from capray.sweep.results import Row
+
+SECOND = 1_000_000
+FAULT_AT_US = round(FAULT_AT_S * SECOND)
+ERRANT_AT_US = FAULT_AT_US + 29 * SECOND  # when the real servers' GTID sets were compared
+
+
+def _first_s(times_us: Iterable[int]) -> float | None:
+    first = min((at for at in times_us if at >= FAULT_AT_US), default=None)
+    return None if first is None else (first - FAULT_AT_US) / SECOND
+
+
+def stalest_read_s(history: Sequence[Operation]) -> float:
+    """Return the longest time from the acknowledgement of a write to a read of an older value."""
+    oldest_us = 0
+    for key in {op.key for op in history}:
+        operations = [op for op in history if op.key == key]
+        writes = [op for op in operations if op.f == "write"]
+        ended = {op.value: (op.type == "ok" and op.complete) or op.invoke for op in writes}
+        acknowledged = [op for op in writes if op.type == "ok"]
+        begun = [op.invoke for op in acknowledged]
+        # for each write, the earliest acknowledgement of that write or of a later write
+        earliest = [*accumulate((op.complete or 0 for op in reversed(acknowledged)), min)][::-1]
+        for read in (op for op in operations if op.f == "read" and op.type == "ok"):
+            newer = bisect_right(begun, ended.get(read.result, -1))
+            if newer < len(earliest):
+                oldest_us = max(oldest_us, read.invoke - earliest[newer])
+    return oldest_us / SECOND
+
+
+def measure_replication(record: Record) -> Row:
+    """Return the metrics of a trial with replicas or a group, and with one client on each node."""
+    history, versions, fault = record.history, record.versions or [], record.faults[0]
+    healed_us = fault.until or record.end
+    writes = [op for op in history if op.f == "write"]
+    acknowledged = sorted((op.complete or 0, op.value) for op in writes if op.type == "ok")
+    load_ends_us = max(op.invoke for op in writes)
+    times = [*(at for at, _ in acknowledged), load_ends_us]
+    late = {op.value for op in writes if op.invoke >= FAULT_AT_US}
+    final = primary_at(record, record.end)
+    kept = {version.value for version in versions if version.node == final}
+    seen = {op.result for op in history if op.f == "read" and (op.complete or 0) < healed_us}
+    lost = [value for at, value in acknowledged if at < healed_us and value not in kept]
+    at_source = {one.value for one in versions if one.node == 0 and one.at <= ERRANT_AT_US}
+    up_us = max((one.until or 0 for one in record.faults if one.kind == "crash-process"), default=0)
+    roles = [(at, node, role) for at, node, role in record.roles or () if at > FAULT_AT_US]
+    recovering = {node for _, node, role in roles if role == "recovering"}
+    return {
+        "write_gap_s": max(b - a for a, b in pairwise(times) if b > FAULT_AT_US) / SECOND,
+        "async_s": _first_s(
+            one.at for one in versions if one.node == 0 and one.value in late and one.at > up_us
+        ),
+        "fresh_s": _first_s(one.at for one in versions if one.node == 2 and one.value in late),
+        "stalest_s": stalest_read_s(history),
+        "lost": len(lost),
+        "read_then_lost": len(seen - kept - {None}),
+        "errant": len(at_source - kept - {None}),
+        "expelled_s": _first_s(event.at for event in record.members or ()),
+        "error_s": _first_s(at for at, _, role in roles if role == "error"),
+        "online_s": _first_s(
+            at for at, node, role in roles if role == "follower" and node in recovering
+        ),
+    }
+
+
+def measure_transactions(scenario: Scenario, record: Record) -> Row:
+    """Return the metrics of a trial with one server and clients that run transactions."""
+    attempts = transaction_attempts(record.history)
+    if scenario.requests:
+        others = [one for one in attempts if one.session == 1 and has_written(one)]
+        freed = (max(FAULT_AT_US, one.invoke + one.value["waited_us"]) for one in others)
+        return {"freed_s": _first_s(freed)}
+    deadlocks = sum((one.error or "").startswith("1213") for one in attempts)
+    row: Row = {"deadlocks_per_1000": 1000 * deadlocks / len(attempts)}
+    if scenario.transactions.get("work") == "on_call":
+        committed = sum(one.type == "ok" for one in attempts)
+        nobody = measure_on_call(record, attempts)["nobody"]
+        return {**row, "done_pct": 100 * committed / len(attempts), "nobody_pct": nobody}
+    bank = measure_bank(record, attempts)
+    return {**row, "done_pct": bank["done"], "lost_per_1000": bank["lost_updates"]}

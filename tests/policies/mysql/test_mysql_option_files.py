@@ -1,0 +1,53 @@
+"""Reading my.cnf for the `mysql` policy."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from capray.configs.reader import read_config
+
+SEMISYNC = """[mysqld]
+rpl_semi_sync_master_enabled = 1
+loose-rpl-semi-sync-master-timeout = 2500
+slave_net_timeout = 12
+transaction-isolation = read-committed
+"""
+GROUP = """[mysqld]
+loose-group_replication_group_name = "aaaaaaaa-aaaa-aaaa-aaaa-aaaaaaaaaaaa"
+loose-group_replication_group_seeds = "a:33061,b:33061,c:33061,d:33061"
+loose-group_replication_consistency = BEFORE
+"""
+
+
+@pytest.mark.parametrize(
+    ("text", "nodes", "settings"),
+    [
+        (
+            SEMISYNC,
+            3,
+            {
+                "replication": "semisync",
+                "rpl_semi_sync_source_timeout": "2500ms",
+                "replica_net_timeout": "12s",
+                "transaction_isolation": "READ-COMMITTED",
+            },
+        ),
+        (GROUP, 4, {"replication": "group", "group_replication_consistency": "BEFORE"}),
+        ("[mysqld]\nrpl_semi_sync_source_enabled = OFF\n", 3, {"replication": "async"}),
+    ],
+    ids=["semisync with old names", "group", "semisync switched off"],
+)
+def test_an_option_file_gives_the_mode_and_the_settings(
+    tmp_path: Path, text: str, nodes: int, settings: dict[str, Any]
+) -> None:
+    (tmp_path / "my.cnf").write_text(text)
+    config = read_config(tmp_path / "my.cnf")
+    assert (config.policy, config.nodes, config.settings) == ("mysql", nodes, settings)
+
+
+def test_relaxed_durability_is_reported_as_not_modelled(tmp_path: Path) -> None:
+    (tmp_path / "my.cnf").write_text("[mysqld]\nsync_binlog=0\ninnodb_flush_log_at_trx_commit=1\n")
+    assert read_config(tmp_path / "my.cnf").not_modelled == ["sync_binlog"]

@@ -1,0 +1,320 @@
+"""A source with replicas (MySQL 8.4 manual, 19.4.10), and Group Replication (chapter 20)."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import pytest
+
+from capray import simulate
+from capray.errors import InputError
+from capray.policies.common.render_config_files import render_config_files
+from capray.policies.mysql.receiver import STOPPED, STREAMING
+from capray.policies.mysql.replica import MySql
+from capray.replica.testing import FakeLink
+from capray.scenario.parse_settings import settings_of
+from capray.scenario.scenario import from_dict
+
+S = 1_000_000
+
+
+def cluster(replication: str, nodes: int = 3, sync_us: int = 100, **settings: Any) -> FakeLink:
+    """Return a cluster with x = 1 everywhere, whose clients use the server on their own node."""
+    given = {"replication": replication, "routing": "local", **settings}
+    link = FakeLink(MySql, nodes, settings_of(MySql, given), sync_us=sync_us)
+    link.run_for(S)
+    assert ask(link, 0, "write", 1).outcome == "ok"
+    link.run_for(S)
+    return link
+
+
+def group(nodes: int = 3, sync_us: int = 100, **settings: Any) -> FakeLink:
+    named = {f"group_replication_{name}": value for name, value in settings.items()}
+    return cluster("group", nodes, sync_us, **named)
+
+
+def ask(link: FakeLink, node: int, f: str, value: Any = None) -> Any:
+    return link.wait(link.request(node, f, "x", value), 200 * S)
+
+
+def write_seconds(link: FakeLink, value: int) -> float:
+    began = link.now
+    reply = ask(link, 0, "write", value)
+    assert reply.outcome == "ok"
+    return round((reply.at - began) / S, 1)
+
+
+def seconds_until(link: FakeLink, node: int, role: str, limit_s: int = 100) -> float:
+    began = link.now
+    while link.roles[node] != role and link.now < began + limit_s * S:
+        link.run_for(S // 10)
+    assert link.roles[node] == role
+    return (link.now - began) / S
+
+
+# ---- a source with replicas ----------------------------------------------------------------------
+def test_an_asynchronous_source_answers_alone_and_replicas_are_read_only() -> None:
+    link = cluster("async")
+    link.cut("0|1,2")
+    assert write_seconds(link, 2) == 0
+    assert link.values("x") == [2, 1, 1]
+    assert ask(link, 1, "write", 3).error.startswith("1290")
+
+
+def test_semisync_falls_back_after_its_timeout_and_returns_when_a_replica_has_caught_up() -> None:
+    link = cluster("semisync", rpl_semi_sync_source_timeout="7s")
+    link.cut("0|1,2")
+    assert [write_seconds(link, 2), write_seconds(link, 3)] == [7, 0]
+    link.heal()
+    link.run_for(S)
+    link.cut("0|1,2")
+    assert write_seconds(link, 4) == 7
+
+
+@pytest.mark.parametrize(("count", "seconds"), [(1, 0), (2, 10)])
+def test_a_commit_waits_for_the_configured_number_of_replicas(count: int, seconds: int) -> None:
+    link = cluster("semisync", rpl_semi_sync_source_wait_for_replica_count=count)
+    link.cut("2|0,1")
+    assert write_seconds(link, 2) == seconds
+
+
+def test_a_replica_acknowledges_before_it_applies() -> None:
+    link = cluster("semisync", sync_us=50_000)
+    ask(link, 0, "write", 2)
+    assert link.values("x") == [2, 1, 1]
+
+
+@pytest.mark.parametrize(("point", "visible"), [("AFTER_SYNC", 1), ("AFTER_COMMIT", 3)])
+def test_only_after_commit_shows_and_unlocks_a_waiting_write(point: str, visible: int) -> None:
+    link = cluster("semisync", rpl_semi_sync_source_wait_point=point)
+    link.cut("0|1,2")
+    writes = {link.request(0, "write", "x", value) for value in (2, 3)}
+    link.run_for(S)
+    assert ask(link, 0, "read").result == visible
+    assert writes.isdisjoint(link.replies)
+
+
+def test_waiting_writes_use_up_the_connections_until_their_lock_waits_time_out() -> None:
+    link = cluster("semisync", rpl_semi_sync_source_timeout="1h", max_connections=5)
+    link.cut("0|1,2")
+    _, second, _ = (link.request(0, "write", "x", value) for value in (2, 3, 4))
+    assert ask(link, 0, "read").error.startswith("1040")
+    assert link.wait(second).error.startswith("1205")
+    link.run_for(S)
+    assert ask(link, 0, "read").result == 1
+
+
+def test_a_restart_commits_a_write_that_no_replica_has() -> None:
+    link = cluster("semisync")
+    link.cut("0|1,2")
+    link.request(0, "write", "x", 2)
+    link.run_for(S)
+    link.crash(0, host=True)
+    link.restart(0)
+    assert link.values("x") == [2, 1, 1]
+
+
+def test_a_replica_that_was_refused_waits_for_the_retry_interval() -> None:
+    link = cluster("async", source_connect_retry="25s")
+    link.crash(0)
+    link.run_for(2 * S)
+    link.restart(0)
+    ask(link, 0, "write", 2)
+    link.run_for(22 * S)
+    assert link.values("x") == [2, 1, 1]
+    link.run_for(2 * S)
+    assert link.values("x") == [2, 2, 2]
+
+
+def test_heartbeats_keep_an_idle_replica_connected_and_silence_ends_in_a_last_attempt() -> None:
+    link = cluster(
+        "async", replica_net_timeout="3s", source_connect_retry="2s", source_retry_count=4
+    )
+    receiver = link.replica(1).server.receiver
+    link.run_for(20 * S)
+    assert (receiver.state, receiver.stream < S) == (STREAMING, True)
+    ask(link, 0, "write", 2)
+    link.run_for(1000)
+    link.cut("0|1,2")
+    link.run_for((3 + 4 * 3 + 3 * 2) * S - 10_000)
+    assert receiver.state != STOPPED
+    link.run_for(20_000)
+    link.heal()
+    ask(link, 0, "write", 3)
+    link.run_for(60 * S)
+    assert link.values("x") == [3, 2, 2]
+
+
+@pytest.mark.parametrize(
+    ("errant", "old_role", "values"),
+    [("keep", "leader", [3, 2, 2]), ("discard", "follower", [2, 2, 2])],
+)
+def test_the_most_advanced_replica_is_promoted(
+    errant: str, old_role: str, values: list[int]
+) -> None:
+    link = cluster("async", promote_after="4s", errant_transactions=errant)
+    link.cut("1|0,2")
+    ask(link, 0, "write", 2)
+    link.run_for(1000)
+    link.crash(1)
+    link.heal()
+    link.cut("0|1,2")
+    link.restart(1)
+    ask(link, 0, "write", 3)
+    assert 4 <= seconds_until(link, 2, "leader") <= 5.2
+    link.heal()
+    link.run_for(3 * S)
+    assert (link.roles[0], link.values("x")) == (old_role, values)
+    link.crash(0)
+    link.restart(0)
+    assert (link.roles[0], link.values("x")) == (old_role, values)
+
+
+def test_an_operator_in_the_minority_promotes_nobody() -> None:
+    link = cluster("async", promote_after="2s")
+    link.cut("2|0,1")
+    link.run_for(10 * S)
+    assert link.roles[2] == "follower"
+
+
+# ---- Group Replication ---------------------------------------------------------------------------
+@pytest.mark.parametrize(("timeout_s", "examined_s"), [(0, 0), (2, 15), (15, 15), (16, 30)])
+def test_a_silent_primary_is_expelled_at_the_next_examination(
+    timeout_s: int, examined_s: int
+) -> None:
+    link = group(member_expel_timeout=f"{timeout_s}s")
+    ask(link, 0, "write", 2)
+    link.cut("0|1,2")
+    assert 6 <= seconds_until(link, 1, "leader") - examined_s <= 7.1
+    assert ask(link, 1, "write", 3).outcome == "ok"
+
+
+def test_a_member_that_returns_before_the_examination_stays_and_commits() -> None:
+    link = group()
+    link.cut("0|1,2")
+    write = link.request(0, "write", "x", 2)
+    link.run_for(17 * S)
+    link.heal()
+    assert link.wait(write).outcome == "ok"
+    link.run_for(20 * S)
+    assert (link.roles[0], link.values("x")) == ("leader", [2, 2, 2])
+
+
+def test_the_minority_serves_stale_reads_until_it_has_rejoined() -> None:
+    link = group(nodes=5)
+    link.cut("0,1|2,3,4")
+    write = link.request(0, "write", "x", 2)
+    seconds_until(link, 2, "leader")
+    assert ask(link, 2, "write", 3).outcome == "ok"
+    assert (link.roles[0], ask(link, 0, "read").result) == ("leader", 1)
+    link.heal()
+    assert 5 <= seconds_until(link, 0, "error") <= 15.1
+    assert (link.replies[write].outcome, link.replies[write].error[:4]) == ("info", "3100")
+    assert ask(link, 0, "read").result == 1
+    seconds_until(link, 0, "recovering")
+    assert 1.9 <= seconds_until(link, 0, "follower") <= 35.1
+    link.run_for(50 * S)
+    assert link.values("x") == [3] * 5
+
+
+def test_a_restarted_member_joins_only_after_its_old_incarnation_was_expelled() -> None:
+    link = group()
+    link.crash(2)
+    link.restart(2)
+    assert 20 <= seconds_until(link, 2, "recovering") <= 24
+    assert 12.9 <= seconds_until(link, 2, "follower") <= 22.1
+
+
+@pytest.mark.parametrize("action", ["READ_ONLY", "OFFLINE_MODE", "ABORT_SERVER"])
+def test_the_exit_action_follows_the_unreachable_majority_timeout(action: str) -> None:
+    link = group(unreachable_majority_timeout="4s", autorejoin_tries=0, exit_state_action=action)
+    link.cut("2|0,1")
+    assert 8 <= seconds_until(link, 2, "offline" if action == "OFFLINE_MODE" else "error") <= 10.1
+    assert (ask(link, 2, "read").outcome == "ok") == (action != "OFFLINE_MODE")
+    link.run_for(31 * S)
+    assert link.is_up(2) == (action != "ABORT_SERVER")
+
+
+def test_the_exit_action_waits_until_all_attempts_to_rejoin_have_failed() -> None:
+    link = group(nodes=2, unreachable_majority_timeout="1s", autorejoin_tries=2)
+    link.crash(0, host=True)
+    seconds_until(link, 1, "error")
+    assert seconds_until(link, 1, "offline", 500) == pytest.approx(30 + 60 + 300 + 60, abs=0.2)
+
+
+@pytest.mark.parametrize(("single_leader", "seconds"), [(False, 0.3), (True, 0)])
+def test_a_silent_secondary_slows_down_commits(single_leader: bool, seconds: float) -> None:
+    link = group(paxos_single_leader=single_leader)
+    link.cut("2|0,1")
+    link.run_for(2 * S)
+    assert write_seconds(link, 2) == seconds
+
+
+@pytest.mark.parametrize(("level", "value"), [("EVENTUAL", 1), ("BEFORE", 2), ("AFTER", 2)])
+def test_before_and_after_make_a_secondary_show_an_acknowledged_write(
+    level: str, value: int
+) -> None:
+    link = group(sync_us=50_000, consistency=level)
+    ask(link, 0, "write", 2)
+    assert ask(link, 2, "read").result == value
+
+
+def test_with_before_a_partitioned_member_answers_no_read() -> None:
+    link = group(consistency="BEFORE", unreachable_majority_timeout="9s")
+    link.cut("0|1,2")
+    assert ask(link, 0, "read").outcome == "fail"
+    assert link.roles[0] == "error"
+    assert ask(link, 0, "read").error.startswith("3796")
+
+
+def test_with_after_a_write_waits_until_a_silent_secondary_is_expelled() -> None:
+    link = group(consistency="AFTER")
+    link.cut("2|0,1")
+    assert 20 <= write_seconds(link, 2) <= 22.1
+    assert ask(link, 2, "read").result == 1
+
+
+@pytest.mark.parametrize(("level", "value"), [("EVENTUAL", 1), ("BEFORE_ON_PRIMARY_FAILOVER", 2)])
+def test_a_new_primary_holds_reads_until_its_backlog_is_applied(level: str, value: int) -> None:
+    link = group(sync_us=12 * S, consistency=level, member_expel_timeout="0s")
+    link.run_for(S)
+    link.request(0, "write", "x", 2)
+    link.run_for(S // 10)
+    link.crash(0)
+    link.run_for(8 * S)
+    assert link.roles[1] == "follower"
+    assert ask(link, 1, "read").result == value
+    seconds_until(link, 1, "leader")
+
+
+# ---- clients and settings ------------------------------------------------------------------------
+@pytest.mark.parametrize("clients", [[], [{"count": 1}]], ids=["on the nodes", "remote"])
+def test_clients_find_the_new_primary(clients: list[Any]) -> None:
+    settings = {"replication": "group", "group_replication_member_expel_timeout": "0s"}
+    crash = {"kind": "crash-process", "nodes": [0], "at": "1s", "for": "1s"}
+    raw = {"policy": "mysql", "nodes": 3, "duration": "11s", "workload": {"rate": 4}}
+    record = simulate(
+        from_dict(raw | {"settings": settings, "faults": [crash], "clients": clients}), 0
+    )
+    assert {op.type for op in record.history if op.invoke > 9 * S} == {"ok"}
+
+
+@pytest.mark.parametrize(
+    ("nodes", "settings", "message"),
+    [
+        (10, {"replication": "group"}, "at most 9 members"),
+        (3, {"rpl_semi_sync_source_wait_for_replica_count": 3}, "from 1 to 2"),
+        (3, {"replication": "none", "routing": "local"}, "only node 0 runs a server"),
+    ],
+)
+def test_impossible_settings_are_rejected(
+    nodes: int, settings: dict[str, Any], message: str
+) -> None:
+    with pytest.raises(InputError, match=message):
+        from_dict({"policy": "mysql", "nodes": nodes, "settings": settings})
+
+
+def test_my_cnf_lines_use_the_units_of_mysql() -> None:
+    settings = {"rpl_semi_sync_source_timeout": "3s", "replica_net_timeout": "2min"}
+    lines = ["rpl_semi_sync_source_timeout = 3000", "replica_net_timeout = 120"]
+    assert render_config_files("mysql", settings) == {"my.cnf": lines}

@@ -1,0 +1,48 @@
+"""The study of MySQL's replication modes, and its comparison with real servers."""
+
+from __future__ import annotations
+
+from argparse import Namespace
+
+import pytest
+
+from capray.errors import InputError
+from capray.simulation.trial import simulate
+from capray.studies.mysql.real_data import METRICS, REAL
+from capray.studies.mysql.study import STUDY, build_page, build_sweep, collect_answers
+from capray.sweep.grid import points, scenario_of
+from capray.sweep.results import Row
+
+SWEEP = build_sweep(Namespace(only=None, scale="default"))
+
+
+def run_trial(label: str) -> Row:
+    [point] = [point for point in points(SWEEP) if point.variant.label == label]
+    scenario = scenario_of(SWEEP, point, 0)
+    return {"label": label, **STUDY.row_of(scenario, simulate(scenario, 0))}
+
+
+def test_every_real_run_has_a_name_of_its_own_and_known_metrics() -> None:
+    assert len({run.name for run in REAL}) == len(REAL)
+    assert {metric for run in REAL for metric in run.medians} == set(METRICS)
+
+
+def test_semisync_stalls_and_then_loses_writes_whereas_a_group_is_down_longer() -> None:
+    semisync, group = run_trial("Semisynchronous"), run_trial("Group Replication")
+    assert 10 < semisync["write_gap_s"] < 11 and 150 < semisync["lost"] < semisync["errant"]
+    assert 21 < group["write_gap_s"] < 23 and group["lost"] == 0 < group["stalest_s"]
+    rows = [semisync, group]
+    assert "Group Replication" in build_page(SWEEP, rows, collect_answers(SWEEP, rows)).drawn
+
+
+def test_a_median_agrees_only_if_it_lies_in_the_range_of_the_trials() -> None:
+    row = run_trial("lock holder partitioned for 20 s; wait_timeout=10s")
+    assert [answer.within for answer in collect_answers(SWEEP, [row])] == [True]
+    late = {**row, "freed_s": row["freed_s"] + 2}
+    [answer] = collect_answers(SWEEP, [late])
+    assert (answer.within, answer["why"]) == (False, "Not explained.")
+
+
+def test_an_unknown_part_is_rejected() -> None:
+    with pytest.raises(InputError, match="modes, innodb, replicas, group"):
+        build_sweep(Namespace(only=["galera"], scale="ci"))
