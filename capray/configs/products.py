@@ -167,6 +167,25 @@ PRODUCTS: dict[str, Product] = {
             {"election_timeout": "5s", "catch_up_timeout": "2s"},
         ),
     ),
+    "mysql": Product(
+        names=r"mysql|^my[\w.-]*\.cnf",
+        server_keys=r"(?:gtid_mode|log_bin|semi_sync_\w+_enabled|group_replication_group_name)$",
+        not_modelled={
+            **dict.fromkeys(("sync_binlog", "innodb_flush_log_at_trx_commit"), "1"),
+            "rpl_semi_sync_source_wait_no_replica": "on",
+            "group_replication_member_weight": "50",
+            "gtid_mode": "on",
+            "wsrep_provider": None,
+        },
+        complete=topology.complete_mysql,
+        leader="primary",
+        follower="replica",
+        fixes=(
+            {"group_replication_member_expel_timeout": "0s"},
+            {"replication": "semisync", "rpl_semi_sync_source_timeout": "1h"},
+            {"replica_net_timeout": "8s", "source_connect_retry": "5s"},
+        ),
+    ),
     "postgres": Product(
         names=r"postgres|repmgr|postgis|timescale|pgvector",
         server_keys=r"(?:^wal_level|^conninfo|^repmgr_node_name|^postgresql_replication_mode)$",

@@ -63,6 +63,23 @@ def complete_postgres(draft: Draft) -> None:
         draft.notes.append("The files configure no automatic failover, so no standby is promoted.")
 
 
+def complete_mysql(draft: Draft) -> None:
+    """Recognize Group Replication by the group's name, and count the members by their seeds."""
+    name, seeds = (
+        draft.value(f"group_replication_group_{key}", f"loose_group_replication_group_{key}")
+        for key in ("name", "seeds")
+    )
+    draft.set_nodes(max(len(draft.servers), _count_listed(seeds)))
+    if name and "replication" not in draft.overridden:
+        draft.settings["replication"] = "group"
+    has_replicas = draft.nodes > 1 and draft.settings.get("replication") != "group"
+    if has_replicas and not draft.is_set("promote_after"):
+        draft.notes.append(
+            "MySQL promotes no replica by itself. If you run a failover tool, add "
+            "--set promote_after=15s."
+        )
+
+
 def complete_patroni(draft: Draft) -> None:
     """Place the PostgreSQL servers on the first nodes, and separate etcd members after them."""
     members = {entry.value for entry in draft.entries if entry.key == "name" and not entry.parents}

@@ -67,6 +67,12 @@ _KEY_AND_VALUE = re.compile(
 )
 
 
+def _mysql_names(name: str) -> tuple[str, ...]:
+    """Return a MySQL variable's name before 8.0.26, and both names with the prefix `loose`."""
+    old_name = name.replace("source", "master").replace("replica_", "slave_")
+    return old_name, f"loose_{name}", f"loose_{old_name}"
+
+
 def _cassandra_duration(name: str) -> Line:
     """Return the line of a duration whose name ended in `_in_ms` before Cassandra 4.1."""
     return Line(f"{name}: {{ms}}ms", (f"{name}_in_ms",))
@@ -246,11 +252,21 @@ FILES: dict[str, Files] = {
     },
     "mysql": {
         "my.cnf": {
-            "replication=semisync": "plugin_load_add = semisync_source.so;semisync_replica.so\n"
-            "rpl_semi_sync_source_enabled = ON\nrpl_semi_sync_replica_enabled = ON",
-            "replication=group": "plugin_load_add = group_replication.so\n"
-            "group_replication_single_primary_mode = ON",
-            **{name: f"{name} = {unit}" for name, unit in MYSQL_VARIABLES.items()},
+            "replication=semisync": Line(
+                "plugin_load_add = semisync_source.so;semisync_replica.so\n"
+                "rpl_semi_sync_replica_enabled = ON\nrpl_semi_sync_source_enabled = ON",
+                _mysql_names("rpl_semi_sync_source_enabled"),
+                {"off": "async"},
+            ),
+            "replication=group": Line(
+                "plugin_load_add = group_replication.so\n"
+                "group_replication_single_primary_mode = ON",
+                _mysql_names("group_replication_single_primary_mode"),
+            ),
+            **{
+                name: Line(f"{name} = {unit}", _mysql_names(name))
+                for name, unit in MYSQL_VARIABLES.items()
+            },
         },
         "CHANGE REPLICATION SOURCE TO": {
             "source_connect_retry": "SOURCE_CONNECT_RETRY = {s}",

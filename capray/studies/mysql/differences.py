@@ -4,4 +4,4 @@ from __future__ import annotations
 
 
 def explain_difference(run: str, metric: str) -> str:
-    return ""
+    return "Not explained."

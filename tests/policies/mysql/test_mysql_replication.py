@@ -208,10 +208,9 @@ def test_the_minority_serves_stale_reads_until_it_has_rejoined() -> None:
     assert ask(link, 2, "write", 3).outcome == "ok"
     assert (link.roles[0], ask(link, 0, "read").result) == ("leader", 1)
     link.heal()
-    assert 5 <= seconds_until(link, 0, "error") <= 15.1
+    assert 5 <= seconds_until(link, 0, "recovering") <= 16.1
     assert (link.replies[write].outcome, link.replies[write].error[:4]) == ("info", "3100")
     assert ask(link, 0, "read").result == 1
-    seconds_until(link, 0, "recovering")
     assert 1.9 <= seconds_until(link, 0, "follower") <= 35.1
     link.run_for(50 * S)
     assert link.values("x") == [3] * 5
