@@ -1,7 +1,7 @@
-"""`capray experiment NAME ...`: a study runs, answers, and draws its page.
+"""The command `capray experiment`, which runs a built-in study, a script or a user's own study.
 
-Decides: what a study prints, and what its sweep is called.
-May not know: what a study asks, which options it takes.
+A study defines a sweep and derives answers from its results. This module parses the study's
+options, runs the sweep, renders the HTML report and prints the answers.
 """
 
 from __future__ import annotations
@@ -27,36 +27,38 @@ from capray.sweep.study_registry import STUDIES, module_of, report_user_errors
 
 PACKAGE = Path(__file__).parents[1]
 USUAL_SEEDS = Sweep(name="", variants=(), grids=()).seeds
-# An installed package has them within it (setup.py); in a checkout they stand beside it.
+# setup.py copies the scripts into an installed package. In a checkout they are next to it.
 PLACES = (PACKAGE / "experiments", PACKAGE.parent / "experiments")
 
 
 def scripts() -> dict[str, Path]:
-    """The scripts by their names: those of studies, and what has a runner of its own."""
+    """Return the paths of the scripts in the `experiments` directory, by name."""
     folder = next((place for place in PLACES if place.is_dir()), PLACES[0])
     return {path.stem: path for path in folder.glob("*.py") if path.stem != "__init__"}
 
 
 def questions() -> dict[str, str]:
-    """What each experiment asks, in alphabetical order: the first paragraph of its file."""
+    """Return the first paragraph of each experiment's docstring, sorted by experiment name."""
     files = scripts()
     for name, place in STUDIES.items():
         files[name] = PACKAGE.joinpath(*place.split(".")[1:]).with_suffix(".py")
-    first = {}
+    summaries = {}
     for name, path in sorted(files.items()):
         text = ast.get_docstring(ast.parse(path.read_text(encoding="utf-8"))) or name
-        first[name] = " ".join(text.split("\n\n")[0].split())
-    return first
+        summaries[name] = " ".join(text.split("\n\n")[0].split())
+    return summaries
 
 
 def run_experiment(name: str, options: list[str]) -> None:
-    """Run a script, or a study in a file of the user's own, with these options. It ends the process
-    with its own exit status."""
+    """Run a built-in experiment, or a study given as a file or `module:NAME`, with these options.
+
+    The experiment may exit the process with its own exit code.
+    """
     if Path(name).is_file():
         sys.argv = [f"capray experiment {name}", *options]
         start(import_name_of_study(Path(name)))
     if "/" in name:
-        raise invalid_value("experiment", name, "a file that is there")
+        raise invalid_value("experiment", name, "an existing file")
     if ":" in name:
         sys.argv = [f"capray experiment {name}", *options]
         start(name)
@@ -71,66 +73,70 @@ def run_experiment(name: str, options: list[str]) -> None:
             "experiment", name, "one of " + ", ".join(known) + ", or a file of your own"
         )
     sys.argv = [str(path), *options]
-    sys.path.insert(0, str(path.parent))  # as Python does for a script that is named on its line
+    sys.path.insert(0, str(path.parent))  # Python does the same when it runs a script.
     runpy.run_path(str(path), run_name="__main__")
 
 
 def import_name_of_study(path: Path) -> str:
-    """What a study in a file is called: its module, found from now on. Raises InputError where that
-    is another one's name."""
+    """Add a study file's directory to `sys.path`, and return the name `module:STUDY`.
+
+    Raises InputError if importing that name would not load this file.
+    """
     sys.path.insert(0, str(path.resolve().parent))
     spec = find_spec(path.stem) if path.suffix == ".py" and "." not in path.stem else None
     if spec is None or spec.origin is None or not path.samefile(spec.origin):
         raise invalid_value(
-            "experiment", str(path), "a file mine.py with a name that no other module has"
+            "experiment", str(path), "a .py file with a name that no other module has"
         )
     return f"{path.stem}:STUDY"
 
 
 def start(name: str) -> None:
-    """Run a study as the command line asks it to, and end the process."""
+    """Run a study with the options in `sys.argv`, and exit the process."""
     main(lambda: run_study(name))
 
 
 def parse_request(name: str, words: Sequence[str] | None = None) -> tuple[Study, Sweep, Namespace]:
-    """A study, its sweep as these words of a command line ask for it, and those words read.
-    Raises InputError."""
+    """Parse a study's command line, and return the study, its sweep and the parsed options.
+
+    `words` defaults to the process's arguments. Raises InputError for invalid input.
+    """
     study = study_named(name)
     options = parser(module_of(name).__doc__ or "", study.engine)
     study.options(options)
     if options.parse_args(words).engine == "mixed":
         options.set_defaults(on_actors=study.on_actors)
-    given = options.parse_args(words)
-    asked = given.seeds
-    given.seeds = study.seeds[given.scale] if asked is None else asked
+    arguments = options.parse_args(words)
+    requested_seeds = arguments.seeds
+    arguments.seeds = study.seeds[arguments.scale] if requested_seeds is None else requested_seeds
     with report_user_errors(name):
-        sweep = study.sweep(given)
-    if asked is None and given.scale == "default" and sweep.seeds != USUAL_SEEDS:
-        given.seeds = sweep.seeds  # the study's own sweep says so
-    scaled = given.scale not in ("default", *sweep.name.split("-"))
+        sweep = study.sweep(arguments)
+    if requested_seeds is None and arguments.scale == "default" and sweep.seeds != USUAL_SEEDS:
+        arguments.seeds = sweep.seeds  # The study's sweep sets its own number of seeds.
+    scaled = arguments.scale not in ("default", *sweep.name.split("-"))
     sweep = msgspec.structs.replace(
         sweep,
-        name=f"{given.scale}-{sweep.name}" if scaled else sweep.name,
-        seeds=sweep.seeds if sweep.until else given.seeds,
+        name=f"{arguments.scale}-{sweep.name}" if scaled else sweep.name,
+        seeds=sweep.seeds if sweep.until else arguments.seeds,
         study="" if study.is_any_sweep else name,
     )
     sweep.validate()
-    return study, sweep, given
+    return study, sweep, arguments
 
 
 def run_study(name: str) -> None:
-    """Run a study's sweep, draw its page, and print its answers."""
-    study, sweep, given = parse_request(name)
+    """Run a study's sweep, render its HTML report, and print its answers."""
+    study, sweep, arguments = parse_request(name)
     if study.before is not None:
-        study.before(given)
+        study.before(arguments)
     if study.is_any_sweep:
-        run(sweep, given)
+        run(sweep, arguments)
         return
-    digest, rows, directory = run_script(sweep, given)
-    found = read_study_results(directory)
-    store_custom_figures(directory, **found.page.figures)
-    page = draw_study(found, directory)
-    print_answers(found.answers, study.columns, given.json)
-    lines = [describe_where_trials_ran(found.manifest), f"{len(rows)} trials, digest {digest}"]
-    last = "\n".join([*filter(None, lines), f"Open it: {page}"])
-    print(last, file=sys.stderr if given.json else sys.stdout)
+    digest, rows, directory = run_script(sweep, arguments)
+    results = read_study_results(directory)
+    store_custom_figures(directory, **results.page.figures)
+    page = draw_study(results, directory)
+    print_answers(results.answers, study.columns, arguments.json)
+    lines = [describe_where_trials_ran(results.manifest), f"{len(rows)} trials, digest {digest}"]
+    footer = "\n".join([*filter(None, lines), f"Report: {page}"])
+    print(footer, file=sys.stderr if arguments.json else sys.stdout)

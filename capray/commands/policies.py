@@ -1,5 +1,7 @@
-"""`capray policies`: each policy with what it claims, and its settings with units, defaults and
-sources."""
+"""The command `capray policies`, which lists each policy with its guarantees and settings.
+
+The descriptions of settings are parsed from the docstring of each policy's `Settings` class.
+"""
 
 from __future__ import annotations
 
@@ -21,8 +23,9 @@ from capray.replica.validation import describe_accepted_values
 
 
 def settings_table(policy: type[Replica]) -> list[dict[str, Any]]:
-    """One dict a setting: name (as a user writes it), default, accepts, meaning (with unit and
-    source)."""
+    """Describe each setting of a policy as a dict of `setting`, `default`, `accepts` and
+    `meaning`.
+    """
     rows, lines, defaults = [], _meanings(policy.Settings), policy.Settings()
     for field in msgspec.structs.fields(policy.Settings):
         name, default, kind = field.name, getattr(defaults, field.name), field.type
@@ -37,38 +40,45 @@ def settings_table(policy: type[Replica]) -> list[dict[str, Any]]:
             accepts = " | ".join(choices)
         else:
             accepts = describe_accepted_values(kind).removeprefix("a ")
-        said = [one.description for one in described if isinstance(one, msgspec.Meta)]
-        meaning = next(filter(None, said), lines.get(name, ""))
+        descriptions = [
+            annotation.description
+            for annotation in described
+            if isinstance(annotation, msgspec.Meta)
+        ]
+        meaning = next(filter(None, descriptions), lines.get(name, ""))
         rows.append({"setting": name, "default": default, "accepts": accepts, "meaning": meaning})
     return rows
 
 
 def _meanings(settings: type[Settings]) -> dict[str, str]:
-    """What the docstring of a class of settings says of each: a line `name: meaning`, the next ones
-    indented."""
-    docs = (inspect.cleandoc(one.__doc__ or "") for one in reversed(settings.__mro__))
-    found = (re.findall(r"^(\w+): (.*(?:\n +.*)*)", doc, re.MULTILINE) for doc in docs)
-    return {name: " ".join(text.split()) for lines in found for name, text in lines}
+    """Parse the `name: text` entries in the docstrings of a `Settings` class and its bases."""
+    docs = (inspect.cleandoc(base.__doc__ or "") for base in reversed(settings.__mro__))
+    entries = (re.findall(r"^(\w+): (.*(?:\n +.*)*)", doc, re.MULTILINE) for doc in docs)
+    return {name: " ".join(text.split()) for lines in entries for name, text in lines}
 
 
 def show_policies(name: str | None, as_json: bool) -> None:
-    """Print one policy, or all.  Raises InputError for an unknown one."""
-    for one in [name] if name else [*POLICIES, *entry_point_policies()]:
-        policy = load(one)
+    """Print the named policy, or all policies. Raises InputError for an unknown name."""
+    for policy_name in [name] if name else [*POLICIES, *entry_point_policies()]:
+        policy = load(policy_name)
         if as_json:
-            said = {"policy": one, "claims": policy.claims, "source": policy_source_note(policy)}
-            print(json.dumps({**said, "settings": settings_table(policy)}))
+            fields = {
+                "policy": policy_name,
+                "claims": policy.claims,
+                "source": policy_source_note(policy),
+            }
+            print(json.dumps({**fields, "settings": settings_table(policy)}))
         else:
-            show(one, policy)
+            show(policy_name, policy)
     if not as_json:
         print(
-            "Each is set by --set NAME=VALUE, or under [settings] of a scenario; a duration takes units (200ms, 10s, 5min, 3h), "
-            "without one it is in microseconds."
+            "Change a setting with --set NAME=VALUE, or in the [settings] table of a scenario. "
+            "Give durations with a unit (200ms, 10s, 5min, 3h). A bare number means microseconds."
         )
 
 
 def show(name: str, policy: type[Replica]) -> None:
-    """One policy for a reader, a line a setting."""
+    """Print a policy's guarantees, its source and its settings."""
     print(name, f"  {policy.claims}", f"  {policy_source_note(policy)}", sep="\n")
     rows = settings_table(policy)
     if not rows:
@@ -81,7 +91,7 @@ def show(name: str, policy: type[Replica]) -> None:
 
 
 def meaning(row: dict[str, Any]) -> str:
-    """What a setting means; without the unit where a duration is shown with one."""
+    """Return a setting's description, without the mention of microseconds for a duration."""
     text: str = row["meaning"]
     if row["accepts"] != "duration":
         return text
@@ -89,14 +99,17 @@ def meaning(row: dict[str, Any]) -> str:
 
 
 def format_default(default: Any) -> str:
-    """A default as a user would type it."""
+    """Format a setting's default value as a user would type it."""
     if default is None or default == ():
         return "none"
     return str(default).lower() if isinstance(default, bool) else str(default)
 
 
 def policy_source_note(policy: type[Replica]) -> str:
-    """What a policy follows: the first sentences of its module, to the end of a line."""
+    """Return the opening of a policy's module docstring, which names the modelled system.
+
+    The text ends at the first full stop that ends a line.
+    """
     first = (sys.modules[policy.__module__].__doc__ or "").strip().split("\n\n")[0]
     whole = re.match(r"(?s).*?\.(?=\n|$)", first)
     return " ".join((whole[0] if whole else first).split())

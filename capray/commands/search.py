@@ -1,7 +1,6 @@
-"""`capray search`: what it says while it looks, and of each find.
+"""The output of `capray search`: a progress line, each counterexample and a final summary.
 
-Decides: what is printed.
-May not know: how schedules are drawn or judged.
+`capray.searching` generates, checks and minimizes the schedules.
 """
 
 from __future__ import annotations
@@ -28,12 +27,12 @@ from capray.searching.generate import parse_scenario_quietly
 from capray.searching.guided_search import Search
 from capray.searching.story_conversion import search_base_from_story
 
-STRONGEST = ("linearizable", "no-lost-writes")  # what people take for granted
-EVERY_S = 0.2  # of the line in a terminal
+STRONGEST = ("linearizable", "no-lost-writes")  # Users tend to assume these properties.
+EVERY_S = 0.2  # The seconds between updates of the progress line.
 
 
 class SearchProgress:
-    """How far it is: one line in a terminal, nothing elsewhere."""
+    """A search callback that remembers the latest state and shows progress in a terminal."""
 
     def __init__(self, policy: str) -> None:
         self.policy = policy
@@ -46,13 +45,12 @@ class SearchProgress:
         now = time.monotonic()
         if state.found:
             show_progress_line(
-                f"{self.policy}: {tried} schedules; makes a find small: {state.found}"
+                f"{self.policy}: tried {tried} schedules, minimizing a violation of {state.found}"
             )
         elif now - self.shown > EVERY_S:
             self.shown = now
-            newest = state.leads[-1].states[0] if state.leads else "none"
-            states = f"{len(state.seen)} states, the newest: {newest}"
-            show_progress_line(f"{self.policy}: {tried} schedules, {states}")
+            states = f"reached {len(state.seen)} distinct states"
+            show_progress_line(f"{self.policy}: tried {tried} schedules, {states}")
 
 
 def search_and_print(
@@ -64,14 +62,17 @@ def search_and_print(
     as_json: bool,
     **asked: Any,
 ) -> None:
-    """Search around a scenario, and print each find when it is there. Raises TrialsFailed where
-    there are any."""
+    """Search for violations in variations of a scenario, and print each one when it is found.
+
+    Earlier counterexamples in the output directory are rechecked first. Raises TrialsFailed if the
+    search finds a violation.
+    """
     policy = raw.get("policy", Scenario().policy)
     story = story_from_dict(raw)
     asked |= {
         name: value for name, value in search_base_from_story(story).items() if name != "policy"
     }
-    claims = claims or [story.claim] * bool(story.claim)
+    claims = claims or ([story.claim] if story.claim else [])
     out = out or Path("results") / f"search-{policy.replace(':', '.')}"
     line = SearchProgress(policy)
 
@@ -79,32 +80,34 @@ def search_and_print(
         if as_json:
             print(json.dumps(msgspec.to_builtins(find)), flush=True)
             return
-        commands = ("run", "play", "why") if _ends_badly(find) else ("run", "play")
+        commands = ("run", "play", "why") if _has_explainable_failure(find) else ("run", "play")
         files = "\n".join(f"  capray {do} {shlex.quote(find.story)}" for do in commands)
         if find.figure:
-            files += f"\n  {find.figure}: who sent what to whom when it was decided"
+            files += f"\n  {find.figure} shows the messages around the violation."
         late = (
-            "" if find.small else "\n  The time was over before it was small: try a longer --for."
+            ""
+            if find.small
+            else "\n  Time ran out before the counterexample was minimized. Try a longer --for."
         )
         print(f"{find}{late}\n{files}", flush=True)
 
-    for name in claims:  # a slip is told first
+    for name in claims:  # Reject an unknown claim before any trial runs.
         claim_named(name)
     for file, said in () if as_json else recheck_counterexamples(out):
-        print(f"found earlier: {file} {said}", flush=True)
+        print(f"The earlier counterexample {file} {said}", flush=True)
     finds = search(policy, claims, budget, where=where, out=out, tell=line, found=found, **asked)
     tried = f"{line.tried} schedules"
     if finds:
-        broken = "1 claim is" if len(finds) == 1 else f"{len(finds)} claims are"
-        raise TrialsFailed(f"{broken} broken, after {tried}")
+        broken = "1 property was" if len(finds) == 1 else f"{len(finds)} properties were"
+        raise TrialsFailed(f"{broken} violated. The search tried {tried}.")
     if not as_json:
-        print(f"{policy}: nothing found in {tried}")
+        print(f"{policy}: no violation was found in {tried}.")
         if not claims and line.state is not None and line.state.judged:
-            print(_what_held(line.state.judged, line.tried))
+            print(_describe_checked_claims(line.state.judged, line.tried))
 
 
-def _ends_badly(find: Counterexample) -> bool:
-    """Whether a find has one of the ends that `capray why` explains."""
+def _has_explainable_failure(find: Counterexample) -> bool:
+    """Return whether a counterexample has a kind of failure that `capray why` can explain."""
     from capray.why.bad_outcomes import count_bad_outcomes
 
     return find.claim != RUNS and bool(
@@ -112,10 +115,11 @@ def _ends_badly(find: Counterexample) -> bool:
     )
 
 
-def _what_held(judged: Mapping[str, int], tried: int) -> str:
-    """What it means that nothing was found, where a store was held to its own promises."""
+def _describe_checked_claims(judged: Mapping[str, int], tried: int) -> str:
+    """List the guarantees that a search checked, and name a strong property that it did not."""
     usual = [claim for claim, trials in judged.items() if 2 * trials >= tried] or list(judged)
-    said = f"It kept what it promises under such faults: {', '.join(usual)}."
-    if more := next((claim for claim in STRONGEST if claim not in usual), ""):
-        said += f" It does not promise {more}: to see why, add --claim {more}"
-    return said
+    text = f"The search checked these guarantees of the policy: {', '.join(usual)}."
+    if unchecked := next((claim for claim in STRONGEST if claim not in usual), ""):
+        text += f" The policy does not guarantee {unchecked} under most of these faults."
+        text += f" To search for a counterexample, add --claim {unchecked}"
+    return text

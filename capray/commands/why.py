@@ -1,7 +1,7 @@
-"""`capray why`: why a trial ended badly.
+"""The command `capray why`, which explains the failure of a trial.
 
-Decides: its options, its progress, and what is written.
-May not know: how it is found out (capray.why).
+This module declares the options, shows progress and writes the figure and the results directory.
+`capray.why` does the analysis.
 """
 
 from __future__ import annotations
@@ -28,8 +28,9 @@ End = Annotated[
     str,
     typer.Option(
         "--end",
-        help="Of several bad ends the one that is asked about: lost, locks, old, truth or "
-        "unanswered; default: the first of these that it has.",
+        help="The failure to explain: lost (lost writes), locks (a lock with two holders), old "
+        "(stale reads), truth (not linearizable) or unanswered (failed requests). The default is "
+        "the first of these that the trial has.",
     ),
 ]
 
@@ -54,7 +55,7 @@ def why(
     out: options.RunOut = None,
     json_: options.Json = False,
 ) -> None:
-    """Say why a trial ended badly: when that was decided, and what happened then."""
+    """Find the fault or event that caused a trial's failure, such as a lost write."""
     from capray.commands.support.trial_options import FaultOptions, trial_from_options
     from capray.errors import require_writable
     from capray.report.figures.files import resolve_file_format
@@ -71,7 +72,9 @@ def why(
 def explain(
     trial: NamedTrial, end: str, figure: Path | None, out: Path | None, as_json: bool
 ) -> None:
-    """Find it out, write what was asked for, and print the answer."""
+    """Analyse a trial's failure, write the requested figure and report, and print the
+    explanation.
+    """
     from capray.commands.run import (
         RunRequest,
         manifest_of,
@@ -92,26 +95,30 @@ def explain(
     if out is not None:
         Results(out).refuse_other(manifest_of(request, out))
     names = trial.story.node_names() if trial.story else ()
-    found = why_of(trial.scenario, trial.seed, end, _show_progress, names)
-    if found is not None and (figure or out):
+    cause = why_of(trial.scenario, trial.seed, end, _show_progress, names)
+    if cause is not None and (figure or out):
         record = simulate_single_trial(trial.scenario, trial.seed, request.where)
         if figure is not None:
-            _draw(trial.scenario, record, found, figure)
+            _draw(trial.scenario, record, cause, figure)
         if out is not None:
-            write_results_directory(request, record, out, {WHY: msgspec.json.encode(found)})
+            write_results_directory(request, record, out, {WHY: msgspec.json.encode(cause)})
     if as_json:
-        print(json.dumps(msgspec.to_builtins(found)))
-    elif found is None:
-        nothing = f"This trial has no such end: {end}" if end else "Nothing bad happened here"
-        print(nothing + (", so nothing is drawn." if figure or out else "."))
+        print(json.dumps(msgspec.to_builtins(cause)))
+    elif cause is None:
+        if end:
+            print(f"This trial does not have the failure that --end {end} asks about.")
+        else:
+            print("This trial has no failure to explain.")
+        if figure or out:
+            print("No figure or report was written.")
     else:
-        print(*explain_bad_outcome(found), sep="\n")
+        print(*explain_bad_outcome(cause), sep="\n")
         for page in filter(None, (figure, out and out / "report.html")):
-            print(f"Open it: {page}")
+            print(f"Report: {page}")
 
 
-def _draw(scenario: Scenario, record: Record, found: Why, file: Path) -> None:
-    """Write the trial with the line below it, as a page or a picture."""
+def _draw(scenario: Scenario, record: Record, cause: Why, file: Path) -> None:
+    """Write the trial's requests and its failure probability as an HTML page or an image."""
     from capray.report.figures.files import PICTURES, write_svg_or_html
     from capray.report.prose.trial import summarize_trial
     from capray.theme import database_name
@@ -120,31 +127,31 @@ def _draw(scenario: Scenario, record: Record, found: Why, file: Path) -> None:
     name = database_name(scenario.policy, scenario.settings, scenario.nodes)
     is_picture = file.suffix.lower().removeprefix(".") in PICTURES
     write_svg_or_html(
-        (draw_why if is_picture else why_page)(summarize_trial(record), found, name), file
+        (draw_why if is_picture else why_page)(summarize_trial(record), cause, name), file
     )
 
 
 def find_decisive_moments(stage: Stage) -> list[DecisiveMoment]:
-    """When it was decided how each store's story ends, where it ends badly."""
+    """Return the decisive moment of each story on an interactive stage that ends in a failure."""
     from capray.play.films.side_by_side_state import DecisiveMoment, parse_scenes, with_steps
     from capray.why import why as why_of
     from capray.why.describe_findings import explain_bad_outcome
 
-    turns = []
+    moments = []
     for store in stage.stores:
         story = with_steps(store.story, parse_scenes(stage.lines)[1])
-        found = why_of(story.scenario(), story.seed, tick=_show_progress, names=story.node_names())
-        if found is not None and found.turn is not None:
-            says = f"{store.title}: {explain_bad_outcome(found)[1]}"
-            turns.append(DecisiveMoment(at=found.turn[1].at, says=says))
+        cause = why_of(story.scenario(), story.seed, tick=_show_progress, names=story.node_names())
+        if cause is not None and cause.turn is not None:
+            says = f"{store.title}: {explain_bad_outcome(cause)[1]}"
+            moments.append(DecisiveMoment(at=cause.turn[1].at, says=says))
     show_progress_line("")
-    return turns
+    return moments
 
 
 def _show_progress(at: int, runs: int) -> None:
-    """One line that is written over in a terminal; elsewhere one for each moment."""
+    """Update the progress line in a terminal, or else print a new line to standard error."""
     from capray.why.describe_findings import format_moment
 
-    line = f"{runs} repetitions, the newest from {format_moment(at)}"
+    line = f"Ran {runs} forks of the trial, most recently from {format_moment(at)}"
     if not show_progress_line(line):
         print(line, file=sys.stderr)

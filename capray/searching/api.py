@@ -1,7 +1,8 @@
-"""A search from beginning to end: `capray.search`, and the test that stands in somebody's CI.
+"""The public functions `capray.search` and `capray.withstands`, and the main loop of a search.
 
-Decides: when a search ends, and what it says on its way.
-May not know: how trials are judged.
+The loop runs batches of schedules on an engine and handles their outcomes in order, so that a seed
+gives the same counterexamples on every engine. The first violation of each claim is minimized and
+saved before the search continues.
 """
 
 from __future__ import annotations
@@ -36,14 +37,16 @@ from capray.searching.guided_search import BATCH, Search
 from capray.searching.story_conversion import humanize_durations
 from capray.sweep.replay_command import format_toml
 
-MEASURED_BY = 2 * BATCH  # a measure that so many trials have not is none
-ABOUT = {  # a load -> how the claims begin that need it
+MEASURED_BY = 2 * BATCH  # A claim is rejected if none of this many trials has its metric.
+ABOUT = {  # For each special workload, the prefixes of the claims that need it.
     "locks": ("one-holder", "fenced", "lock_"),
     "transactions": ("keeps-the-money", "isolated", "money_", "transfers_", "paid_", "anomalies"),
 }
-ONCE_IN = 6  # schedules has such a load, where it is among what a store promises
-Claimed = str | Callable[[Any], object]  # a claim's name, or a function of the user's own
-Tell = Callable[[int, Search], None]  # told after each trial how many there were, and what is known
+# By default, one in this many schedules has a special workload that the policy supports.
+ONCE_IN = 6
+Claimed = str | Callable[[Any], object]  # A claim's name, or a custom function.
+# Receives the number of finished trials and the search's state.
+Tell = Callable[[int, Search], None]
 
 
 def search(
@@ -62,16 +65,34 @@ def search(
     found: Callable[[Counterexample], None] | None = None,
     **scenario: Any,
 ) -> list[Counterexample]:
-    """Look for schedules that break what a policy claims; of each claim the first, made small.
+    """Search random schedules of faults and requests for violations of a policy's guarantees.
 
-    claims: names (docs/searching.md), what a story expects, or functions of your own; none: what the
-        policy promises. `also`: more of them, beside these.
-    budget: how long to look, and to make finds small; `schedules`: how many to try at most, in place of a time.
-    faults: some of cut, crash, power, pause, slow, clock, link; none: all under which the policy
-        promises something.
-    against: a policy that is to keep the claim on the same schedule, such as your last version.
-    out: where each find is written at once; and again when it is small; `found` is called with it then.
-    scenario: fields that are not to be drawn: `nodes=5`, `settings={...}`.
+    Args:
+        policy: The policy's name or class.
+        claims: The properties to check. Each is a name such as `"linearizable"`, a story
+            expectation such as `"gap_write < 3s"`, or a custom function. The default is the
+            policy's own guarantees.
+        budget: The wall-clock time for searching and minimizing.
+        schedules: If above 0, the most schedules to try. This replaces `budget`.
+        faults: The kinds of fault to inject, among `cut`, `crash`, `power`, `pause`, `slow`,
+            `clock`, `link`, `disk-full` and `members`. The default is every kind under which the
+            policy guarantees something, except `members`.
+        also: Further properties to check, in addition to `claims` or its default.
+        against: A baseline policy, such as your previous version. A violation counts only if the
+            baseline passes the same schedule.
+        seed: The seed of the search. The same seed tries the same schedules.
+        where: The engine's name or configuration.
+        out: A directory for the counterexamples. Each is saved when it is found, and again after
+            it has been minimized.
+        tell: A progress callback, which receives the number of trials and the search's state.
+        found: A callback that receives each minimized counterexample.
+        **scenario: Scenario fields that stay fixed, such as `nodes=5` or `settings={...}`.
+
+    Returns:
+        The first counterexample for each violated property, minimized.
+
+    Raises:
+        InputError: An argument is invalid, or a claim needs a metric that no trial has.
 
     >>> search("abd", ["linearizable"], schedules=3)
     []
@@ -79,12 +100,12 @@ def search(
     named = _as_list(claims)
     every_name = name_functions("claim", [*named, *_as_list(also)], OWN)
     names, extra = every_name[: len(named)], every_name[len(named) :]
-    judge, state = _begun(
+    judge, state = _prepare_search(
         policy, (names, extra), _as_list(faults), _policy_name(against), seed, scenario
     )
     if schedules < 0:
         raise invalid_value(
-            "schedules", schedules, "a whole number, or 0: as many as there is time for"
+            "schedules", schedules, "a whole number, or 0 to search until the time is up"
         )
     ends = None if schedules else time.monotonic() + duration_us(budget, "for") / 1_000_000
     finds: list[Counterexample] = []
@@ -97,7 +118,7 @@ def search(
             if outcome.broken and outcome.broken not in {find.claim for find in finds}:
                 state.found = outcome.broken
                 tell(number, state)
-                finds.append(_find(judge, schedule, outcome, number, folder, ends))
+                finds.append(_minimize_and_save(judge, schedule, outcome, number, folder, ends))
                 if found is not None:
                     found(finds[-1])
                 state.found = ""
@@ -118,7 +139,7 @@ def _policy_name(policy: str | type[Replica]) -> str:
     return policy if isinstance(policy, str) else f"{policy.__module__}:{policy.__qualname__}"
 
 
-def _find(
+def _minimize_and_save(
     judge: ClaimChecker,
     schedule: Schedule,
     outcome: Outcome,
@@ -126,7 +147,7 @@ def _find(
     folder: Path | None,
     ends: float | None,
 ) -> Counterexample:
-    """A find, written as it is, then made small until the search `ends`, and written again."""
+    """Save a counterexample, minimize it until the monotonic time `ends`, and save it again."""
     rested = schedule._replace(raw={**schedule.raw, "quiet_us": outcome.quiet_us})
     what = rested, outcome.broken, outcome.complaint, number
     if folder is not None:
@@ -136,13 +157,13 @@ def _find(
 
 
 def _refuse_unmeasured(state: Search) -> None:
-    """Raise InputError for a claim whose measure no trial had."""
-    for claim, said in state.unmeasured.items():
+    """Raise InputError if a claim refers to a metric that no trial has had."""
+    for claim, message in state.unmeasured.items():
         if claim not in state.judged:
-            raise InputError(said)
+            raise InputError(message)
 
 
-def _begun(
+def _prepare_search(
     policy: str | type[Replica],
     claims: tuple[list[str], list[str]],
     faults: Sequence[str],
@@ -150,7 +171,7 @@ def _begun(
     seed: int,
     scenario: Raw,
 ) -> tuple[ClaimChecker, Search]:
-    """What a search judges by, and what it draws from.  Raises InputError."""
+    """Validate a search's arguments, and return its claim checker and its initial state."""
     name = _policy_name(policy)
     base = {"settings": {}, **scenario, "policy": name}
     for field in {"duration", "quiet"}.intersection(base):
@@ -158,44 +179,57 @@ def _begun(
     parse_scenario_quietly(base)
     if against:
         parse_scenario_quietly({**base, "policy": against})
-    if strange := [kind for kind in faults if kind not in FAULTS]:
-        raise invalid_value("fault", strange[0], "one of " + ", ".join(FAULTS))
+    if unknown := [kind for kind in faults if kind not in FAULTS]:
+        raise invalid_value("fault", unknown[0], "one of " + ", ".join(FAULTS))
     if "members" in faults and not {"add", "remove"} <= {*load(name).member_changes}:
         raise invalid_value(
-            "fault", "members", f"others: who is a member of {name} does not change"
+            "fault", "members", f"another kind, because {name} has no membership changes"
         )
     promises = Promises(load(name), base["settings"])
     named, also = claims
     for_good = promises.for_good if not named else "answers-with-a-majority" in named
-    given = parse_scenario_quietly(base)
-    has_locks, transacts = "acquire" in given.answers, promises.transacts
+    base_scenario = parse_scenario_quietly(base)
+    has_locks, transacts = "acquire" in base_scenario.answers, promises.transacts
     loads = {
-        "locks": _once_in("locks", has_locks, promises.has_locks, claims),
-        "transacts": _once_in("transactions", transacts, transacts, claims),
+        "locks": _workload_period("locks", has_locks, promises.has_locks, claims),
+        "transacts": _workload_period("transactions", transacts, transacts, claims),
     }
     plan = build_search_space(load(name), base, faults or promises.kinds, for_good, **loads)
     return ClaimChecker(promises, named, against, also), Search(plan, seed)
 
 
-def _once_in(load: str, able: bool, promised: bool, claims: tuple[list[str], list[str]]) -> int:
-    """One of how many schedules has a load of ABOUT: all where no other claim is named; 0: none.
-    Raises InputError for a claim about it, where the store is not `able` to have it."""
+def _workload_period(
+    load: str, able: bool, promised: bool, claims: tuple[list[str], list[str]]
+) -> int:
+    """Return N such that one in N schedules has the special workload `load`, or 0 for none.
+
+    N is 1 if the user named only claims about that workload. Raises InputError if a claim needs the
+    workload but the policy is not `able` to run it.
+    """
     named, also = claims
-    about = [one for one in (*named, *also) if one.startswith(ABOUT[load])]
-    if about and not able:
+    relevant = [claim for claim in (*named, *also) if claim.startswith(ABOUT[load])]
+    if relevant and not able:
         raise invalid_value(
-            "claim", about[0], f"one that is not about {load}: this policy has none"
+            "claim",
+            relevant[0],
+            f"a property that is not about {load}, because this policy has none",
         )
-    if about:
-        return 1 if named and about == [*named, *also] else 2
+    if relevant:
+        return 1 if named and relevant == [*named, *also] else 2
     return ONCE_IN if promised and not named else 0
 
 
 class ClaimViolation(AssertionError):
-    """A policy does not keep what it claims.  `find` says how."""
+    """The error that `capray.withstands` raises if a policy violates a property.
+
+    Its message contains the minimized scenario as TOML.
+
+    Attributes:
+        find: The minimized `Counterexample`.
+    """
 
     def __init__(self, find: Counterexample) -> None:
-        shown = f"The smallest schedule that shows it, for `capray run FILE --seed {find.seed}`:"
+        shown = f"The smallest schedule found follows. Replay it with `capray run FILE --seed {find.seed}`."
         super().__init__(f"{find}\n{shown}\n\n{format_toml(humanize_durations(find.scenario))}")
         self.find = find
 
@@ -211,8 +245,22 @@ def withstands(
     schedules: int = 100,
     **more: Any,
 ) -> None:
-    """Raise ClaimViolation, an AssertionError, where one of so many schedules breaks a claim, with
-    the smallest that does. `more`: as for `search`. A seed tries the same schedules each time."""
+    """Assert that a policy passes a search, for use in a test suite.
+
+    The search is deterministic, so the same seed tries the same schedules each time.
+
+    Args:
+        policy: The policy's name or class.
+        claims: The properties to check, as for `search`. The default is the policy's guarantees.
+        schedules: The number of schedules to try.
+        **more: Further arguments for `search`.
+
+    Raises:
+        ClaimViolation: A schedule violates a property. This is an AssertionError.
+        InputError: An argument is invalid.
+
+    >>> withstands("abd", "linearizable", schedules=1)
+    """
 
     def fail(find: Counterexample) -> None:
         raise ClaimViolation(find)
@@ -223,10 +271,15 @@ def withstands(
 def _trials(
     state: Search, judge: ClaimChecker, engine: Engine, most: int, ends: float | None
 ) -> Iterator[tuple[int, Schedule, Outcome]]:
-    """Every schedule with what came of it, in the order of their numbers."""
+    """Run batches of schedules, and yield each schedule's number, itself and its outcome in
+    order.
+    """
     while True:
         batch = state.batch()
-        jobs = [(at, parse_scenario_quietly(one.raw), one.seed) for at, one in enumerate(batch)]
+        jobs = [
+            (at, parse_scenario_quietly(schedule.raw), schedule.seed)
+            for at, schedule in enumerate(batch)
+        ]
         waiting: dict[int, Outcome] = {}
         outcomes: list[Outcome] = []
         for at, outcome, _ in engine.run(jobs, judge):
@@ -240,5 +293,6 @@ def _trials(
                 if (most and number >= most) or (ends is not None and time.monotonic() >= ends):
                     return
         state.take(batch, outcomes)
-        # not before, or what else a batch finds would hang on where it was tried
+        # Claims are retired only between batches, because otherwise the results of a batch would
+        # depend on the engine.
         judge.done.update(outcome.broken for outcome in outcomes)

@@ -1,7 +1,6 @@
-"""Claims about what applications build on a store: locks, and transactions.
+"""The checks of `capray search` for locks and transactions.
 
-Decides: what counts as broken there.
-May not know: how schedules are drawn, what a store promises.
+Each function returns a description of the violation, or "" if the property holds.
 """
 
 from __future__ import annotations
@@ -13,49 +12,52 @@ from capray.measures.inputs.transaction_ledger import transaction_attempts
 from capray.measures.measure import measure
 from capray.record.record import Record
 
-# PostgreSQL's name of a level -> what it is (manual 15, 13.2)
+# The checker's name for each PostgreSQL level whose name differs (PostgreSQL 15 manual, 13.2).
 ISOLATIONS = {"repeatable-read": "snapshot-isolation"}
 
 
 def check_mutual_exclusion(record: Record) -> str:
-    """No two clients take one lock for their own at a time."""
+    """Check that no two clients believe that they hold the same lock at the same time."""
     for key, held in find_lock_holds(record.history, record.end).items():
         for _, later, both_us in overlapping_holds(held):
-            when = f"from {show_us(later.since)} on, for {show_us(both_us)}"
-            return f"two hold the lock {key} at once: {when}"
+            when = f"for {show_us(both_us)}, starting at {show_us(later.since)}"
+            return f"two clients hold the lock {key} at once {when}"
     return ""
 
 
 def check_fencing_tokens(record: Record) -> str:
-    """Where two do, the later one has the higher token."""
+    """Check that, if two clients hold a lock at once, the later client has the higher token."""
     for key, held in find_lock_holds(record.history, record.end).items():
         for earlier, later, _ in overlapping_holds(held):
             if later.token <= earlier.token:
-                return f"two hold the lock {key}, and the later has no higher token: {later.token}"
+                return (
+                    f"two clients hold the lock {key}, and the later fencing token "
+                    f"({later.token}) is not higher than the earlier token"
+                )
     return ""
 
 
 def check_total_balance(record: Record) -> str:
-    """All accounts together hold in the end what they held at first."""
-    found = measure(record)
-    for column, how in (("money_created", "more"), ("money_lost", "less")):
-        if found.get(column):
-            return f"the accounts together hold {found[column]} {how} than at first"
+    """Check that the sum of all account balances is the same at the end as at the start."""
+    metrics = measure(record)
+    for column, direction in (("money_created", "more"), ("money_lost", "less")):
+        if metrics.get(column):
+            return f"the accounts together hold {metrics[column]} {direction} than at the start"
     return ""
 
 
 def check_lost_transactions(record: Record) -> str:
-    """No transaction is gone that was confirmed."""
+    """Check that no acknowledged transaction was lost."""
     lost = measure(record).get("transfers_lost")
-    return f"transactions are gone that were confirmed: {lost}" if lost else ""
+    return f"acknowledged transactions were lost: {lost}" if lost else ""
 
 
 def check_isolation_level(record: Record, level: str) -> str:
-    """Transactions have the isolation that the store is set to."""
-    tries = transaction_attempts(record.history)
-    if not tries:
+    """Check that the transactions of a trial satisfy the isolation level `level`."""
+    attempts = transaction_attempts(record.history)
+    if not attempts:
         return ""
-    found = isolation(tries, guess=False)
-    if found.verdict(ISOLATIONS.get(level, level)).status != "invalid":
+    analysis = isolation(attempts, guess=False)
+    if analysis.verdict(ISOLATIONS.get(level, level)).status != "invalid":
         return ""
-    return f"transactions are not {level}: {', '.join(found.anomalies)}"
+    return f"transactions are not {level}: {', '.join(analysis.anomalies)}"

@@ -1,15 +1,14 @@
-"""What a store claims, each claim with a name: a trial keeps it, or there is a complaint.
+"""The named properties (claims) that `capray search` checks on a trial.
 
-Decides: what counts as broken.
-May not know: how schedules are drawn.
+A claim returns a description of the violation, or "" if the property holds. `CLAIMS` are checked on
+the finished trial, and `INVARIANTS` on the replicas while the trial runs. A story expectation is a
+claim too, and so is a custom function. The name of its parameter says what it receives:
 
-Besides those of CLAIMS there are the sentences that a story expects, and functions of the user's own:
+    def two_leaders(replicas):  # After each event. A replica that is down is None.
+    def odd_totals(record):     # Once, after the trial.
+    def in_turn(trial):         # A trial that has not started, which the function may advance.
 
-    def two_leaders(replicas):  # after each event; None stands for a replica that is down
-    def odd_totals(record):     # once, in the end
-    def in_turn(trial):         # of a trial that has not begun, and that it may advance
-
-Such a function answers with what is wrong, in words, or with nothing; or it asserts what must hold.
+A custom function returns a description of the violation or a false value. It may also use `assert`.
 """
 
 from __future__ import annotations
@@ -56,17 +55,17 @@ from capray.searching import application_claims
 from capray.searching.finished_trial import FinishedTrial
 from capray.simulation.trial import Trial
 
-FUNCTIONS = {"read", "write", "delete"}  # of every store's clients
-BUDGET = 20_000  # configurations of a checker: what takes longer is not looked at further
+FUNCTIONS = {"read", "write", "delete"}  # The operations that every key-value policy supports.
+BUDGET = 20_000  # The most states that a checker explores before its verdict is "unknown".
 
 
 class MissingMeasureError(InputError):
-    """A claim is about a measure that a trial does not have."""
+    """The error for a claim that refers to a metric that the trial does not have."""
 
 
 # ---- consistency ---------------------------------------------------------------------------------
 def _consistency(name: str) -> Callable[[FinishedTrial], str]:
-    """Whether the clients' history keeps a level."""
+    """Build the claim that the clients' history satisfies the consistency level `name`."""
 
     def complaint(ended: FinishedTrial) -> str:
         verdict = check_consistency_level(ended, name)
@@ -86,44 +85,45 @@ def _consistency(name: str) -> Callable[[FinishedTrial], str]:
             key=lambda op: (op.f == "read", op.invoke),
             default=None,
         )
-        problem = _in_place(evidence.problem, history)
+        problem = _name_nodes_and_times(evidence.problem, history)
         if by_time and last is not None and last.f == "read" and " at node " not in problem:
-            problem = f"{_read(last)}, which no single copy could have answered then"
+            problem = f"{_read(last)}, which a linearizable store could not have returned"
         return f"not {name}: {problem}"
 
     return complaint
 
 
 def _read(read: Operation) -> str:
-    found = "nothing" if read.result is None else read.result
-    return f"node {read.node} reads {read.key} = {found} at {show_us(read.invoke)}"
+    value = "nothing" if read.result is None else read.result
+    return f"node {read.node} reads {read.key} = {value} at {show_us(read.invoke)}"
 
 
 def _stale(read: Operation, age_us: int) -> str:
-    """A read of what was overwritten, in words."""
-    return f"{_read(read)}, {show_us(age_us)} after something newer was acknowledged"
+    """Describe a stale read, with the time since a newer write was acknowledged."""
+    return f"{_read(read)}, {show_us(age_us)} after a newer write was acknowledged"
 
 
-def _in_place(problem: str, history: Sequence[Operation]) -> str:
-    """A checker's sentence, whose operations are `by process 3 [from, to]` or `at 1000` in
-    microseconds, with the node that was asked, and when."""
+def _name_nodes_and_times(problem: str, history: Sequence[Operation]) -> str:
+    """Reword a checker's message to name nodes and times instead of processes and microseconds."""
     nodes = {str(op.process): op.node for op in history}
     return re.sub(
         r"by process (\d+) (?:\[|at )(\d+)(?:, [^]]*\])?",
-        lambda said: f"at node {nodes.get(said[1])} at {show_us(int(said[2]))}",
+        lambda match: f"at node {nodes.get(match[1])} at {show_us(int(match[2]))}",
         problem.replace(" None ", " nothing "),
     )
 
 
 def checkable_history(ended: FinishedTrial) -> list[Operation]:
-    """The history that verdicts are about: an update that was given up before it had read writes
-    nothing."""
+    """Return the history without updates that ended before their read, because they wrote
+    nothing.
+    """
     return [op for op in ended.record.history if op.f != "update"]
 
 
 def check_consistency_level(ended: FinishedTrial, name: str) -> Verdict:
-    """The verdict on one level, the quick way where there is one."""
-    if any(op.f in ("append", "poll") for op in ended.record.history):  # a log has its own rules
+    """Check a finished trial against a consistency level, with the fastest checker that applies."""
+    # Logs have their own checker.
+    if any(op.f in ("append", "poll") for op in ended.record.history):
         unknown = Verdict(status="unknown", consistency=name)
         return check(ended.record.history) if name == "linearizable" else unknown
     if has_merge_versions(ended.record):
@@ -143,7 +143,7 @@ def check_consistency_level(ended: FinishedTrial, name: str) -> Verdict:
     else:
         verdict = check_linearizable(history, model, None, BUDGET)
     if name == "linearizable" and verdict.status == "invalid":
-        shown = check(history)  # which also says by which operations
+        shown = check(history)  # The full checker also names the offending operations.
         return shown if shown.status == "invalid" else verdict
     if name == "linearizable" or verdict.status == "valid":
         return verdict
@@ -154,12 +154,12 @@ def check_consistency_level(ended: FinishedTrial, name: str) -> Verdict:
 
 # ---- what replicas hold --------------------------------------------------------------------------
 def _no_lost_writes(ended: FinishedTrial) -> str:
-    """No write is gone that was acknowledged, or that a read has answered."""
-    return _lost(ended.seen, "acknowledged, or read")
+    """Check that no write was lost after it was acknowledged or returned by a read."""
+    return _lost(ended.seen, "acknowledged or read")
 
 
 def _keeps_acknowledged(ended: FinishedTrial) -> str:
-    """No write is gone that was acknowledged."""
+    """Check that no acknowledged write or transaction was lost."""
     record = ended.record
     if ended.trial.scenario.transactions:
         return application_claims.check_lost_transactions(record)
@@ -181,125 +181,141 @@ def _lost(seen: TrialData, was: str) -> str:
             if held.acked[write] is not None and write not in seen.kept[key]
         ]
     more = f" and {len(lost) - 1} more" if len(lost) > 1 else ""
-    return f"a write is gone that was {was}: {lost[0]}{more}" if lost else ""
+    return f"a write that was {was} is lost: {lost[0]}{more}" if lost else ""
 
 
 def _fresh_in_the_end(ended: FinishedTrial) -> str:
-    """In the end nobody reads what had been overwritten, or deleted."""
+    """Check that no final read returns a value that was overwritten or deleted."""
     history = ended.record.history
-    for one in () if has_merge_versions(ended.record) else stale_reads(history) or ():
-        op = history[one.position]
+    for stale in () if has_merge_versions(ended.record) else stale_reads(history) or ():
+        op = history[stale.position]
         if op.final:
-            age = show_us(one.age_us)
+            age = show_us(stale.age_us)
             return (
-                f"node {op.node} reads {op.key} = {op.result} in the end, overwritten {age} before"
+                f"node {op.node} reads {op.key} = {op.result} in its final read, "
+                f"although that value was overwritten {age} earlier"
             )
     return ""
 
 
 def _converges(ended: FinishedTrial) -> str:
-    """In the end all replicas hold the same."""
+    """Check that all running replicas of each key hold the same values at the end."""
     for key, held in (ended.seen.keys or {}).items():
         up = [node for node in held.replicas if ended.trial.nodes[node].up]
-        shown = {node: _in_words(_plain(held, node)) for node in up}
+        shown = {node: _join_values(_live_values(held, node)) for node in up}
         if len(set(shown.values())) > 1:
-            said = ", ".join(f"{values} on node {node}" for node, values in shown.items())
-            return f"replicas never agree: of {key} there is {said}"
+            listing = ", ".join(f"{values} on node {node}" for node, values in shown.items())
+            return f"the replicas do not converge: {key} is {listing}"
     return ""
 
 
-def _plain(held: KeyVersions, node: int) -> list[Any]:
-    """The newest values of a replica, without the traces of deletes."""
+def _live_values(held: KeyVersions, node: int) -> list[Any]:
+    """Return a replica's newest values of a key, without tombstones."""
     return [one for one in held.newest(node) if not isinstance(one, Tombstone)]
 
 
-def _in_words(values: Sequence[Any]) -> str:
+def _join_values(values: Sequence[Any]) -> str:
     return " and ".join(sorted(map(str, values))) or "nothing"
 
 
 def _one_order(ended: FinishedTrial) -> str:
-    """What is committed stays: no two replicas ever hold different writes in one place of the
-    store's order."""
-    versions = [one for one in ended.record.versions or () if one.key and one.order]
-    # of some stores each key has an order of its own
-    places = {(one.node, one.order): one.key for one in versions}
-    by_key = any(places[one.node, one.order] != one.key for one in versions)
-    there: dict[Any, tuple[str, Any, int]] = {}
+    """Check that no two replicas ever apply different writes at the same log position."""
+    versions = [entry for entry in ended.record.versions or () if entry.key and entry.order]
+    # Some policies have a separate order for each key.
+    places = {(entry.node, entry.order): entry.key for entry in versions}
+    by_key = any(places[entry.node, entry.order] != entry.key for entry in versions)
+    committed: dict[Any, tuple[str, Any, int]] = {}
     for version in versions:
         if version.kind not in ("apply", "late"):
             continue
         write = version.key, canonical(version.value)
         place = (version.key, version.order) if by_key else version.order
-        key, value, node = there.setdefault(place, (*write, version.node))
+        key, value, node = committed.setdefault(place, (*write, version.node))
         if (key, value) != write:
             number = ".".join(map(str, version.order))
             other = f"{write[0]} = {write[1]} on node {version.node}"
             both = f"{key} = {value} on node {node}, and {other}"
-            return f"two writes are committed under one number, {number}: {both}"
+            return f"two writes are committed at the same log position {number}: {both}"
     return ""
 
 
 def _tells_the_record(ended: FinishedTrial) -> str:
-    """The record has of each replica what that shows (`peek`): else no measure of versions is
-    right."""
+    """Check that the versions that each replica reported match what its `peek` method returns.
+
+    If they do not match, all metrics that are computed from versions are wrong.
+    """
     nodes = ended.trial.nodes[: ended.record.nodes]
     if ended.trial.scenario.policy_class.peek is Replica.peek:
         return ""
     for key, held in (ended.seen.keys or {}).items():
         for node in nodes:
             if node.up and node.id in held.replicas and not held.merges:
-                shown, told = _shown(node.peek(key)), _in_words(_plain(held, node.id))
-                if twice := _twice(node.peek(key)):
+                shown, reported = (
+                    _format_peeked(node.peek(key)),
+                    _join_values(_live_values(held, node.id)),
+                )
+                if twice := _duplicate_siblings(node.peek(key)):
                     return f"one write was applied twice: node {node.id} holds {key} = {twice}"
-                if shown != told:
-                    return f"node {node.id} holds {shown} for {key}, but told the record of {told}"
+                if shown != reported:
+                    return f"node {node.id} holds {shown} for {key}, but the last version that it reported is {reported}"
     return ""
 
 
-def _twice(held: Any) -> str:
-    """Siblings of which two are the same value; else "": the values that a load writes differ."""
+def _duplicate_siblings(held: Any) -> str:
+    """Format siblings that contain the same value twice, or return "".
+
+    A workload's values are distinct, so a duplicate means that a write was applied twice.
+    """
     values = [canonical(value) for value in held] if isinstance(held, (list, tuple)) else []
-    return _in_words(values) if len({*values}) < len(values) else ""
+    return _join_values(values) if len({*values}) < len(values) else ""
 
 
-def _shown(held: Any) -> str:
-    """What `peek` shows: one value, siblings or nothing."""
+def _format_peeked(held: Any) -> str:
+    """Format the result of `peek`, which is one value, a list of siblings or None."""
     values = held if isinstance(held, (list, tuple)) else [] if held is None else [held]
-    return _in_words([canonical(value) for value in values])
+    return _join_values([canonical(value) for value in values])
 
 
 def _one_leader_a_term(replicas: Sequence[Any]) -> str:
-    """No term has two leaders. Of replicas, or their `raft`, that have a `term`, and a `state` that
-    is `leader`."""
+    """Check that no two replicas are leaders in the same term.
+
+    This reads `state` and `term` from each replica, or from its attribute `raft` if it has one.
+    """
     led: set[int] = set()
     for replica in replicas:
         state = getattr(replica, "raft", replica)
         if getattr(state, "state", "") == "leader":
             if state.term in led:
-                return f"two leaders of term {state.term}"
+                return f"there are two leaders in term {state.term}"
             led.add(state.term)
     return ""
 
 
 # ---- answers -------------------------------------------------------------------------------------
 def _answers(ended: FinishedTrial) -> str:
-    """Once nothing is wrong any more every node answers, and before anything was, from its first
-    answer on."""
-    if not any(fault.until is None for fault in ended.record.faults) and (said := _silent(ended)):
+    """Check that every node responds after all faults have ended, and before the first fault.
+
+    Before the first fault, a node is checked only after its first successful response.
+    """
+    if not any(fault.until is None for fault in ended.record.faults) and (
+        said := _find_unresponsive_node(ended)
+    ):
         return said
     scenario = ended.trial.scenario
     if (scenario.link_used, scenario.storage) != (link_preset("lan"), disk_preset("ssd")):
-        return ""  # slow ones may outlast the store's own time-outs
+        return ""  # Slow links or disks may exceed the policy's own timeouts.
     for op in _undisturbed(scenario, ended.record):
         if is_unanswered(op) and op.error in (None, "timeout"):
             said = f"{op.f} {op.key} at {show_us(op.invoke)}"
-            return f"node {op.node} does not answer though nothing is wrong: {said}"
+            return f"node {op.node} does not respond although no fault has occurred: {said}"
     return ""
 
 
 def _clocks_end_nothing(ended: FinishedTrial) -> str:
-    """No request fails because a clock is set: it does not where nobody sets it. Time-outs go by
-    clocks that only count."""
+    """Check that no request fails because of a clock jump, since timeouts use monotonic clocks.
+
+    A failure counts only if the same trial without clock faults has no such failure.
+    """
     scenario = ended.trial.scenario
     others = tuple(fault for fault in scenario.faults if fault.kind != "skew")
     failed = [op for op in _undisturbed(scenario, ended.record) if is_unanswered(op)]
@@ -310,36 +326,42 @@ def _clocks_end_nothing(ended: FinishedTrial) -> str:
     if any(is_unanswered(op) for op in _undisturbed(scenario, trial.record(scenario.load_us))):
         return ""
     op = failed[0]
-    return f"a clock that is set ends a {op.f} at node {op.node}: {op.error or 'timeout'}"
+    return f"a clock jump makes a {op.f} fail at node {op.node}: {op.error or 'timeout'}"
 
 
 def _answers_with_a_majority(ended: FinishedTrial) -> str:
-    """In the end every node answers that is up, also where others never come back."""
-    return _silent(ended)
+    """Check that every running node responds at the end, even if other nodes never recover."""
+    return _find_unresponsive_node(ended)
 
 
 def excluded_nodes(trial: Trial) -> set[int]:
-    """The nodes that a fault has struck for good, and those that were to become members or to leave:
-    a store may refuse either."""
+    """Return the nodes that are not required to respond at the end of a trial.
+
+    These are nodes with a permanent fault, non-members, and nodes named in a membership change,
+    which the policy may have rejected.
+    """
     named = [fault.numbers for fault in trial.scenario.faults if fault.kind in CHANGES]
     struck = [fault.nodes for fault in trial.network.windows if fault.until is None]
     return trial.network.away.union(*named, *struck)
 
 
-def _silent(ended: FinishedTrial) -> str:
-    """A node that is there, and answers no last read."""
+def _find_unresponsive_node(ended: FinishedTrial) -> str:
+    """Describe a node that should respond but failed all its final reads, or return ""."""
     answered = {op.node for op in ended.last if op.type == "ok"} | excluded_nodes(ended.trial)
-    for op in ended.last:  # one alone may be in another's way
+    for op in ended.last:  # A single read may fail because it conflicts with another.
         if op.error and "reset" in op.error:
-            answered.add(op.node)  # an old connection was: the next request gets a new one
+            answered.add(op.node)  # A stale connection was reset, and the next request reconnects.
         if op.node not in answered:
-            return f"node {op.node} answers nothing in the end: {op.error or 'timeout'}"
+            return f"node {op.node} fails all its final reads: {op.error or 'timeout'}"
     return ""
 
 
 def _undisturbed(scenario: Scenario, record: Record) -> Iterator[Operation]:
-    """What was asked before the first fault, of nodes that had answered before. A clock that is set
-    is no fault here."""
+    """Yield the requests whose deadline precedes the first fault, on nodes that had already
+    started.
+
+    Clock jumps do not count as faults here. Compare-and-set and lock requests are skipped.
+    """
     first = min((one.at for one in record.faults if one.kind != "skew"), default=scenario.load_us)
     served: set[int | None] = set()
     for op in record.history:
@@ -352,8 +374,8 @@ def _undisturbed(scenario: Scenario, record: Record) -> Iterator[Operation]:
 
 
 # ---- by their names ------------------------------------------------------------------------------
-Claim = Callable[[FinishedTrial], str]  # the complaint; "": it is kept
-Invariant = Callable[[Sequence[Any]], object]  # the same of all replicas at one instant
+Claim = Callable[[FinishedTrial], str]  # Returns the violation, or "" if the property holds.
+Invariant = Callable[[Sequence[Any]], object]  # The same for the state of all replicas at one time.
 CLAIMS: dict[str, Claim] = {
     **{name: _consistency(name) for name in LEVELS},
     "no-lost-writes": _no_lost_writes,
@@ -372,7 +394,7 @@ CLAIMS: dict[str, Claim] = {
     "clocks-end-nothing": _clocks_end_nothing,
     "answers-with-a-majority": _answers_with_a_majority,
 }
-# they hold once all has come to rest
+# These claims can be judged only after the cluster is quiescent.
 IN_THE_END = frozenset(
     (
         *("eventual", "no-lost-writes", "fresh-in-the-end", "converges", "tells-the-record"),
@@ -382,15 +404,18 @@ IN_THE_END = frozenset(
 
 
 def needs_quiescence(claim: str, keeps_logs: bool) -> bool:
-    """Whether a claim holds only once all has come to rest: of a log each does, for its last reading
-    says what is in it."""
+    """Return whether a claim can be judged only after the cluster is quiescent.
+
+    For log stores that is every claim, because the final read defines the log's content.
+    """
     return keeps_logs or claim in IN_THE_END
 
 
 INVARIANTS: dict[str, Invariant] = {"one-leader-a-term": _one_leader_a_term}
 
 
-OWN: dict[str, Callable[[Any], object]] = {}  # functions that were given as such, by their names
+# Custom claims that were passed as functions, by name.
+OWN: dict[str, Callable[[Any], object]] = {}
 
 
 def name_of(claim: str | Callable[[Any], object]) -> str:
@@ -404,35 +429,37 @@ def is_importable_name(name: str) -> bool:
 
 
 def claim_named(name: str) -> tuple[Claim, Invariant | None]:
-    """What a claim asks of a trial that has ended, and of its replicas while it runs. Raises
-    InputError for one that is none."""
+    """Return the check of a finished trial for a claim, and its invariant if it has one.
+
+    Raises InputError for an unknown claim.
+    """
     if name in CLAIMS:
         return CLAIMS[name], None
     if name in INVARIANTS:
         return lambda ended: ended.noticed.get(name, ""), INVARIANTS[name]
     if name in OWN or is_importable_name(name):
-        return _own(name)
+        return _load_user_claim(name)
     if any(form.fullmatch(name) for form, _ in story_expectations.FORMS):
         return lambda ended: check_expectation(ended.record, name), None
     known = ", ".join((*CLAIMS, *INVARIANTS))
-    accepts = f"{known}, what a story expects (gap_write < 3s), or module:function of your own"
+    accepts = f"{known}, a story expectation such as 'gap_write < 3s', or module:function"
     raise invalid_value("claim", name, accepts)
 
 
-def _own(name: str) -> tuple[Claim, Invariant | None]:
-    """A function of the user's own, by what it takes."""
+def _load_user_claim(name: str) -> tuple[Claim, Invariant | None]:
+    """Load a custom claim, and adapt it according to the name of its parameter."""
     module, _, attribute = name.partition(":")
     function = OWN.get(name) or getattr(import_user_module("claim", name, module), attribute, None)
-    takes = _required_parameters(function) if callable(function) else []
-    if function is None or takes not in (["record"], ["replicas"], ["trial"]):
+    parameters = _required_parameters(function) if callable(function) else []
+    if function is None or parameters not in (["record"], ["replicas"], ["trial"]):
         raise invalid_value(
-            "claim", name, "a function of yours: of `record`, of `replicas` or of `trial`"
+            "claim", name, "a function with one parameter named `record`, `replicas` or `trial`"
         )
-    if takes == ["replicas"]:
+    if parameters == ["replicas"]:
         return lambda ended: ended.noticed.get(name, ""), partial(call_user_claim, function)
-    if takes == ["record"]:
+    if parameters == ["record"]:
         return lambda ended: call_user_claim(function, ended.record), None
-    return lambda ended: call_user_claim(function, _again(ended)), None
+    return lambda ended: call_user_claim(function, _fresh_copy(ended)), None
 
 
 def _required_parameters(function: Callable[..., object]) -> list[str]:
@@ -445,15 +472,15 @@ def _required_parameters(function: Callable[..., object]) -> list[str]:
     ]
 
 
-def _again(ended: FinishedTrial) -> Trial:
-    """The same trial, that has not begun."""
+def _fresh_copy(ended: FinishedTrial) -> Trial:
+    """Return a new, unstarted trial with the same scenario, seed and length as a finished trial."""
     scenario = ended.trial.scenario
     rest_us = ended.record.end - scenario.load_us - scenario.workload.deadline_us
     return Trial(replace(scenario, quiet_us=max(0, rest_us)), ended.trial.seed)
 
 
 def call_user_claim(function: Callable[[Any], object], about: Any) -> str:
-    """What a function of the user's own says is wrong, or asserts in vain."""
+    """Call a custom claim, and return its violation or its failed assertion as text, or ""."""
     try:
         return str(function(about) or "")
     except AssertionError as error:
@@ -462,7 +489,10 @@ def call_user_claim(function: Callable[[Any], object], about: Any) -> str:
 
 
 def check_expectation(record: Record, sentence: str) -> str:
-    """What a story's sentence finds instead; "" where it holds. Raises MissingMeasureError."""
+    """Check a story expectation on a record, and return the violation or "".
+
+    Raises MissingMeasureError if the expectation needs a metric that the trial does not have.
+    """
     names = [str(node) for node in range(record.nodes)]
     seen = story_expectations.MeasuredRecord(record, measure(record), names)
     try:
@@ -471,6 +501,6 @@ def check_expectation(record: Record, sentence: str) -> str:
         raise MissingMeasureError(str(error).replace("expect", "claim", 1)) from None
     if not judged.holds and judged.found == story_expectations.show_measure("", None):
         raise MissingMeasureError(
-            str(invalid_value("claim", sentence, "a measure that these trials have"))
+            str(invalid_value("claim", sentence, "a metric that these trials have"))
         )
     return "" if judged.holds else f"{sentence} does not hold: {judged.found}"

@@ -1,7 +1,8 @@
-"""A find: what was broken, made small, and written as a story with its decisive moment drawn.
+"""The minimization and the files of a counterexample that `capray search` found.
 
-Decides: what a find's files hold.
-May not know: how it was found.
+The failing schedule is shrunk, and its random workload is replaced with a few explicit requests if
+possible. The result is saved as a story that `capray run` replays, together with a space-time
+diagram of the messages around the violation.
 """
 
 from __future__ import annotations
@@ -42,18 +43,27 @@ from capray.searching.story_conversion import (
 )
 from capray.sweep.replay_command import format_toml
 
-ENOUGH = 8  # messages in the figure
-WINDOWS_US = (20 * MS, 100 * MS, 500 * MS, 5_000 * MS)  # of time that it may show
-FEW, SEEDS_TRIED = (6, 12), 60  # requests of a race, and seeds for each
-KEYS_TRIED = 3  # alone, beside those that a complaint names
+ENOUGH = 8  # The diagram aims to show at least this many messages.
+WINDOWS_US = (20 * MS, 100 * MS, 500 * MS, 5_000 * MS)  # The time spans that the diagram may show.
+# The numbers of requests to keep from a race, and the seeds to try for each.
+FEW, SEEDS_TRIED = (6, 12), 60
+KEYS_TRIED = 3  # The number of single keys to try if the violation names no key.
 
 
 class Counterexample(msgspec.Struct, frozen=True, kw_only=True):
-    """A claim that a schedule breaks.
+    """A schedule of faults and requests under which a policy violates a property.
 
-    `scenario` is the smallest that shows it, as plain data, with its `seed`; `number` is the schedule
-    of the search in which it was found. `story` is its file, `figure` the messages at the moment that
-    decided. It is not `small` where the search's time was over before that was done."""
+    Attributes:
+        policy: The policy's name.
+        claim: The name of the violated property.
+        complaint: A description of the violation.
+        number: The position in the search of the schedule that first showed the violation.
+        scenario: The minimized scenario, as a dict.
+        seed: The seed with which the scenario shows the violation.
+        story: The path of the saved story, or "" if it was not saved.
+        figure: The path of the diagram of the messages around the violation, or "".
+        small: False if the search ran out of time before the minimization finished.
+    """
 
     policy: str
     claim: str
@@ -67,19 +77,18 @@ class Counterexample(msgspec.Struct, frozen=True, kw_only=True):
 
     def __str__(self) -> str:
         raw = self.scenario
-        asked = len(raw["requests"]) if "requests" in raw else 0
-        parts = [
-            f"{len(raw['faults'])} fault{'s' * (len(raw['faults']) != 1)}",
-            f"{raw['nodes']} node{'s' * (raw['nodes'] != 1)}",
-            f"{asked} request{'s' * (asked != 1)}"
-            if asked
-            else f"{show_us(raw['duration_us'])} of load",
-        ]
-        return f"{self.policy}: {name_nodes_by_letter(self.complaint)}\n  {', '.join(parts)}, seed {self.seed}"
+        sizes = {"fault": len(raw["faults"]), "node": raw["nodes"]}
+        if raw.get("requests"):
+            sizes["request"] = len(raw["requests"])
+        parts = [f"1 {noun}" if count == 1 else f"{count} {noun}s" for noun, count in sizes.items()]
+        if "request" not in sizes:
+            parts.append(f"{show_us(raw['duration_us'])} of load")
+        violation = f"{self.policy}: {name_nodes_by_letter(self.complaint)}"
+        return f"{violation}\n  Counterexample: {', '.join(parts)}, seed {self.seed}"
 
 
 def make_counterexample(schedule: Schedule, claim: str, said: str, number: int) -> Counterexample:
-    """The find of a schedule as it is."""
+    """Wrap a failing schedule in a counterexample that is not yet minimized."""
     raw, seed = schedule
     policy = raw["policy"]
     return Counterexample(
@@ -101,38 +110,48 @@ def minimize_counterexample(
     number: int,
     in_time: Callable[[], bool] = lambda: True,
 ) -> Counterexample:
-    """The smallest find of a schedule that breaks a claim, as far as it gets `in_time`. `said`: how,
-    as it was found."""
-    tried = ShrinkPredicate(
+    """Shrink a failing schedule for as long as `in_time` returns true.
+
+    `said` describes the original violation, and is used if the shrunk schedule gives no
+    description.
+    """
+    predicate = ShrinkPredicate(
         judge,
         claim,
         needs_quiescence(claim, parse_scenario_quietly(schedule.raw).keeps_logs),
         in_time,
     )
-    small = shrink(tried.settled(schedule), tried.breaks, (drop_request_chunks, _as_it_struck))
-    if claim != RUNS and tried.in_time():
-        small = _few_requests(small, tried, tried.complaint(small))
-    complaint = tried.complaint(small) or said
+    small = shrink(
+        predicate.settled(schedule),
+        predicate.breaks,
+        (drop_request_chunks, _replace_triggers_with_times),
+    )
+    if claim != RUNS and predicate.in_time():
+        small = _few_requests(small, predicate, predicate.complaint(small))
+    complaint = predicate.complaint(small) or said
     return msgspec.structs.replace(
-        make_counterexample(small, claim, complaint, number), small=not tried.late
+        make_counterexample(small, claim, complaint, number), small=not predicate.late
     )
 
 
 class ShrinkPredicate:
-    """Whether smaller schedules break a claim too. One that is to hold `at_the_end` is told after a
-    short rest, and must still be broken after a long one."""
+    """The test of whether a smaller schedule still violates a claim.
+
+    If the claim needs quiescence (`at_the_end`), the violation must show after a short quiet period
+    and must persist after a long one.
+    """
 
     def __init__(
         self, judge: ClaimChecker, claim: str, at_the_end: bool, in_time: Callable[[], bool]
     ) -> None:
         self.judge, self.claim, self.at_the_end, self.in_time = judge, claim, at_the_end, in_time
-        self.late = False  # whether one was not tried, for want of time
+        self.late = False  # Whether a schedule was skipped because time ran out.
 
     def complaint(self, schedule: Schedule) -> str:
-        """What it has against the claim; nothing where that is not promised of it."""
+        """Return a schedule's violation, or "" if it has none or the claim does not apply to it."""
         try:
             scenario = parse_scenario_quietly(schedule.raw)
-        except InputError:  # two parts that do not go together
+        except InputError:  # Shrinking produced an invalid scenario.
             return ""
         owed = self.claim == RUNS or self.claim in self.judge.owed(scenario)
         return self.judge.complaint(scenario, schedule.seed, self.claim) if owed else ""
@@ -146,39 +165,42 @@ class ShrinkPredicate:
         return _rest_us(schedule.raw) >= SETTLED_US and bool(self.complaint(_rested(schedule)))
 
     def settled(self, schedule: Schedule) -> Schedule:
-        """The same with a short rest, where that shows it."""
+        """Shorten the final quiet period of a schedule if the violation still shows."""
         sooner = schedule._replace(raw={**schedule.raw, "quiet_us": SETTLED_US})
         return sooner if self.at_the_end and self.breaks(sooner) else schedule
 
 
-def _still_from(raw: Raw) -> int:
-    """When the last fault has ended, and the last change was asked."""
+def _last_activity_us(raw: Raw) -> int:
+    """Return the time of a scenario's last fault ending or explicit request other than a read."""
     asked = [one for one in raw.get("requests", ()) if one["f"] not in ("read", "poll")]
     return max((one["at_us"] + one.get("for_us", 0) for one in (*raw["faults"], *asked)), default=0)
 
 
 def _rest_us(raw: Raw) -> int:
-    """How long all is still in the end."""
+    """Return the length of the period without faults or writes at the end of a scenario."""
     has_load = raw["workload"].get("rate", 1)
-    return int(raw["quiet_us"] + (0 if has_load else raw["duration_us"] - _still_from(raw)))
+    return int(raw["quiet_us"] + (0 if has_load else raw["duration_us"] - _last_activity_us(raw)))
 
 
 def _rested(schedule: Schedule) -> Schedule:
-    """The same with as long a rest as any store needs, before the last reads."""
+    """Extend the quiet period before the final reads to `REST_US`, which suffices for any
+    policy.
+    """
     raw = schedule.raw
     more_us = max(0, REST_US - _rest_us(raw))
     if raw["workload"].get("rate", 1):
         return schedule._replace(raw={**raw, "quiet_us": raw["quiet_us"] + more_us})
-    last = _still_from(raw) + SETTLED_US
+    last = _last_activity_us(raw) + SETTLED_US
     asked = [
-        {**it, "at_us": it["at_us"] + more_us * (it["at_us"] >= last)} for it in raw["requests"]
+        {**request, "at_us": request["at_us"] + more_us} if request["at_us"] >= last else request
+        for request in raw["requests"]
     ]
     longer = {"requests": asked, "duration_us": raw["duration_us"] + more_us}
     return schedule._replace(raw={**raw, **longer})
 
 
-def _as_it_struck(schedule: Schedule) -> Iterator[Schedule]:
-    """A fault that waits for an event, at the time at which that came: a step can say so."""
+def _replace_triggers_with_times(schedule: Schedule) -> Iterator[Schedule]:
+    """Yield schedules in which an event-triggered fault has a fixed time, as story steps need."""
     faults = schedule.raw["faults"]
     waiting = [at for at, fault in enumerate(faults) if "on" in fault]
     try:
@@ -187,7 +209,7 @@ def _as_it_struck(schedule: Schedule) -> Iterator[Schedule]:
             if waiting
             else []
         )
-    except (Exception, SystemExit):  # noqa: BLE001 (a policy's own, which is the find)
+    except (Exception, SystemExit):  # noqa: BLE001  # (the policy's error is the violation)
         return
     timed = {fault["at_us"] for fault in faults if "on" not in fault}
     for at in waiting:
@@ -198,97 +220,110 @@ def _as_it_struck(schedule: Schedule) -> Iterator[Schedule]:
                 yield schedule._replace(raw={**schedule.raw, "faults": fixed})
 
 
-def _few_requests(schedule: Schedule, tried: ShrinkPredicate, said: str) -> Schedule:
-    """The same with a few requests in place of a load, where that breaks the claim too."""
+def _few_requests(schedule: Schedule, predicate: ShrinkPredicate, violation: str) -> Schedule:
+    """Replace the random workload with a few explicit requests, if the violation remains."""
     if not schedule.raw["workload"].get("rate", 1):
         return schedule
     history = run(parse_scenario_quietly(schedule.raw), schedule.seed).record.history
     keys = list(dict.fromkeys(op.key for op in history))
-    named = [key for key in keys if key in re.findall(r"\w+", said)]
+    named = [key for key in keys if key in re.findall(r"\w+", violation)]
     for key in (*(named or keys[:KEYS_TRIED]), None):
-        asked = make_requests_explicit(schedule, history, key)
-        if asked is not None and tried.breaks(asked):
-            small = shrink(asked, tried.breaks, (drop_request_chunks,))
-            others = _other_luck(small, tried.claim)
-            if again := next(filter(tried.breaks, others), None):
-                small = shrink(again, tried.breaks, (drop_request_chunks,))
-            return _with_last_read(small, tried)
+        explicit = make_requests_explicit(schedule, history, key)
+        if explicit is not None and predicate.breaks(explicit):
+            small = shrink(explicit, predicate.breaks, (drop_request_chunks,))
+            others = _reseeded_tails(small, predicate.claim)
+            if again := next(filter(predicate.breaks, others), None):
+                small = shrink(again, predicate.breaks, (drop_request_chunks,))
+            return _with_last_read(small, predicate)
     return schedule
 
 
-def _other_luck(schedule: Schedule, claim: str) -> Iterator[Schedule]:
-    """The last requests before it was decided, under other seeds. In a race no request can be left
-    out by itself, for each changes what all later messages take."""
+def _reseeded_tails(schedule: Schedule, claim: str) -> Iterator[Schedule]:
+    """Yield schedules with only the last requests before the violation, under other seeds.
+
+    In a race condition no single request can be removed, because each request changes the random
+    latencies of all later messages.
+    """
     requests = schedule.raw["requests"]
     if len(requests) <= FEW[-1]:
         return
-    at_us = _still_from({**schedule.raw, "faults": []})
+    at_us = _last_activity_us({**schedule.raw, "faults": []})
     if claim in LEVELS:
         at_us = _decisive(claim, run(parse_scenario_quietly(schedule.raw), schedule.seed))
-    before = [one for one in requests if one["at_us"] <= at_us]
-    last = [one for one in requests if one["at_us"] >= at_us + SETTLED_US]
+    before = [request for request in requests if request["at_us"] <= at_us]
+    last = [request for request in requests if request["at_us"] >= at_us + SETTLED_US]
     for count, seed in product(FEW, range(SEEDS_TRIED)):
         yield Schedule({**schedule.raw, "requests": [*before[-count:], *last]}, seed)
 
 
-def _with_last_read(schedule: Schedule, tried: ShrinkPredicate) -> Schedule:
-    """The same with a read in the end, beside which a story shows what each replica holds."""
+def _with_last_read(schedule: Schedule, predicate: ShrinkPredicate) -> Schedule:
+    """Append a final read to a schedule, so that its story shows the value on each replica."""
     raw = schedule.raw
-    last_us = _still_from(raw) + SETTLED_US
-    if not tried.at_the_end or any(one["at_us"] >= last_us for one in raw["requests"]):
+    last_us = _last_activity_us(raw) + SETTLED_US
+    if not predicate.at_the_end or any(request["at_us"] >= last_us for request in raw["requests"]):
         return schedule
-    words = re.findall(r"\w+", tried.complaint(schedule))
-    key = next((one["key"] for one in raw["requests"] if one["key"] in words), None)
-    logs = any(one["f"] == "append" for one in raw["requests"])
+    words = re.findall(r"\w+", predicate.complaint(schedule))
+    key = next((request["key"] for request in raw["requests"] if request["key"] in words), None)
+    logs = any(request["f"] == "append" for request in raw["requests"])
     at_us = -(-max(last_us, raw["duration_us"] + raw["quiet_us"] - SECOND) // SECOND) * SECOND
     ask = {"at_us": at_us, "node": 0, "key": key, "f": "poll" if logs else "read"}
     more = {"requests": [*raw["requests"], {**ask, "value": 0 if logs else None}], "quiet_us": 0}
     shown = schedule._replace(raw={**raw, **more, "duration_us": at_us + SECOND})
-    return shown if key is not None and tried.complaint(shown) else schedule
+    return shown if key is not None and predicate.complaint(shown) else schedule
 
 
 # ---- files ---------------------------------------------------------------------------------------
 def write_counterexample(find: Counterexample, folder: Path, drawn: bool = True) -> Counterexample:
-    """Write a find's story, and its figure where that is to be `drawn`; in place of what was written
-    of it before.  Raises InputError where they cannot be written."""
-    said = name_nodes_by_letter(find.complaint.splitlines()[0])
+    """Save a counterexample as a story, and as a diagram if `drawn`, replacing earlier files.
+
+    Returns the counterexample with the paths filled in. Raises InputError if the story cannot be
+    written.
+    """
+    title = name_nodes_by_letter(find.complaint.splitlines()[0])
     # The story needs no claim if the policy raises an error, and it cannot name a lambda.
     is_anonymous = find.claim in OWN and not is_importable_name(find.claim)
     claim = "" if find.claim == RUNS or is_anonymous else find.claim
     text = ""
     try:
-        story = story_of(Schedule(find.scenario, find.seed), said, (), claim)
+        story = story_of(Schedule(find.scenario, find.seed), title, (), claim)
         text = (
             story_toml(story)
             if run_and_check_claim(story.scenario(), find.seed, find.claim)
             else ""
         )
     except InputError:
-        pass  # what steps cannot say
-    name = f"{find.number}-{_in_a_name(find.claim)}"
+        pass  # Story steps cannot express this schedule, so it is saved as a plain scenario.
+    name = f"{find.number}-{_as_file_name(find.claim)}"
     file, figure = folder / f"{name}.toml", folder / f"{name}.html"
     try:
         folder.mkdir(parents=True, exist_ok=True)
-        replace_file(file, text or _plain(find, said, claim))
+        replace_file(file, text or _scenario_toml(find, title, claim))
     except OSError as error:
         raise InputError(f"out: {str(file)!r} cannot be written ({error.strerror})") from None
-    drawn = drawn and find.claim != RUNS and _draw(find, said, figure)
+    drawn = drawn and find.claim != RUNS and _draw(find, title, figure)
     return msgspec.structs.replace(find, story=str(file), figure=str(figure) if drawn else "")
 
 
 def judge_story_claim(story: Story, seed: int) -> ExpectationResult:
-    """Whether the trial of a find's story keeps its claim.  Raises InputError for one that is none."""
+    """Run a story, and check the claim that it names. Raises InputError for an unknown claim."""
     claim, invariant = claim_named(story.claim)
-    said = claim(run(story.scenario(), seed, {} if invariant is None else {story.claim: invariant}))
+    violation = claim(
+        run(story.scenario(), seed, {} if invariant is None else {story.claim: invariant})
+    )
     names = story.node_names()
-    found = re.sub(r"(?<=node )\d+", lambda number: names[int(number[0])], said)
-    return ExpectationResult(expect=story.claim, holds=not said, found=found or "kept")
+    named_violation = re.sub(r"(?<=node )\d+", lambda number: names[int(number[0])], violation)
+    return ExpectationResult(
+        expect=story.claim, holds=not violation, found=named_violation or "kept"
+    )
 
 
 def recheck_counterexamples(folder: Path) -> Iterator[tuple[Path, str]]:
-    """The stories of a folder's earlier finds, and what each shows today: it still breaks, is mended,
-    or does not run. Those whose claims nothing names are left out."""
-    claims = {_in_a_name(claim): claim for claim in (*CLAIMS, *INVARIANTS, RUNS)}
+    """Rerun the counterexamples saved in a directory, and yield each file with its status.
+
+    The status says whether it still fails, passes or raises an error. Files with an unknown claim
+    are skipped.
+    """
+    claims = {_as_file_name(claim): claim for claim in (*CLAIMS, *INVARIANTS, RUNS)}
     for file in sorted(folder.glob("*-*.toml")):
         try:
             story = read_story(file)
@@ -296,29 +331,29 @@ def recheck_counterexamples(folder: Path) -> Iterator[tuple[Path, str]]:
             claim = story.claim or claims.get(file.stem.partition("-")[2], "")
             if claim != RUNS:
                 claim_named(claim)
-        except InputError:  # it does not fit the policy's settings, or is no find
+        except InputError:  # The file no longer fits the policy, or is not a counterexample.
             continue
         if claim != RUNS and (raised := run_and_check_claim(*asked, RUNS)):
-            yield file, f"does not run: {raised}"
+            yield file, f"now raises an error: {raised}"
         else:
-            yield file, "still breaks" if run_and_check_claim(*asked, claim) else "is mended"
+            yield file, "still fails." if run_and_check_claim(*asked, claim) else "now passes."
 
 
-def _in_a_name(claim: str) -> str:
-    """A claim in letters that any shell and file system take as they are."""
+def _as_file_name(claim: str) -> str:
+    """Convert a claim to characters that are safe in any shell and file system."""
     for sign, word in (("<", "below"), (">", "above"), (":", ".")):
         claim = claim.replace(sign, word)
     return re.sub(r"[^\w.=]+", "-", claim)
 
 
-def _plain(find: Counterexample, said: str, claim: str) -> str:
-    """A scenario's file."""
+def _scenario_toml(find: Counterexample, said: str, claim: str) -> str:
+    """Format a counterexample as a TOML scenario without story steps."""
     own = {"story": said, "seed": find.seed, **({"claim": claim} if claim else {})}
     return format_toml({**own, **humanize_durations(find.scenario)})
 
 
 def _decisive(claim: str, ended: FinishedTrial) -> int:
-    """When it was decided: the first operation that contradicts others began, or the last fault."""
+    """Return when the last offending operation began, or else when the last fault began."""
     last = max((fault.at for fault in ended.record.faults), default=0)
     if claim in LEVELS and claim in CLAIMS:
         evidence = check_consistency_level(ended, claim).evidence
@@ -327,8 +362,8 @@ def _decisive(claim: str, ended: FinishedTrial) -> int:
     return last
 
 
-def _draw(find: Counterexample, said: str, file: Path) -> bool:
-    """Draw who sent what to whom when it was decided.  Returns whether there was anything to draw."""
+def _draw(find: Counterexample, title: str, file: Path) -> bool:
+    """Write a space-time diagram around the violation. Returns False if there are no messages."""
     from capray.report.figures.files import write_figure
     from capray.report.figures.interactive.spacetime import spacetime
 
@@ -336,12 +371,12 @@ def _draw(find: Counterexample, said: str, file: Path) -> bool:
     ended = run(msgspec.structs.replace(scenario, trace_us=(0, scenario.end_us)), find.seed)
     record, at_us = ended.record, _decisive(find.claim, ended)
     names = [*LETTERS[: scenario.nodes], *Story(setup=find.scenario).people()]
-    sent = [one.sent for one in record.trace]
+    sent = [message.sent for message in record.trace]
     if not sent:
         return False
     near_us = min(sent, key=lambda us: abs(us - at_us))
     windows = [(max(0, near_us - us // 2), near_us + us // 2) for us in WINDOWS_US]
-    # the narrowest that has enough of them, or as many as any
-    window = max(windows, key=lambda it: min(ENOUGH, sum(it[0] <= us < it[1] for us in sent)))
-    write_figure(spacetime(record, window, said[0].upper() + said[1:], names), file)
+    # Use the narrowest window with enough messages, or else the window with the most.
+    window = max(windows, key=lambda span: min(ENOUGH, sum(span[0] <= us < span[1] for us in sent)))
+    write_figure(spacetime(record, window, title[0].upper() + title[1:], names), file)
     return True

@@ -1,9 +1,9 @@
-"""What the stores of the table promise, under which faults: what `capray search` looks for where
-nobody names a claim.
+"""The guarantees of the built-in policies, which `capray search` checks if the user names no claim.
 
-Decides: which claims a schedule is held against.
-May not know: how schedules are drawn.
-The levels, with their sources, are those of capray.guarantees.documented.
+A guarantee depends on the policy's settings and on the faults in a schedule. The documented
+consistency levels and their sources come from `capray.guarantees.documented`, whose entries are
+called rungs. This module picks the rung closest to the settings, adjusts it, and lists the known
+exceptions in which the real database violates a claim too.
 """
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ from capray.searching.finished_trial import SETTLED_US, FinishedTrial
 from capray.searching.generate import FAULTS, WHERE_NAMED
 
 STRICTEST = Claim("linearizable", "what nobody says otherwise")
-# which of the study's groups a kind of fault belongs to
+# The fault group that `capray.guarantees.documented` uses for each kind of fault.
 GROUPS = {
     "partition": "network",
     "link": "network",
@@ -39,69 +39,72 @@ GROUPS = {
     "slow": "pause",
     "skew": "clock",
 }
-# Kinds of faults under which a policy, or a line of the ladder, promises nothing of what is asked
-# here, and why.
+# The kinds of fault that are not injected by default for a policy or a rung, with the reasons.
 LEFT_OUT = {
-    # the age of a transaction is a time of day, and the younger one dies
+    # A transaction's age comes from the wall clock, and the younger transaction is aborted.
     "write-all": ("clock",),
-    # Sentinel stops acting for 30 s when the time of day jumps (TILT)
+    # Sentinel stops acting for 30 s after the wall clock jumps (TILT mode).
     "redis": ("clock",),
-    # with internode_timeout a node drops what is too old by its own time of day
+    # With internode_timeout, a node drops messages that are too old by its own wall clock.
     "cassandra": ("clock",),
-    # Who wanted to lead while another's disk was full has accepted an epoch that nobody else has, and
-    # follows no leader of an older one (Learner.registerWithLeader: "Leaders epoch ... is less than
-    # accepted epoch"): it is out until the next election.
+    # A server that tried to lead while another's disk was full has accepted an epoch that no other
+    # server has. It follows no leader of an older epoch (Learner.registerWithLeader: "Leaders epoch
+    # ... is less than accepted epoch"), so it stays out until the next election.
     "zookeeper": ("disk-full",),
-    # hints that are not yet written go with their host, and then only a repair helps
+    # Hints that are not yet on disk are lost with their host, and then only a repair helps.
     "cassandra ONE": ("crash", "power", "disk-full"),
 }
-# what holds only where something brings a replica the writes that it has missed
+# These claims hold only if some mechanism delivers the writes that a replica has missed.
 MENDED = ("eventual", "converges", "fresh-in-the-end")
-# Claims that a line does not make, and why.
+# The claims that a rung or a policy does not make, with the reasons.
 UNCLAIMED = {
-    # proposers outbid each other where many ask at once
+    # Paxos proposers preempt each other under contention.
     "cassandra SERIAL": ("answers", "clocks-end-nothing"),
-    # as above; what a quorum has is read all the same
+    # A replica can miss a write permanently, although quorum reads still return the write.
     "cassandra QUORUM": ("converges",),
     "cassandra QUORUM, no read repair": ("converges",),
-    # a read tells nobody what it found: who has missed it does so for ever, and it may yet be lost
+    # A read does not propagate its value, so a replica may never get it, and it may be lost.
     "abd, no write-back": ("converges", "no-lost-writes"),
-    # a read with the concern "local" may see what is rolled back
+    # A read with read concern "local" may return a write that is later rolled back.
     "mongodb": ("no-lost-writes",),
-    # replicas keep siblings, of which clients see the one with the latest time
+    # Replicas keep siblings, but clients see only the one with the latest timestamp.
     "dynamo, last write wins": ("tells-the-record",),
-    # a partition is made for its first record, and a follower that asks for it too early waits for a
-    # second
+    # A topic partition is created for its first record, and a follower that fetches it too early
+    # backs off for a second.
     "kafka": ("answers",),
 }
-# Claims that a policy does not make where servers of it have restarted, and why.
+# The claims that a rung or a policy does not make after a restart, with the reasons.
 UNCLAIMED_RESTARTED = {
-    # Who dies while it asks for promises has given itself one that perhaps nobody else has given. Once
-    # another leads with a lower ballot, it follows nobody until the next election
-    # (ballot_leader_election.rs, check_takeover: "all_neighbors_unhappy").
+    # A server that crashes while it collects promises may be the only one that promised its ballot.
+    # If another server then leads with a lower ballot, the first follows no leader until the next
+    # election (ballot_leader_election.rs, check_takeover: "all_neighbors_unhappy").
     "omnipaxos": ("answers", "answers-with-a-majority", "converges"),
-    # as in LEFT_OUT, for who asks for such faults
+    # The reason is in LEFT_OUT. This entry applies if the user requests those faults.
     "cassandra ONE": MENDED,
 }
-# whose replicas apply what is committed, and nothing else
+# The replicas of these policies apply only committed writes.
 ORDERED = ("etcd", "omnipaxos", "zookeeper", "write-all", "abd")
-# who goes on as long as a majority is up
+# These policies stay available while a majority is up.
 WITH_A_MAJORITY = ("etcd", "omnipaxos", "abd", "zookeeper")
-# whose locks are leases or sessions with tokens that grow. Their holders know in time that they are
-# gone, unless an answer is late or a machine stands still.
+# These policies have locks based on leases or sessions, with increasing fencing tokens. A holder
+# learns in time that it has lost a lock, unless a response is delayed or a node is paused.
 WITH_LOCKS = ("etcd", "zookeeper")
 IN_TIME = {"partition", "crash-process", "crash-host"}
-BY_TIME = ("linearizable", "regular")  # levels whose complaint is one read, and what it missed
+BY_TIME = ("linearizable", "regular")  # A violation of these levels is a single stale read.
 ALWAYS = ("answers", "clocks-end-nothing", "tells-the-record")
 
 
 class PromiseEntry(NamedTuple):
-    """What is promised of some settings: a line of the ladder, or one like it.
+    """The guarantees of a policy with particular settings.
 
-    `claims`: by the group of faults, "" for all others. `agrees`: replicas agree in the end also
-    where no level is promised. `unclaimed`: what the settings give up. `hosts`: so many hosts that
-    lose their power may take acknowledged writes with them; 0: a majority. `from_us`: it may lose
-    writes where a fault comes before then."""
+    Attributes:
+        name: The name of the rung, or of the policy.
+        claims: The guarantee under each group of faults. The key "" covers all other groups.
+        agrees: Whether replicas converge even if no consistency level is guaranteed.
+        unclaimed: The claims that these settings give up.
+        hosts: The number of host crashes that can lose acknowledged writes. 0 means a majority.
+        from_us: A fault before this time can lose writes.
+    """
 
     name: str
     claims: Mapping[str, Claim]
@@ -119,21 +122,27 @@ def _losing(source: str) -> Claim:
 
 
 def _kafka(line: PromiseEntry, settings: Any, nodes: int) -> PromiseEntry:
-    """Kafka documentation, Replication and Producer Configs. It leaves its log to the page cache:
-    what the last replicas in sync lose with their power is gone, and one host may be all of them."""
+    """Return Kafka's guarantees (Kafka documentation, Replication and Producer Configs).
+
+    Kafka leaves its log in the page cache. A power loss on the last in-sync replicas therefore
+    loses records, and a single host may be the only in-sync replica.
+    """
     loses = _losing("Kafka documentation, Replication")
     if settings.acks != "all" or settings.unclean_leader_election_enable:
         return PromiseEntry("kafka", {"": loses}, hosts=1)
-    # without idempotence what is sent again may be there twice
+    # Without idempotence, a retried record may be appended twice.
     kept = STRICTEST if settings.enable_idempotence else Claim("none", "Producer Configs")
     return PromiseEntry("kafka", {"": kept, "power": loses}, hosts=1)
 
 
 def _patroni(line: PromiseEntry, settings: Any, nodes: int) -> PromiseEntry:
-    """Patroni documentation, Replication modes. A failover loses what the old primary alone had.
-    With synchronous_mode that was not acknowledged, but is visible once its client has given it up.
-    That mode begins once the first leader has named a standby, within two turns: until then
-    anybody may be promoted. An old primary follows only where it is rewound."""
+    """Return Patroni's guarantees (Patroni documentation, Replication modes).
+
+    A failover loses the writes that only the old primary had. With synchronous_mode those writes
+    were not acknowledged, but they become visible once their client gives up. That mode takes
+    effect when the first leader names a standby, within two cycles, and until then any node may be
+    promoted. An old primary rejoins only if it is rewound.
+    """
     failed = _losing("Patroni documentation, Replication modes")
     if settings.synchronous_mode and settings.synchronous_commit in ("on", "remote_apply"):
         failed = failed._replace(loses=False)
@@ -147,7 +156,9 @@ def _patroni(line: PromiseEntry, settings: Any, nodes: int) -> PromiseEntry:
 
 
 def _postgres(line: PromiseEntry, settings: Any, nodes: int) -> PromiseEntry:
-    """PostgreSQL 15 manual, 20.5.1 and 30.4: what a commit waits for."""
+    """Adjust PostgreSQL's guarantees for synchronous_commit (manual 15, sections 20.5.1 and
+    30.4).
+    """
     loses, commit = _losing("PostgreSQL 15 manual, synchronous_commit"), settings.synchronous_commit
     claims = dict(line.claims)
     if commit in ("off", "local", "remote_write") and claims[""].level == "none":
@@ -158,9 +169,12 @@ def _postgres(line: PromiseEntry, settings: Any, nodes: int) -> PromiseEntry:
 
 
 def _cassandra(line: PromiseEntry, settings: Any, nodes: int) -> PromiseEntry:
-    """Cassandra 5.0 documentation, Dynamo: a read meets a write where R + W > N. Reads meet one
-    another where they repair, and 2 R > N. A host that loses its power before its log is synced is
-    one of the W no more."""
+    """Return Cassandra's guarantees (Cassandra 5.0 documentation, Dynamo).
+
+    A read overlaps every write if R + W > N. Reads are also monotonic if they use blocking read
+    repair and 2R > N. A host that loses power before it syncs its commit log no longer counts
+    towards W.
+    """
     write, read = settings.write_consistency, settings.read_consistency
     factors = settings.factors(nodes)
     if write in SERIAL_LEVELS:
@@ -181,13 +195,15 @@ def _cassandra(line: PromiseEntry, settings: Any, nodes: int) -> PromiseEntry:
 
 
 def _dynamo(line: PromiseEntry, settings: Any, nodes: int) -> PromiseEntry:
-    """DeCandia et al., section 4.7: what hints miss, anti-entropy brings."""
+    """Drop convergence unless anti-entropy repairs what hints miss (DeCandia et al., section
+    4.7).
+    """
     mends = 0 < settings.anti_entropy_interval_us <= SETTLED_US
     return line if mends else line._replace(unclaimed=MENDED)
 
 
 def _mongodb(line: PromiseEntry, settings: Any, nodes: int) -> PromiseEntry:
-    """MongoDB manual 8.0, Write Concern and Read Preference."""
+    """Return MongoDB's guarantees (MongoDB manual 8.0, Write Concern and Read Preference)."""
     name = "mongodb linearizable" if settings.read_concern == "linearizable" else "mongodb"
     safe = (
         settings.default_w(nodes) == "majority" and settings.write_concern_majority_journal_default
@@ -222,7 +238,7 @@ def _mysql(line: PromiseEntry, settings: Any, nodes: int) -> PromiseEntry:
     )
 
 
-# a policy -> its line, from the ladder's that is most like its settings, these, and the nodes
+# For each policy, a function that adjusts the closest rung to the settings and the cluster size.
 BY_SETTINGS: dict[str, Callable[[PromiseEntry, Any, int], PromiseEntry]] = {
     "kafka": _kafka,
     "patroni": _patroni,
@@ -235,23 +251,28 @@ BY_SETTINGS: dict[str, Callable[[PromiseEntry, Any, int], PromiseEntry]] = {
 
 
 def _one_timeline_twice(ended: FinishedTrial) -> bool:
-    """Whether two promotions got one timeline's number: a standby that has not heard of the first
-    numbers its own alike. Patroni rewinds nobody who is on the primary's timeline, or below its
-    fork (postgresql/rewind.py, _check_timeline_and_lsn)."""
+    """Return whether two PostgreSQL promotions in a trial chose the same timeline number.
+
+    This happens if the second standby has not heard of the first promotion. Patroni does not rewind
+    a node that is on the primary's timeline or behind its fork point (postgresql/rewind.py,
+    _check_timeline_and_lsn), so the replicas never converge.
+    """
     journals = [node.disk.journal for node in ended.trial.nodes]
     begun = [record[1] for journal in journals for record in journal if record[0] == "promoted"]
     return len(set(begun)) < len(begun)
 
 
-# a policy and a claim -> whether a trial took a course in which the real store breaks it, too
+# For a policy and a claim, a test for trials in which the real database violates the claim too.
 EXCUSED: dict[tuple[str, str], Callable[[FinishedTrial], bool]] = {
     ("patroni", "converges"): _one_timeline_twice,
 }
 
 
 class Promises:
-    """What a policy promises with these settings. `line` and `claims` are those of the usual
-    cluster."""
+    """The guarantees of a policy with given settings.
+
+    The attributes `line` (the rung's name) and `claims` apply to a cluster of the default size.
+    """
 
     def __init__(self, policy: type[Replica], given: Mapping[str, Any]) -> None:
         settings = settings_of(policy, dict(given))
@@ -271,22 +292,25 @@ class Promises:
 
     @property
     def kinds(self) -> tuple[str, ...]:
-        """The kinds of faults under which it promises something."""
-        out = {*WHERE_NAMED, *LEFT_OUT.get(self.policy, ()), *LEFT_OUT.get(self.line, ())}
-        return tuple(kind for kind in FAULTS if kind not in out)
+        """The kinds of fault that a search injects by default for this policy."""
+        excluded = {*WHERE_NAMED, *LEFT_OUT.get(self.policy, ()), *LEFT_OUT.get(self.line, ())}
+        return tuple(kind for kind in FAULTS if kind not in excluded)
 
     def of(self, scenario: Scenario) -> tuple[str, ...]:
-        """The claims that must hold of a schedule: the weakest under any of its faults. Those come
-        first whose complaints show most."""
+        """Return the claims that must hold in a scenario, given the weakest guarantee of its
+        faults.
+
+        The claims whose violations are most informative come first.
+        """
         line = self._line(scenario.policy_settings, scenario.nodes)
         groups = _groups(scenario, line.hosts or majority(scenario.nodes))
-        made = [line.claims.get(group) or line.claims[""] for group in groups]
-        weakest = max(made, key=lambda claim: _rank(claim.level)).level
+        guarantees = [line.claims.get(group) or line.claims[""] for group in groups]
+        weakest = max(guarantees, key=lambda claim: _rank(claim.level)).level
         level = (weakest,) if weakest in CLAIMS else ()
         if self.policy == "cassandra" and scenario.workload.update_share:
-            level = ()  # lightweight transactions and plain writes are not ordered with each other
+            level = ()  # Lightweight transactions are not ordered with respect to plain writes.
         early = any(fault.at_us < line.from_us for fault in scenario.faults)
-        keeps = not early and not any(claim.loses for claim in made)
+        keeps = not early and not any(claim.loses for claim in guarantees)
         if scenario.transactions:
             return _of_transactions(scenario, weakest, keeps)
         lossless: tuple[str, ...] = ()
@@ -304,10 +328,10 @@ class Promises:
             unclaimed += UNCLAIMED_RESTARTED.get(line.name or self.policy, ())
         if "no-lost-writes" in claims and "no-lost-writes" in unclaimed and line.name == "mongodb":
             claims += ("keeps-acknowledged",)
-        return tuple(one for one in claims if one not in unclaimed)
+        return tuple(name for name in claims if name not in unclaimed)
 
     def excuses(self, claim: str, ended: FinishedTrial) -> bool:
-        """Whether a promise does not cover what happened in a trial."""
+        """Return whether the real database would also violate the claim in this trial."""
         excused = EXCUSED.get((self.policy, claim))
         return excused is not None and excused(ended)
 
@@ -320,18 +344,21 @@ class Promises:
 
     @property
     def has_locks(self) -> bool:
-        """Whether it promises something of locks."""
+        """Whether the policy makes guarantees about locks."""
         return self.policy in WITH_LOCKS
 
     @property
     def for_good(self) -> bool:
-        """Whether it promises to go on where a minority never comes back."""
+        """Whether the policy stays available if a minority of nodes never recovers."""
         return self.policy in WITH_A_MAJORITY
 
 
 def _of_transactions(scenario: Scenario, level: str, lossless: bool) -> tuple[str, ...]:
-    """PostgreSQL 15 manual, 13.2. Under read committed what is read and then written may be written
-    over; a failover keeps whole transactions, if not all."""
+    """Return the claims for a workload of transactions (PostgreSQL 15 manual, section 13.2).
+
+    Under read committed, an application that reads and then writes can lose updates. A failover may
+    lose transactions, but never a part of one.
+    """
     weak = weakest_isolation(scenario) in ("read-uncommitted", "read-committed")
     careless = scenario.transactions.get("style", "read_then_write") == "read_then_write"
     money = () if weak and careless else ("keeps-the-money",)
@@ -344,21 +371,24 @@ def _rank(level: str) -> int:
 
 
 def _groups(scenario: Scenario, enough: int) -> set[str]:
-    """The study's groups of a schedule's faults. Where all hosts die at once, that is a loss of power;
-    where `enough` may have lost their memory one by one, it is both."""
+    """Return the fault groups of a scenario, which always include "healthy".
+
+    A crash of all hosts at once is in the group "power" instead of "crash". If at least `enough`
+    hosts crash in separate faults, both groups apply.
+    """
     nodes, dead = scenario.nodes, 0
-    found = {"healthy"}
+    groups = {"healthy"}
     for fault in scenario.faults:
         hosts = len(fault.nodes) or 1 if fault.kind == "crash-host" else 0
         dead += hosts
-        found.add("power" if hosts == nodes > 1 else GROUPS.get(fault.kind, ""))
-    return found | ({"power"} if dead >= enough else set())
+        groups.add("power" if hosts == nodes > 1 else GROUPS.get(fault.kind, ""))
+    return groups | ({"power"} if dead >= enough else set())
 
 
 def _differences(
     policy: type[Replica], settings: Settings, known: Mapping[str, Any], names: Iterable[str]
 ) -> int:
-    """In how many settings a line of the table differs from these; times do not count."""
+    """Count the settings in `names` on which a rung differs from `settings`, except durations."""
     theirs = settings_of(policy, dict(known))
     return sum(
         getattr(settings, name) != getattr(theirs, name)

@@ -1,7 +1,9 @@
-"""One schedule tried: what it broke, what was new about it, and where it might be hit next.
+"""The execution and checking of one schedule in a search.
 
-Decides: how long a trial rests in the end, and what is remembered of it.
-May not know: how schedules are drawn, files.
+A trial runs until the cluster is quiescent, and its claims are then checked. A violation is
+confirmed by running the schedule again exactly as it will be saved. The outcome also lists the
+abstract states that the trial reached and the times at which another fault might do harm, which
+guide the choice of later schedules.
 """
 
 from __future__ import annotations
@@ -34,28 +36,31 @@ from capray.searching.generate import SECOND, FaultOpportunity
 from capray.simulation.events import DELIVERY, FINAL, REQUEST, push
 from capray.simulation.trial import Trial
 
-RUNS = "runs"  # the claim that the policy itself raises no error
-# after the load: by the second every store of the table has come to rest
+RUNS = "runs"  # The claim that the policy raises no exception.
+# The shortest and the longest quiet period. Every built-in policy is quiescent after the longest.
 FIRST_REST_US, REST_US = 2 * SECOND, 120 * SECOND
-LOOK_US = 20_000  # how often our invariants are looked at
-LAST = 30  # operations of a client, the last reads among them
+LOOK_US = 20_000  # The interval at which the built-in invariants are checked.
+LAST = 30  # A client's final reads are among this many of its latest operations.
 
 
 class Outcome(msgspec.Struct, kw_only=True):
-    """What a search learns of a trial."""
+    """The result of checking one schedule in a search."""
 
-    broken: str = ""  # the first claim that was; "": all were kept
-    complaint: str = ""  # how
-    quiet_us: int = 0  # the rest after which it was
-    states: tuple[str, ...] = ()  # in which faults struck
-    moments: tuple[FaultOpportunity, ...] = ()  # at which others would hurt
-    judged: tuple[str, ...] = ()  # the claims that it was held against
-    unmeasured: dict[str, str] = {}  # those whose measure it has not, each with what is wrong
+    broken: str = ""  # The first violated claim, or "" if all claims held.
+    complaint: str = ""  # The description of the violation.
+    quiet_us: int = 0  # The quiet period after which the violation was observed.
+    states: tuple[str, ...] = ()  # The abstract states that the trial reached.
+    moments: tuple[FaultOpportunity, ...] = ()  # The times at which a fault might do harm.
+    judged: tuple[str, ...] = ()  # The claims that were checked.
+    unmeasured: dict[str, str] = {}  # The error for each claim whose metric is missing.
 
 
 class ClaimChecker:
-    """Holds trials against claims: those that are named, or what the store promises under the faults
-    of each. What the policy `against` breaks on the same schedule is no find."""
+    """A checker of trials against the named `claims`, or else against the policy's guarantees.
+
+    The claims in `also` are checked in either case. A violation is ignored if the baseline policy
+    `against` violates the same claim on the same schedule.
+    """
 
     def __init__(
         self,
@@ -64,11 +69,10 @@ class ClaimChecker:
         against: str = "",
         also: Sequence[str] = (),
     ) -> None:
-        """`also`: claims beside those."""
         self.promises = promises
         self.named, self.also = tuple(claims), tuple(also)
         self.against = against
-        self.done: set[str] = set()  # claims that are not looked at any more
+        self.done: set[str] = set()  # Claims that already have a counterexample.
         for name in (*claims, *also):
             claim_named(name)
 
@@ -83,56 +87,58 @@ class ClaimChecker:
         OWN.update(functions)
 
     def claims(self, scenario: Scenario) -> list[str]:
-        """What must hold of a trial."""
+        """Return the claims that apply to a scenario and do not have a counterexample yet."""
         return [name for name in self.owed(scenario) if name not in self.done]
 
     def owed(self, scenario: Scenario) -> list[str]:
-        """The same with those that have been found broken already."""
+        """Return all claims that apply to a scenario, including those with a counterexample."""
         return list(dict.fromkeys((*(self.named or self.promises.of(scenario)), *self.also)))
 
     def __call__(self, scenario: Scenario, record: Record) -> Outcome:
-        """Of a trial that an engine has run already: the same once more, to look into it."""
+        """Check a trial that an engine has run, by simulating it again with access to its state."""
         return self.whole(scenario, record.seed)
 
     def whole(self, scenario: Scenario, seed: int) -> Outcome:
-        """Try a schedule."""
+        """Run a schedule until it is quiescent, and check all claims that apply to it."""
         claims = {name: claim_named(name) for name in self.claims(scenario)}
-        invariants = {name: one for name, (_, one) in claims.items() if one is not None}
+        invariants = {
+            name: invariant for name, (_, invariant) in claims.items() if invariant is not None
+        }
         states: set[str] = set()
         try:
             patient = "converges" in claims
             ended = run_until_quiescent(scenario, seed, states, invariants, patient)
         except (Exception, SystemExit) as error:  # noqa: BLE001 (a policy's own)
             return Outcome(broken=RUNS, complaint=summarize_traceback(error_text(error)))
-        states |= _came_of_it(ended.record)
+        states |= _coverage_of_record(ended.record)
         if has_fault_after_load(ended):
             return Outcome(states=tuple(sorted(states)))
         rest_us = ended.last[0].invoke - scenario.load_us if ended.last else scenario.quiet_us
         moments, state = _moments(ended.record)
-        found = Outcome(quiet_us=rest_us, states=tuple(sorted({*states, state})), moments=moments)
+        outcome = Outcome(quiet_us=rest_us, states=tuple(sorted({*states, state})), moments=moments)
         for name, (claim, _) in claims.items():
             try:
-                said = claim(ended)
+                violation = claim(ended)
             except MissingMeasureError as error:
-                found.unmeasured[name] = str(error)
+                outcome.unmeasured[name] = str(error)
                 continue
-            found.judged += (name,)
-            if said:
+            outcome.judged += (name,)
+            if violation:
                 quiet_us = REST_US if needs_quiescence(name, scenario.keeps_logs) else rest_us
                 rested = msgspec.structs.replace(scenario, quiet_us=quiet_us)
                 if complaint := self.complaint(rested, seed, name):
-                    found.broken, found.complaint, found.quiet_us = name, complaint, quiet_us
+                    outcome.broken, outcome.complaint, outcome.quiet_us = name, complaint, quiet_us
                     break
-        return found
+        return outcome
 
     def complaint(self, scenario: Scenario, seed: int, name: str) -> str:
-        """What a trial, run as it is written, has against one claim; "" where that is kept."""
+        """Run a scenario unchanged, and return its violation of one claim, or ""."""
         promised = not self.named and name not in self.also
         complaint = run_and_check_claim(scenario, seed, name, self.promises if promised else None)
         if complaint and self.against:
             try:
                 other = msgspec.structs.replace(scenario, policy=self.against).resolved()
-            except InputError:  # a fault waits for a message that the other does not have
+            except InputError:  # A fault's trigger is a message that the baseline does not have.
                 return complaint
             return "" if run_and_check_claim(other, seed, name) else complaint
         return complaint
@@ -141,7 +147,10 @@ class ClaimChecker:
 def run_and_check_claim(
     scenario: Scenario, seed: int, name: str, promises: Promises | None = None
 ) -> str:
-    """The same of one policy; nothing of what its `promises` do not cover."""
+    """Run a scenario, and return its violation of the claim `name`, or "".
+
+    A violation that `promises` excuses is ignored. An exception violates only the claim `RUNS`.
+    """
     try:
         claim, invariant = claim_named(name) if name != RUNS else (lambda ended: "", None)
         ended = run(scenario, seed, {} if invariant is None else {name: invariant})
@@ -152,8 +161,10 @@ def run_and_check_claim(
 
 
 def has_fault_after_load(ended: FinishedTrial) -> bool:
-    """Whether a fault struck after the load, since the event that it waited for came then: such a
-    trial never comes to rest, and says nothing."""
+    """Return whether an event-triggered fault began after the workload had ended.
+
+    Such a trial may not become quiescent, so its claims are not checked.
+    """
     return any(fault.at > ended.trial.scenario.load_us for fault in ended.record.faults)
 
 
@@ -163,7 +174,7 @@ NONE: Invariants = {}
 
 
 def run(scenario: Scenario, seed: int, invariants: Invariants = NONE) -> FinishedTrial:
-    """Run a trial as it is written."""
+    """Run a scenario for its full length, and check the invariants on the way."""
     trial, noticed = Trial(scenario, seed), dict[str, str]()
     with watch_for_stall(lambda: trial.now):
         _advance(trial, scenario.end_us, invariants, noticed)
@@ -171,28 +182,33 @@ def run(scenario: Scenario, seed: int, invariants: Invariants = NONE) -> Finishe
 
 
 def _advance(trial: Trial, until_us: int, invariants: Invariants, noticed: dict[str, str]) -> None:
-    """Run every event up to `until_us`, and look at all replicas on the way if anybody wants to: after
-    each instant for functions of the user's own, often enough for ours."""
+    """Advance a trial to `until_us`, and store the first violation of each invariant in `noticed`.
+
+    Custom invariants are checked after every event time, and built-in ones every `LOOK_US`.
+    """
     pace_us = LOOK_US if INVARIANTS.keys() >= invariants.keys() else 0
     while invariants and (due := trial.soonest()) is not None and due <= until_us:
         trial.advance(min(until_us, max(due, trial.now + pace_us)))
         replicas = [_replica(node) for node in trial.nodes[: trial.scenario.nodes]]
         for name, invariant in invariants.items():
-            if name not in noticed and (said := invariant(replicas)):
-                noticed[name] = f"{said}, at {show_us(trial.now)}"
+            if name not in noticed and (violation := invariant(replicas)):
+                noticed[name] = f"{violation}, at {show_us(trial.now)}"
     trial.advance(until_us)
 
 
 def _replica(node: Any) -> Any:
-    """A node's replica; None while its process is down."""
+    """Return a node's replica, or None while its process is down."""
     return getattr(node.replica, "replica", node.replica) if node.up else None
 
 
 def run_until_quiescent(
     scenario: Scenario, seed: int, states: set[str], invariants: Invariants, patient: bool
 ) -> FinishedTrial:
-    """Run a trial until the replicas agree and every node answers, or REST_US are over. It stops at
-    each fault to see what that meets. `patient`: the replicas are to agree in the end."""
+    """Run a trial until every node responds after the workload, or for at most `REST_US` longer.
+
+    If `patient` is true, the replicas must also have converged. The abstract states in which the
+    faults begin are added to `states`.
+    """
     scenario = msgspec.structs.replace(scenario, quiet_us=REST_US)
     trial, noticed = Trial(scenario, seed), dict[str, str]()
     with watch_for_stall(lambda: trial.now):
@@ -200,7 +216,7 @@ def run_until_quiescent(
         for fault in sorted(scenario.faults, key=lambda one: one.at_us):
             if fault.at_us > trial.now:
                 _advance(trial, fault.at_us - 1, invariants, noticed)
-            whom, met = _met_by(trial, fault)
+            whom, met = _describe_fault_target(trial, fault)
             states.update(met, [f"{before}, then {whom}" if before else whom])
             before = whom
         rest_us = FIRST_REST_US
@@ -214,7 +230,7 @@ def run_until_quiescent(
 
 
 def _agree(trial: Trial) -> bool:
-    """Whether all replicas of each key show the same."""
+    """Return whether all running replicas of each key hold the same value."""
     drawn = (f"k{number}" for number in range(trial.scenario.workload.keys))
     for key in dict.fromkeys((*drawn, *(ask.key for ask in trial.scenario.requests))):
         up = [trial.nodes[node] for node in trial.scenario.placement(key)]
@@ -224,7 +240,7 @@ def _agree(trial: Trial) -> bool:
 
 
 def _all_answer(trial: Trial) -> bool:
-    """Have every node read every key, as in the end of a trial. Returns whether each got answers."""
+    """Make every node issue its final reads, and return whether each node had a successful read."""
     gone = excluded_nodes(trial)
     nodes = [node for node in trial.nodes[: trial.scenario.nodes] if node.id not in gone]
     asked = trial.now + 1
@@ -241,40 +257,45 @@ def _all_answer(trial: Trial) -> bool:
 
 
 # ---- what leads the search -----------------------------------------------------------------------
-def _met_by(trial: Trial, fault: Fault) -> tuple[str, set[str]]:
-    """Whom a fault strikes, by their roles, and which kinds of messages are on their way from them
-    or to them."""
+def _describe_fault_target(trial: Trial, fault: Fault) -> tuple[str, set[str]]:
+    """Return abstract states for a fault that is about to begin.
+
+    The first names the roles of the affected nodes. The set combines that with each type of message
+    that is in flight from or to those nodes.
+    """
     network = trial.network
     struck = fault.targets(network.leader, network.roles) if fault.nodes else ()
     what = fault.kind if fault.kind != "partition" else "cut"
     roles = sorted({network.roles.get(node, "node") for node in struck}) or [_side(trial, fault)]
-    whom, met = f"{what} of {' and '.join(roles)}", set()
+    target, states = f"{what} of {' and '.join(roles)}", set()
     for _, dst, cls, src, _, *about in trial.network_events:
         on_its_way = dst >= 0 and cls == DELIVERY and src != dst
         if on_its_way and (not struck or dst in struck or src in struck):
-            met.add(f"{whom} under {type(about[0]).__name__}")
-    return whom, met
+            states.add(f"{target} under {type(about[0]).__name__}")
+    return target, states
 
 
 def _side(trial: Trial, fault: Fault) -> str:
-    """Where a cut leaves the leader: alone, with fewer, or with more."""
+    """Describe a partition by the number of nodes that remain on the leader's side."""
     network = trial.network
     cut = resolve(fault.shape, network.scenario.nodes, network.leader, (), network.regions)
     sizes = [len(group) for group in cut.groups if network.leader in group]
     return f"the leader with {sizes[0] - 1}" if sizes else "links"
 
 
-def _came_of_it(record: Record) -> set[str]:
-    """What a trial went through, told by its versions and its leaders."""
+def _coverage_of_record(record: Record) -> set[str]:
+    """Return abstract states for a trial's number of leaders and for its kinds of version."""
     led = sum(role == "leader" for _, _, role in record.roles or ())
     kinds = {version.kind for version in record.versions or ()}
     return {f"{min(led, 6)} leaders", *(f"a {kind} version" for kind in kinds)}
 
 
 def _moments(record: Record) -> tuple[tuple[FaultOpportunity, ...], str]:
-    """Where a fault would hurt: just after reads of what was not acknowledged yet, the earliest first,
-    after some acknowledged writes, and when somebody new leads. And how early the first of them
-    was, as a state."""
+    """Return the times at which a fault might do harm, and an abstract state for early reads.
+
+    An early read returns a write that is not yet acknowledged. The times are those of the earliest
+    such reads, of some acknowledged writes, and of the last leader changes.
+    """
     acked = {(op.key, canonical(op.value)): op.complete for op in record.history if op.f == "write"}
     early, writes = [], []
     for op in record.history:

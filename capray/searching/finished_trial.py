@@ -1,7 +1,7 @@
-"""A trial that has ended, as claims look at it.
+"""A finished trial in the form that the claims of `capray search` inspect.
 
-Decides: which reads are its last ones, and which writes count as done.
-May not know: what is claimed.
+The record is adjusted in two ways. Late reads of a story are marked as final reads, and a write
+that some read returned is treated as acknowledged.
 """
 
 from __future__ import annotations
@@ -18,12 +18,11 @@ from capray.measures.inputs.trial_data import TrialData
 from capray.record.record import Operation, Record
 from capray.simulation.trial import Trial
 
-SETTLED_US = 30_000_000  # of rest, after which what is to hold in the end shows
+SETTLED_US = 30_000_000  # After this quiet period, eventual properties are expected to hold.
 
 
 class FinishedTrial:
-    """A trial that has ended, as claims look at it. `noticed`: what claims about its replicas'
-    states had to say while it ran."""
+    """A finished trial with its record. `noticed` holds the violations of invariants, by name."""
 
     def __init__(self, trial: Trial, end_us: int, noticed: dict[str, str]) -> None:
         self.trial = trial
@@ -32,25 +31,25 @@ class FinishedTrial:
 
     @cached_property
     def seen(self) -> TrialData:
-        """Its measures' input. A write that somebody has read counts as done, whatever its own
-        client was told."""
+        """The input for metrics, in which a write that was read counts as acknowledged."""
         record = self.record
-        one_value = record.versions and not has_merge_versions(
-            record
-        )  # else a read proves no write
+        # If replicas merge values, a read does not prove that a particular write took effect.
+        one_value = record.versions and not has_merge_versions(record)
         history = confirm_observed_writes(record.history) if one_value else record.history
         calendar = FaultTimeline(record.faults, record.nodes)
         return TrialData(history, calendar, record=replace(record, history=history))
 
     @cached_property
     def last(self) -> list[Operation]:
-        """What every node read in the end."""
+        """The last final read of each key on each node."""
         return list({(op.node, op.key): op for op in self.record.history if op.final}.values())
 
 
 def mark_final_reads(record: Record) -> Record:
-    """The record of a story with last reads: those that it asks once all has been still for
-    SETTLED_US. A load has its own."""
+    """Mark as final the reads that come at least `SETTLED_US` after the last write or fault.
+
+    A record that already has final reads, which a workload adds, is returned unchanged.
+    """
     history = record.history
     if any(op.final for op in history):
         return record
@@ -64,7 +63,7 @@ def mark_final_reads(record: Record) -> Record:
 
 
 def confirm_observed_writes(history: Sequence[Operation]) -> list[Operation]:
-    """The history, with a write that was read as done."""
+    """Return the history with every write that a read returned marked as acknowledged."""
     read_at = {
         (op.key, canonical(op.result)): op.complete
         for op in history

@@ -1,13 +1,13 @@
-"""Schedules: drawn at random, or varied from one that showed something new.
+"""The random generation and mutation of schedules for `capray search`.
 
-Decides: which cluster, links, disk, load and faults a trial has.
-May not know: what must hold, or how a trial went but for its `FaultOpportunity`s.
+A schedule fixes the cluster size, the links, the disk, the workload and the faults. Three
+heuristics make bugs more likely to show:
 
-- Faults last as long as the store's own time-outs, somewhat shorter or longer: what a protocol does
-  when it gives up, it does after those. They are read from its settings.
-- A store with a leader also gets one blow after the other, each on whoever leads next. Such a trial
-  is as long as the store needs to replace them.
-- Most faults begin near the beginning or the end of another, since mistakes hide where two meet.
+- Many faults last a little less or more than one of the policy's timeouts, which are read from its
+  settings, because a protocol changes its behaviour when a timeout expires.
+- A policy with a leader also gets sequences of faults that each hit the current leader. Such a
+  trial lasts long enough for the failovers.
+- Most faults begin near the start or the end of another fault, because bugs often need two faults.
 """
 
 from __future__ import annotations
@@ -36,79 +36,68 @@ from capray.searching.workloads import (
 Raw = dict[str, Any]
 
 MS, SECOND = 1_000, 1_000_000
-LENGTHS_S = (6, 12, 24, 48)  # of the load
-OPERATIONS = 100  # of a trial, about
-BOOT_MS = 1_500  # nothing goes wrong before: a cluster that has elected nobody is soon dull
-SIZES = (
-    3,
-    3,
-    3,
-    3,
-    3,
-    3,
-    3,
-    4,
-    4,
-    5,
-    5,
-    2,
-    1,
-)  # of a cluster: small ones show most, and cost least
-MORE = range(6, 13)  # where none of these will do
+LENGTHS_S = (6, 12, 24, 48)  # The possible durations of the workload.
+OPERATIONS = 100  # The approximate number of requests in a trial.
+# Faults usually begin after this time, so that the cluster can elect a leader first.
+BOOT_MS = 1_500
+# The cluster sizes to sample from. Small clusters reveal the most bugs and cost the least.
+SIZES = (3, 3, 3, 3, 3, 3, 3, 4, 4, 5, 5, 2, 1)
+MORE = range(6, 13)  # The sizes to try if the settings allow none of SIZES.
 MOST_FAULTS = 6
-OF_THE_LOAD = ("workload", "requests", "clients", "transactions")  # who gives one keeps it
-LOCKED_S = 24  # of a trial with locks, at least: a session must have time to run out
-EVENT = ("on", "nth", "on_node")  # the fields of what sets a fault off
-# where links or disks are slow, those who ask wait longer: the clients, and a policy's own driver
+# If the user sets any of these fields, no special workload replaces it.
+OF_THE_LOAD = ("workload", "requests", "clients", "transactions")
+LOCKED_S = 24  # The least duration of a trial with locks, so that a session can expire.
+EVENT = ("on", "nth", "on_node")  # The fields of a fault's trigger.
+# With slow links or disks, clients and a policy's own driver use this longer timeout.
 PATIENCE = 3 * SECOND
 DRIVERS = {"query_timeout_us": PATIENCE, "connect_timeout_us": PATIENCE * 9 // 10}
 
 
 class FaultOpportunity(NamedTuple):
-    """An instant of a trial at which a fault would hurt, and the node that it is about."""
+    """A time in a trial at which a fault might do harm, and the node involved."""
 
     at_us: int
     node: int
 
 
 class Schedule(NamedTuple):
-    """A trial to be tried: a scenario as plain data, and its seed."""
+    """A trial for a search to run: a scenario as plain data, and its seed."""
 
     raw: Raw
     seed: int
 
 
 class SearchSpace(msgspec.Struct, frozen=True, kw_only=True):
-    """What schedules are drawn from. `base`: the fields of the scenario that are given, as plain
-    data; what stands there is not drawn."""
+    """The choices from which schedules are sampled. The scenario fields in `base` stay fixed."""
 
     base: Raw
     nodes: tuple[int, ...]
-    kinds: tuple[str, ...]  # of faults: names of FAULTS, each as often as it is drawn
+    kinds: tuple[str, ...]  # Keys of FAULTS, repeated according to their weights.
     timeouts_ms: tuple[int, ...]
-    events: tuple[str, ...]  # that set faults off
+    events: tuple[str, ...]  # The events that can trigger a fault.
     has_leader: bool
     deletes: bool
-    checks: bool  # whether clients can write under a condition
-    for_good: bool  # whether a minority may crash and stay away
-    patience: Raw  # settings where links or disks are slow
-    logs: bool = False  # whether keys are logs
-    locks: int = 0  # one of so many schedules has locks; 0: none
-    transacts: int = 0  # the same of transactions
-    takeover_ms: int = 0  # until another leads where the leader is silent; 0: nobody does
-    short: SearchSpace | None = (
-        None  # the same with short time-outs, where the store's own are long
-    )
+    checks: bool  # Whether the policy supports compare-and-set.
+    for_good: bool  # Whether a node may crash permanently.
+    patience: Raw  # The settings to use with slow links or disks.
+    logs: bool = False  # Whether each key is a log.
+    locks: int = 0  # One in this many schedules uses locks. 0 means none.
+    transacts: int = 0  # One in this many schedules uses transactions. 0 means none.
+    takeover_ms: int = 0  # The failover time, or 0 if the policy does not fail over.
+    short: SearchSpace | None = None  # The same space with short timeouts, if the policy has any.
 
     def of(self, raw: Raw) -> SearchSpace:
-        """The plan that a schedule was drawn from."""
+        """Return the space that a scenario was sampled from: this one, or its `short` variant."""
         short = self.short
         is_short = short and short.base["settings"].keys() <= raw.get("settings", {}).keys()
         return short if short and is_short else self
 
 
 def parse_scenario_quietly(raw: Raw) -> Scenario:
-    """A schedule's scenario, without notes: nobody wrote it.  Raises InputError."""
+    """Parse a generated scenario without printing notes, because the user did not write it.
+
+    Raises InputError if the scenario is invalid.
+    """
     with warnings.catch_warnings():
         warnings.simplefilter("ignore", InputWarning)
         return from_dict(raw)
@@ -117,14 +106,16 @@ def parse_scenario_quietly(raw: Raw) -> Scenario:
 def build_search_space(
     policy: type[Replica], base: Raw, kinds: Sequence[str], for_good: bool = False, **loads: int
 ) -> SearchSpace:
-    """What is drawn for a policy with these settings; `loads`: `locks` and `transacts` of a
-    SearchSpace.
-    Raises InputError where no cluster takes them."""
+    """Build the search space for a policy, the fixed fields `base` and the fault `kinds`.
+
+    `loads` sets the fields `locks` and `transacts`. Raises InputError if the settings are valid for
+    no cluster size.
+    """
     plan = replace(_plan_for(policy, base, kinds, for_good), **loads)
-    given = base.get("settings", {})
-    if short := short_timeout_settings(policy.name, given):
-        with suppress(InputError):  # they do not go with what is given
-            raw = {**base, "settings": {**short, **given}}
+    user_settings = base.get("settings", {})
+    if short := short_timeout_settings(policy.name, user_settings):
+        with suppress(InputError):  # The short timeouts may conflict with the user's settings.
+            raw = {**base, "settings": {**short, **user_settings}}
             return replace(plan, short=replace(_plan_for(policy, raw, kinds, for_good), **loads))
     return plan
 
@@ -136,7 +127,7 @@ def _plan_for(
     sizes = [base["nodes"]] if "nodes" in base else SIZES
     complaints = {nodes: settings.problems(nodes) for nodes in sizes}
     fitting = tuple(nodes for nodes in sizes if not complaints[nodes])
-    if not fitting and "nodes" not in base:  # such as data centres that hold three replicas each
+    if not fitting and "nodes" not in base:  # For example, each data centre needs three replicas.
         fitting = tuple(nodes for nodes in MORE if not settings.problems(nodes))[:1]
     if not fitting:
         raise InputError(complaints[sizes[-1]][0])
@@ -149,7 +140,7 @@ def _plan_for(
         timeouts_ms=tuple(sorted(known)) or (1_000,),
         events=(
             *[f"message:{message.__name__}" for message in policy.MESSAGES],
-            *["role:leader"] * policy.has_leader,
+            *(["role:leader"] if policy.has_leader else []),
             "persisted",
         ),
         has_leader=policy.has_leader,
@@ -165,10 +156,10 @@ def _plan_for(
 def _takeover_ms(base: Raw, sizes: Sequence[int]) -> int:
     nodes = 3 if 3 in sizes else max(sizes)
     cut = {"shape": "isolate-leader", "at_us": CUT_US}
-    given: Raw = {name: base[name] for name in ("policy", "settings") if name in base}
+    fixed: Raw = {name: base[name] for name in ("policy", "settings") if name in base}
     calm = {"faults": [cut], "duration_us": CUT_US + LONGEST_US, "workload": {"rate": 1, "keys": 1}}
     return (
-        takeover_us(parse_scenario_quietly({**given, **calm, "nodes": nodes})) // MS
+        takeover_us(parse_scenario_quietly({**fixed, **calm, "nodes": nodes})) // MS
         if nodes > 1
         else 0
     )
@@ -176,49 +167,62 @@ def _takeover_ms(base: Raw, sizes: Sequence[int]) -> int:
 
 # ---- a new schedule ------------------------------------------------------------------------------
 def generate_schedule(dice: Stream, plan: SearchSpace, length_s: int) -> Schedule:
-    """A schedule that follows from the dice alone, with so many seconds of load."""
+    """Sample a new schedule from the random stream `dice`, with about `length_s` seconds of load.
+
+    Faults on the leader and workloads with locks may change that duration.
+    """
     if plan.short is not None and dice.below(8):
         plan = plan.short
     nodes = pick_random(dice, plan.nodes)
     own_load = not plan.base.keys().isdisjoint(OF_THE_LOAD)
     locked = plan.locks and not own_load and not dice.below(plan.locks)
-    blows = _blows(dice, plan, nodes) if not dice.below(_blows_once_in(plan)) else []
-    last_us = max((one["at_us"] + one["for_us"] for one in blows), default=0)
-    if blows:
-        length_s = (last_us + (len(blows) > 1) * plan.takeover_ms * MS) // SECOND + 2
+    leader_faults = (
+        _leader_faults(dice, plan, nodes) if not dice.below(_leader_fault_period(plan)) else []
+    )
+    last_us = max((fault["at_us"] + fault["for_us"] for fault in leader_faults), default=0)
+    if leader_faults:
+        recovery_us = plan.takeover_ms * MS if len(leader_faults) > 1 else 0
+        length_s = (last_us + recovery_us) // SECOND + 2
     length_s = max(length_s, LOCKED_S) if locked else length_s
     raw = {
-        **_surroundings(dice, plan, nodes, length_s),
+        **_pick_environment(dice, plan, nodes, length_s),
         "duration_us": length_s * SECOND,
         **plan.base,
         "nodes": nodes,
     }
     if "deadline_us" in raw["workload"]:
         raw["settings"] = {**plan.patience, **raw.get("settings", {})}
-    faults = [_within(one, raw) for one in blows]
+    faults = [_clamp_to_load(fault, raw) for fault in leader_faults]
     while (
-        plan.kinds and len(faults) < MOST_FAULTS and (not faults or dice.below(5) > 1 + bool(blows))
+        plan.kinds
+        and len(faults) < MOST_FAULTS
+        and (not faults or dice.below(5) > 1 + bool(leader_faults))
     ):
         faults.append(_fault(dice, plan, raw, faults))
     if plan.for_good and nodes > 2 and not dice.below(4):
         at_us, kind = (
-            _begins(dice, raw, faults) * MS,
+            _pick_start_ms(dice, raw, faults) * MS,
             pick_random(dice, ("crash-host", "crash-process")),
         )
-        gone = {"kind": kind, "nodes": _some(dice, plan, nodes)[:1], "at_us": at_us, "for_us": 0}
-        faults = [*faults[: MOST_FAULTS - 1], _within(gone, raw)]
+        gone = {
+            "kind": kind,
+            "nodes": _pick_nodes(dice, plan, nodes)[:1],
+            "at_us": at_us,
+            "for_us": 0,
+        }
+        faults = [*faults[: MOST_FAULTS - 1], _clamp_to_load(gone, raw)]
     if locked:
         usual = {name: value for name, value in raw.items() if name not in ("link", "disk")}
         raw = {**usual, **plan.base, **generate_lock_load(dice, raw)}
     elif plan.transacts and not own_load and not dice.below(plan.transacts):
         raw |= generate_transfer_load(dice, raw)
-    elif not own_load and "clients" not in raw and dice.below(6) < (4 if blows else 1):
+    elif not own_load and "clients" not in raw and dice.below(6) < (4 if leader_faults else 1):
         raw |= generate_write_once_load(dice, raw, faults, plan.logs, plan.has_leader)
     return Schedule({**raw, "faults": faults}, dice.below(1_000))
 
 
-def _surroundings(dice: Stream, plan: SearchSpace, nodes: int, length_s: int) -> Raw:
-    """Links, disk and load: as often as not the usual ones."""
+def _pick_environment(dice: Stream, plan: SearchSpace, nodes: int, length_s: int) -> Raw:
+    """Sample the links, the disk and the workload. Links and disk often keep their defaults."""
     slow = {"shape": "exponential", "mean": pick_random(dice, ("5ms", "60ms"))}
     usual = {"floor": "500us", "latency": {"shape": "exponential", "mean": "500us"}}
     links: list[Raw] = [
@@ -236,38 +240,43 @@ def _surroundings(dice: Stream, plan: SearchSpace, nodes: int, length_s: int) ->
     if plan.deletes and not dice.below(3):
         load["delete_share"] = 0.3
     clients: Raw = {}
-    if plan.checks and not dice.below(8):  # they write what nobody has written since they read it
+    if plan.checks and not dice.below(8):  # These clients update with compare-and-set.
         load["update_share"] = 0.5
         clients = {"clients": [{"count": nodes}]}
     link = pick_random(dice, links) if not dice.below(3) else {}
     disk = pick_random(dice, disks) if dice.below(2) else {}
-    if link or disk:  # slow links or disks alone are to leave nothing unanswered
+    if link or disk:  # Slow links or disks alone should not cause timeouts.
         load["deadline_us"] = PATIENCE
     return {"workload": load, **clients, **link, **disk}
 
 
 # ---- faults --------------------------------------------------------------------------------------
 def _fault(dice: Stream, plan: SearchSpace, raw: Raw, others: Sequence[Raw]) -> Raw:
-    """One fault more, with its time."""
+    """Sample a fault with its start, its duration and sometimes a triggering event."""
     what = _fault_kind(dice, plan, raw["nodes"])
-    at_ms = _begins(dice, raw, others)
-    fault = {"at_us": at_ms * MS, "for_us": _lasts(dice, plan) * MS, **what}
+    at_ms = _pick_start_ms(dice, raw, others)
+    fault = {"at_us": at_ms * MS, "for_us": _pick_duration_ms(dice, plan) * MS, **what}
     if plan.events and not dice.below(4):
         fault |= {"on": pick_random(dice, plan.events), "nth": pick_random(dice, (1, 1, 2, 5))}
-        if len(fault.get("nodes", ())) == 1 and dice.below(2):  # whom it strikes has just done that
+        if len(fault.get("nodes", ())) == 1 and dice.below(2):  # Hit the node that triggers it.
             fault["on_node"] = dice.below(raw["nodes"])
             fault["nodes"] = [fault["on_node"]]
-    return _within(fault, raw)
+    return _clamp_to_load(fault, raw)
 
 
-def _blows_once_in(plan: SearchSpace) -> int:
-    """A store that is slow to replace its leader hardly does so under other faults."""
+def _leader_fault_period(plan: SearchSpace) -> int:
+    """Return N such that one in N schedules targets the leader repeatedly.
+
+    N is lower for a policy with a slow failover, because random faults rarely trigger one.
+    """
     return 2 if plan.takeover_ms >= LENGTHS_S[0] * 1_000 // 2 else 4
 
 
-def _blows(dice: Stream, plan: SearchSpace, nodes: int) -> list[Raw]:
-    """The leader is struck for so long that another takes over; then perhaps that one, at once or a
-    while later, and the next. None where the store would not replace it."""
+def _leader_faults(dice: Stream, plan: SearchSpace, nodes: int) -> list[Raw]:
+    """Sample one to three faults, of which the first disables the leader until it is replaced.
+
+    Later faults usually hit the next leader. The list is empty if the policy cannot fail over.
+    """
     ways = [way for kind in dict.fromkeys(plan.kinds) for way in BLOWS.get(kind, ())]
     if not (ways and plan.takeover_ms and nodes > 1):
         return []
@@ -277,11 +286,11 @@ def _blows(dice: Stream, plan: SearchSpace, nodes: int) -> list[Raw]:
         lasts_ms = plan.takeover_ms * pick_random(dice, (120, 150, 200, 300)) // 100
         lasts_ms = min(lasts_ms, plan.takeover_ms + 15_000)
         blow = {**pick_random(dice, ways), "at_us": at_ms * MS, "for_us": lasts_ms * MS}
-        if number and dice.below(2):  # just as it begins to lead
+        if number and dice.below(2):  # Hit the next leader as soon as it is elected.
             blow |= {"at_us": blows[-1]["at_us"] + MS, "on": "role:leader", "nth": 1}
-        elif number and dice.below(2):  # anything, once the others have gone on without it
+        elif number and dice.below(2):  # Inject any fault after the failover.
             blow = {**_fault_kind(dice, plan, nodes), "at_us": at_ms * MS}
-            blow["for_us"] = _lasts(dice, plan) * MS
+            blow["for_us"] = _pick_duration_ms(dice, plan) * MS
         blows.append(blow)
         at_ms += pick_random(dice, (plan.takeover_ms, lasts_ms)) + dice.below(
             plan.takeover_ms + 1_500
@@ -290,19 +299,19 @@ def _blows(dice: Stream, plan: SearchSpace, nodes: int) -> list[Raw]:
 
 
 def _fault_kind(dice: Stream, plan: SearchSpace, nodes: int) -> Raw:
-    """What a fault does, and to whom."""
+    """Sample the kind of a fault and the nodes that it affects."""
     return FAULTS[pick_random(dice, plan.kinds)](dice, plan, nodes)
 
 
-def _within(fault: Raw, raw: Raw) -> Raw:
-    """The fault, ended in time."""
+def _clamp_to_load(fault: Raw, raw: Raw) -> Raw:
+    """Move and shorten a fault so that it ends before the workload does."""
     end = raw["duration_us"]
     at = min(max(0, fault["at_us"]), end - 500 * MS)
     return {**fault, "at_us": at, "for_us": min(fault["for_us"], end - at)}
 
 
-def _begins(dice: Stream, raw: Raw, others: Sequence[Raw]) -> int:
-    """When a fault begins, in milliseconds: near where another one begins or ends, or anywhere."""
+def _pick_start_ms(dice: Stream, raw: Raw, others: Sequence[Raw]) -> int:
+    """Sample a fault's start in milliseconds, usually near the start or end of another fault."""
     end = raw["duration_us"] // MS
     if others and dice.below(3):
         near = pick_random(dice, others)
@@ -313,8 +322,8 @@ def _begins(dice: Stream, raw: Raw, others: Sequence[Raw]) -> int:
     return dice.between(BOOT_MS, max(BOOT_MS, end * 3 // 4))
 
 
-def _lasts(dice: Stream, plan: SearchSpace) -> int:
-    """How long it lasts, in milliseconds."""
+def _pick_duration_ms(dice: Stream, plan: SearchSpace) -> int:
+    """Sample a fault's duration in milliseconds, half of the time near one of the timeouts."""
     way = dice.below(4)
     if way == 0:
         return 1 << dice.below(10)
@@ -325,8 +334,10 @@ def _lasts(dice: Stream, plan: SearchSpace) -> int:
     )
 
 
-def _some(dice: Stream, plan: SearchSpace, nodes: int) -> list[int | str]:
-    """Whom a fault strikes: the leader, one, fewer than a majority, a majority, all but one, all."""
+def _pick_nodes(dice: Stream, plan: SearchSpace, nodes: int) -> list[int | str]:
+    """Sample a fault's targets: the leader, one node, a minority, a majority, all but one, or
+    all.
+    """
     way = dice.below(10)
     if way < 4 and plan.has_leader:
         return ["leader"]
@@ -337,7 +348,7 @@ def _some(dice: Stream, plan: SearchSpace, nodes: int) -> list[int | str]:
 
 
 def _cut(dice: Stream, plan: SearchSpace, nodes: int) -> Raw:
-    """Groups drawn by lot, one node, or a shape with a name."""
+    """Sample a network partition: around the leader, of random groups, of one link, or by name."""
     if nodes < 2:
         return {"kind": "pause", "nodes": [0]}
     way = dice.below(8)
@@ -356,16 +367,16 @@ def _cut(dice: Stream, plan: SearchSpace, nodes: int) -> Raw:
 
 
 def _struck(kind: str, **more: Any) -> Callable[[Stream, SearchSpace, int], Raw]:
-    return lambda dice, plan, nodes: {"kind": kind, "nodes": _some(dice, plan, nodes), **more}
+    return lambda dice, plan, nodes: {"kind": kind, "nodes": _pick_nodes(dice, plan, nodes), **more}
 
 
 def _crash(dice: Stream, plan: SearchSpace, nodes: int) -> Raw:
     kind = pick_random(dice, ("crash-process", "crash-host"))
-    return {"kind": kind, "nodes": _some(dice, plan, nodes)}
+    return {"kind": kind, "nodes": _pick_nodes(dice, plan, nodes)}
 
 
 def _power(dice: Stream, plan: SearchSpace, nodes: int) -> Raw:
-    """All hosts, or all but one."""
+    """Sample a power loss of all hosts, or of all but one."""
     spared = dice.below(2 * nodes)
     left = [node for node in range(nodes) if node != spared or nodes == 1]
     return {"kind": "crash-host", "nodes": left}
@@ -377,13 +388,13 @@ def _clock(dice: Stream, plan: SearchSpace, nodes: int) -> Raw:
 
 
 def _links(dice: Stream, plan: SearchSpace, nodes: int) -> Raw:
-    """Links that lose or delay."""
+    """Sample packet loss or extra delay on the links of one node."""
     worse: Raw = pick_random(dice, ({"loss": 0.3}, {"delay_us": 50 * MS}, {"delay_us": 300 * MS}))
     return {"kind": "link", "nodes": [dice.below(nodes)], **worse}
 
 
 def _members(dice: Stream, plan: SearchSpace, nodes: int) -> Raw:
-    """A node leaves the cluster for good, or one that was no member joins."""
+    """Sample a membership change that adds or removes one node."""
     what = pick_random(dice, ("add", "remove"))
     return {"kind": what, "nodes": [dice.below(nodes)], "for_us": 0}
 
@@ -399,24 +410,27 @@ FAULTS: dict[str, Callable[[Stream, SearchSpace, int], Raw]] = {
     "disk-full": _struck("disk-full"),
     "members": _members,
 }
-WHERE_NAMED = ("members",)  # drawn only where somebody asks for them
+WHERE_NAMED = ("members",)  # These kinds are injected only if the user names them.
 
 
-# by the same names: how a leader is silenced
+# The faults that disable a leader, by the keys of FAULTS.
 BLOWS: dict[str, tuple[Raw, ...]] = {
     "cut": ({"shape": "isolate-leader"},) * 2,
     "crash": tuple({"kind": kind, "nodes": ["leader"]} for kind in ("crash-process", "crash-host")),
     "pause": ({"kind": "pause", "nodes": ["leader"]},),
 }
-OFTEN = {"cut": 4, "crash": 3}  # in place of once
+OFTEN = {"cut": 4, "crash": 3}  # The sampling weights of the fault kinds. The default weight is 1.
 
 
 # ---- a schedule like another ---------------------------------------------------------------------
 def mutate_schedule(
     dice: Stream, plan: SearchSpace, schedule: Schedule, moments: Sequence[FaultOpportunity]
 ) -> Schedule:
-    """One that differs in a thing or two. `moments` are those of the schedule's own trial: until a
-    fault that is added there, the new trial is the same."""
+    """Return a schedule with one or two faults added, moved or removed, or with a new seed.
+
+    `moments` come from the original schedule's trial. They remain valid targets, because the new
+    trial is identical up to the added fault.
+    """
     raw, seed = schedule
     plan = plan.of(raw)
     for _ in range(dice.between(1, 2)):
@@ -429,10 +443,10 @@ def mutate_schedule(
         elif way < 7:
             at = dice.below(len(faults))
             others = [*faults[:at], *faults[at + 1 :]]
-            moved = {"at_us": _begins(dice, raw, others) * MS}
-            if faults[at]["for_us"] and dice.below(2):  # else it never ends
-                moved = {"for_us": _lasts(dice, plan) * MS}
-            faults[at] = _within({**faults[at], **moved}, raw)
+            moved = {"at_us": _pick_start_ms(dice, raw, others) * MS}
+            if faults[at]["for_us"] and dice.below(2):  # A duration of 0 means a permanent fault.
+                moved = {"for_us": _pick_duration_ms(dice, plan) * MS}
+            faults[at] = _clamp_to_load({**faults[at], **moved}, raw)
         elif dice.below(2):
             faults.pop(dice.below(len(faults)))
         else:
@@ -442,9 +456,9 @@ def mutate_schedule(
 
 
 def _aimed(dice: Stream, plan: SearchSpace, raw: Raw, moment: FaultOpportunity) -> Raw:
-    """A fault a microsecond after a moment of the trial."""
+    """Sample a fault that begins one microsecond after a fault opportunity."""
     fault = _fault(dice, plan, raw, ())
     fault = {name: value for name, value in fault.items() if name not in EVENT}
     if len(fault.get("nodes", ())) == 1 and dice.below(2) and moment.node < raw["nodes"]:
         fault["nodes"] = [moment.node]
-    return _within({**fault, "at_us": moment.at_us + 1}, raw)
+    return _clamp_to_load({**fault, "at_us": moment.at_us + 1}, raw)

@@ -1,10 +1,8 @@
-"""The search: schedules in batches, led by what was new, until one breaks a claim.
+"""The coverage-guided choice of the next schedules in a search.
 
-Decides: which schedule is tried next.
-May not know: where it is tried, files.
-
-Schedules are numbered. What leads the drawing is taken in by batch, in the order of their numbers:
-so the same seed makes the same finds, wherever the trials run.
+A schedule that reaches a new abstract state joins a corpus. About half of the later schedules are
+mutations of corpus entries, and the rest are new. The corpus is updated only after each batch and
+in the order of the schedules, so the same seed finds the same counterexamples on every engine.
 """
 
 from __future__ import annotations
@@ -30,7 +28,7 @@ MOST_LEADS = 200
 
 
 class CorpusEntry(NamedTuple):
-    """A schedule that showed something new."""
+    """A schedule that reached new `states`, with the `moments` at which to add faults to it."""
 
     schedule: Schedule
     moments: tuple[FaultOpportunity, ...]
@@ -38,35 +36,34 @@ class CorpusEntry(NamedTuple):
 
 
 class Search:
-    """What is known so far, and what is to be tried next."""
+    """The state of a search: its corpus of schedules, the states reached and the claims checked."""
 
     def __init__(self, plan: SearchSpace, seed: int = 0) -> None:
         self.plan = plan
         self.seed = seed
         self.tried = 0
-        self.found = ""  # the claim of a find that is being made small
-        self.judged: Counter[str] = Counter()  # how many trials were held against each claim
-        self.unmeasured: dict[str, str] = {}  # those whose measure some trial had not
+        self.found = ""  # The claim whose counterexample is being minimized.
+        self.judged: Counter[str] = Counter()  # The number of trials that checked each claim.
+        self.unmeasured: dict[str, str] = {}  # The claims whose metric was missing in some trial.
         self.leads: list[CorpusEntry] = []
-        self.seen: dict[str, int] = {}  # state -> how many trials met it
-        self.lengths = {
-            length: (0, 0) for length in LENGTHS_S
-        }  # trials, and states first met in them
+        self.seen: dict[str, int] = {}  # The number of trials that reached each state.
+        # For each load duration, the number of its trials and of the new states that they reached.
+        self.lengths = {length: (0, 0) for length in LENGTHS_S}
 
     def batch(self) -> list[Schedule]:
-        """The next schedules."""
+        """Generate the next batch of schedules."""
         return [self._next(self.tried + i) for i in range(BATCH)]
 
     def _next(self, number: int) -> Schedule:
         dice = Stream(self.seed, "search", number)
         if self.leads and dice.below(2):
-            # the newer of two, as often as not: what was just found is least explored
+            # Take the newer of two random entries, because new entries are the least explored.
             lead = self.leads[max(dice.below(len(self.leads)), dice.below(len(self.leads)))]
             return mutate_schedule(dice, self.plan, lead.schedule, lead.moments)
         return generate_schedule(dice, self.plan, self._length(dice))
 
     def _length(self, dice: Stream) -> int:
-        """Of a new schedule's load, in seconds: the more often the more it shows for what it costs."""
+        """Sample a workload duration in seconds, weighted by new states per simulated second."""
         worth = [
             (1_000_000 * (1 + states) // ((1 + trials) * length), length)
             for length, (trials, states) in self.lengths.items()
@@ -79,12 +76,12 @@ class Search:
         return length
 
     def note(self, outcome: Outcome) -> None:
-        """Remember what a trial was held against."""
+        """Record which claims a trial checked, and which lacked their metric."""
         self.judged.update(outcome.judged)
         self.unmeasured |= outcome.unmeasured
 
     def take(self, schedules: Sequence[Schedule], outcomes: Sequence[Outcome]) -> None:
-        """Learn from a batch."""
+        """Update the coverage statistics and the corpus with the outcomes of a batch."""
         for schedule, outcome in zip(schedules, outcomes):
             new = tuple(state for state in outcome.states if state not in self.seen)
             for state in outcome.states:

@@ -1,10 +1,8 @@
-"""How long a store waits for a silent leader, and settings with which it waits less.
+"""Shortened timeouts for searches, and the measurement of a policy's failover time.
 
-Decides: which time-outs are shortened in a search, and to what.
-May not know: how schedules are drawn.
-
-A store that waits half a minute before it acts is hardly ever seen acting in trials of seconds. So
-most schedules have short time-outs, which real ones take too, unless somebody has set them.
+A database that waits 30 s before a failover would rarely fail over in a trial of a few seconds.
+Most schedules therefore use short timeouts, which the real database accepts too. Timeouts that the
+user has set are never changed.
 """
 
 from __future__ import annotations
@@ -43,22 +41,25 @@ SHORT: dict[str, dict[str, Any]] = {
         "heartbeat_frequency": "2s",
         "connect_timeout": "4s",
     },
-    # without pg_rewind an old primary never follows, and nothing after a failover is promised
+    # Without pg_rewind an old primary never rejoins, and nothing is guaranteed after a failover.
     "patroni": {"ttl": "20s", "loop_wait": "2s", "retry_timeout": "3s", "use_pg_rewind": True},
 }
-CUT_US, LONGEST_US = 6 * SECOND, 90 * SECOND  # when the leader is cut off, and for how long at most
+# When the leader is isolated, and the longest wait for a failover.
+CUT_US, LONGEST_US = 6 * SECOND, 90 * SECOND
 
 
 def short_timeout_settings(policy: str, given: Mapping[str, Any]) -> dict[str, Any]:
-    """The short time-outs of a policy, but for those that are given."""
-    own = {name.removesuffix("_us") for name in given}
-    return {name: value for name, value in SHORT.get(policy, {}).items() if name not in own}
+    """Return a policy's shortened timeouts, except for the settings in `given`."""
+    user_names = {name.removesuffix("_us") for name in given}
+    return {name: value for name, value in SHORT.get(policy, {}).items() if name not in user_names}
 
 
 def takeover_us(calm: Scenario) -> int:
-    """How long it takes until another leads where the leader is cut off, to a second, by one trial
-    with such a cut; 0 where nobody does."""
-    with suppress(Exception, SystemExit):  # a policy's own: the search will meet it again
+    """Measure the failover time, rounded up to a second, or return 0 if there is no failover.
+
+    The scenario `calm` must isolate the leader at `CUT_US`.
+    """
+    with suppress(Exception, SystemExit):  # The search itself will report the policy's error.
         trial = Trial(calm, 0)
         with watch_for_stall(lambda: trial.now):
             trial.advance(CUT_US)

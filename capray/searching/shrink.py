@@ -1,10 +1,8 @@
-"""A schedule that breaks a claim, made small: what can be left out is left out, as long as the claim
-stays broken.
+"""The shrinker, which simplifies a failing schedule for as long as it keeps failing.
 
-Decides: what is simpler than what, and in which order it is tried.
-May not know: what was claimed; it is told whether a schedule still breaks it.
-Source: greedy passes until none helps, as in Hypothesis' shrinker (MacIver and Donaldson, ECOOP
-2020), over the scenario's own fields.
+Each pass yields simpler variants of a schedule, and the first variant that still fails replaces it.
+The passes are repeated until none helps, as in the shrinker of Hypothesis (MacIver and Donaldson,
+ECOOP 2020), but they work on the scenario's fields.
 """
 
 from __future__ import annotations
@@ -18,14 +16,17 @@ from capray.searching.generate import DRIVERS, EVENT, MS, SECOND, Raw, Schedule
 from capray.searching.short_timeouts import SHORT
 
 KEYS = "xyz"
-MOST = 300  # trials for one find
+MOST = 300  # The most candidates that one call of `shrink` tests.
 Breaks = Callable[[Schedule], bool]
-Way = Callable[[Schedule], Iterator[Schedule]]  # simpler schedules, the simplest first
+Way = Callable[[Schedule], Iterator[Schedule]]  # A pass, which yields simpler schedules.
 USUAL = ("link", "disk", "clients", "update_share", "delete_share")
 
 
 def shrink(schedule: Schedule, breaks: Breaks, first: tuple[Way, ...] = ()) -> Schedule:
-    """The smallest schedule that was found to break the same. `first`: other ways, tried before."""
+    """Return the smallest schedule found for which `breaks` is true.
+
+    `first` lists additional passes, which run before the standard passes.
+    """
     left = [MOST]
 
     def still(candidate: Schedule) -> bool:
@@ -41,7 +42,7 @@ def shrink(schedule: Schedule, breaks: Breaks, first: tuple[Way, ...] = ()) -> S
 
 
 def _follow(way: Way, schedule: Schedule, still: Breaks) -> Schedule:
-    """Go on in one way as long as it helps."""
+    """Apply one shrinking pass repeatedly, until none of its variants fails."""
     while (smaller := next(filter(still, way(schedule)), None)) is not None:
         schedule = smaller
     return schedule
@@ -52,7 +53,7 @@ def _with(schedule: Schedule, **fields: Any) -> Schedule:
 
 
 def _without(fields: Raw, name: str) -> Raw:
-    return {one: fields[one] for one in fields if one != name}
+    return {key: fields[key] for key in fields if key != name}
 
 
 def _fewer_faults(schedule: Schedule) -> Iterator[Schedule]:
@@ -62,8 +63,10 @@ def _fewer_faults(schedule: Schedule) -> Iterator[Schedule]:
 
 
 def _usual_surroundings(schedule: Schedule) -> Iterator[Schedule]:
-    """Links, disk and load as they are where nobody says anything; the patience for slow ones goes
-    last."""
+    """Yield schedules with default timeouts, links, disk, clients or mix of operations.
+
+    The longer client timeout is removed only after the slow links and disk that needed it.
+    """
     raw, load = schedule.raw, schedule.raw["workload"]
     if "deadline_us" in load and not {"link", "disk"} & raw.keys():
         settings = {
@@ -81,7 +84,7 @@ def _usual_surroundings(schedule: Schedule) -> Iterator[Schedule]:
 
 
 def _fewer_nodes(schedule: Schedule) -> Iterator[Schedule]:
-    """Without the last node."""
+    """Yield the schedule without its last node, unless a fault or request needs that node."""
     nodes, faults = schedule.raw["nodes"] - 1, []
     for fault in schedule.raw["faults"]:
         named = [node for node in fault.get("nodes", ()) if node == "leader" or node < nodes]
@@ -98,7 +101,7 @@ def _fewer_nodes(schedule: Schedule) -> Iterator[Schedule]:
 
 
 def _shorter(schedule: Schedule) -> Iterator[Schedule]:
-    """Less load, less rest."""
+    """Yield schedules with a shorter workload or a shorter final quiet period."""
     raw = schedule.raw
     last = max((fault["at_us"] + fault["for_us"] for fault in raw["faults"]), default=0)
     last = max([last, *(ask["at_us"] for ask in raw.get("requests", ()))])
@@ -116,14 +119,16 @@ def _fewer_requests(schedule: Schedule) -> Iterator[Schedule]:
     if "requests" in schedule.raw:
         return
     for name in ("rate", "keys"):
-        there = load.get(name, getattr(Workload(), name))
-        for less in sorted({1, there // 2}):
-            if 1 <= less < there:
-                yield _with(schedule, workload={**load, name: less})
+        current = load.get(name, getattr(Workload(), name))
+        for reduced in sorted({1, current // 2}):
+            if 1 <= reduced < current:
+                yield _with(schedule, workload={**load, name: reduced})
 
 
 def _simpler_faults(schedule: Schedule) -> Iterator[Schedule]:
-    """Fewer nodes struck, no trigger, and times that are easily read."""
+    """Yield schedules in which a fault has no trigger, fewer nodes, a milder kind or round
+    times.
+    """
     faults = schedule.raw["faults"]
     for at, fault in enumerate(faults):
         for simpler in _simpler(fault):
@@ -151,22 +156,25 @@ def _simpler(fault: Raw) -> Iterator[Raw]:
 
 
 def _sooner(schedule: Schedule) -> Iterator[Schedule]:
-    """All of it earlier, so that nothing is waited for."""
+    """Yield schedules in which all faults and requests occur earlier."""
     raw = schedule.raw
     events = [*raw["faults"], *raw.get("requests", ())]
-    first = min((one["at_us"] for one in events), default=0) // SECOND * SECOND
+    first = min((event["at_us"] for event in events), default=0) // SECOND * SECOND
     for us in (first - SECOND, first - 2 * SECOND, first // 2 // SECOND * SECOND):
         if 0 < us < raw["duration_us"] - SECOND:
-            moved = [{**one, "at_us": one["at_us"] - us} for one in events]
+            moved = [{**event, "at_us": event["at_us"] - us} for event in events]
             count, length = len(raw["faults"]), raw["duration_us"] - us
             smaller = _with(schedule, faults=moved[:count], duration_us=length)
             yield _with(smaller, requests=moved[count:]) if "requests" in raw else smaller
 
 
 def _round_requests(schedule: Schedule) -> Iterator[Schedule]:
-    """Requests at times that are easily read, of the keys x, y, z, with values from 1 on."""
+    """Yield schedules whose requests have round times, the keys x, y and z, and values from 1."""
     requests = schedule.raw.get("requests", [])
-    if not schedule.raw["workload"].get("rate", 1) and (plain := _plain(requests)) != requests:
+    if (
+        not schedule.raw["workload"].get("rate", 1)
+        and (plain := _rename_keys_and_values(requests)) != requests
+    ):
         yield _with(schedule, requests=plain)
     for at, ask in enumerate(requests):
         for unit in (SECOND, 100 * MS, 10 * MS, MS):
@@ -178,19 +186,25 @@ def _round_requests(schedule: Schedule) -> Iterator[Schedule]:
                     yield _with(schedule, requests=[*requests[:at], moved, *requests[at + 1 :]])
 
 
-def _plain(requests: list[Raw]) -> list[Raw]:
-    drawn = dict.fromkeys(one["key"] for one in requests if re.fullmatch(r"k\d+", one["key"]))
+def _rename_keys_and_values(requests: list[Raw]) -> list[Raw]:
+    drawn = dict.fromkeys(
+        request["key"] for request in requests if re.fullmatch(r"k\d+", request["key"])
+    )
     keys = dict(zip(drawn, KEYS)) if len(drawn) <= len(KEYS) else {}
-    written = dict.fromkeys(one["value"] for one in requests if one["f"] in ("write", "append"))
-    simple = all(one["f"] in ("read", "write", "delete", "append", "poll") for one in requests)
+    written = dict.fromkeys(
+        request["value"] for request in requests if request["f"] in ("write", "append")
+    )
+    simple = all(
+        request["f"] in ("read", "write", "delete", "append", "poll") for request in requests
+    )
     values = {value: 1 + at for at, value in enumerate(written) if isinstance(value, int)}
     return [
         {
-            **one,
-            "key": keys.get(one["key"], one["key"]),
-            "value": values.get(one["value"], one["value"]) if simple else one["value"],
+            **request,
+            "key": keys.get(request["key"], request["key"]),
+            "value": values.get(request["value"], request["value"]) if simple else request["value"],
         }
-        for one in requests
+        for request in requests
     ]
 
 

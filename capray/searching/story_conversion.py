@@ -1,7 +1,8 @@
-"""A schedule as a story of a few lines, which `capray run` and `capray play` tell.
+"""The conversion between a search's schedules and stories, which `capray run` and `capray play`
+run.
 
-Decides: how faults and requests become steps.
-May not know: how the schedule was found.
+A counterexample becomes a story with one readable step for each fault and request. In the other
+direction, a story can supply the fixed cluster and requests for a search.
 """
 
 from __future__ import annotations
@@ -21,16 +22,19 @@ from capray.scenario.workload import LEADER, Workload
 from capray.searching.generate import Raw, Schedule
 
 DO = {kind: do for do, kind in FAULTS.items() if do != "unplug"}
-STEPS = {f: do for do, f in ASKED.items()}  # where a story says otherwise than a history
-ASKED_AGAIN = ("read", "write", "delete", "remove", "cas", "append", "poll")  # of a load, as steps
-DRAWN = ("faults", "requests", "quiet", "quiet_us")  # also where a file has them
+# The step verbs that differ from the operation names in a history.
+STEPS = {f: do for do, f in ASKED.items()}
+# The operations of a workload that can be written as steps.
+ASKED_AGAIN = ("read", "write", "delete", "remove", "cas", "append", "poll")
+# The search generates these fields even if a file sets them.
+DRAWN = ("faults", "requests", "quiet", "quiet_us")
 LOAD = ("rate", "keys")
-# of a fault that is said as a step
+# The fields of a fault that a step can express.
 SAID = {"kind", "shape", "nodes", "at_us", "for_us", "factor", "offset_us"}
 
 
 def humanize_durations(raw: Mapping[str, Any]) -> Raw:
-    """Plain data as people write it: `at = "3s"` in place of `at_us = 3000000`."""
+    """Rewrite fields such as `at_us = 3000000` as `at = "3s"`, recursively."""
     return {
         name.removesuffix("_us"): _signed(value) if name.endswith("_us") else _inner(value)
         for name, value in raw.items()
@@ -38,8 +42,8 @@ def humanize_durations(raw: Mapping[str, Any]) -> Raw:
 
 
 def _signed(us: int) -> str:
-    """A duration, also below 0."""
-    return f"{'-' * (us < 0)}{show_time(abs(us))}" if us else "0s"
+    """Format a duration that may be negative."""
+    return f"{'-' if us < 0 else ''}{show_time(abs(us))}" if us else "0s"
 
 
 def _inner(value: Any) -> Any:
@@ -49,8 +53,10 @@ def _inner(value: Any) -> Any:
 
 
 def story_of(schedule: Schedule, said: str, expect: Sequence[str], claim: str = "") -> Story:
-    """The schedule as a story. `said`: what goes wrong; `expect`: what should hold; `claim`: the
-    same by its name in a search."""
+    """Convert a schedule into a story with the title `said`, expectations and a claim.
+
+    Faults that steps cannot express remain in the story's scenario fields.
+    """
     raw, seed = schedule
     lines: list[str] = []
     others = []
@@ -59,18 +65,18 @@ def story_of(schedule: Schedule, said: str, expect: Sequence[str], claim: str = 
         lines += steps
         others += [] if steps else [fault]
     requests = raw.get("requests", ())
-    own = {name: value for name, value in raw.items() if name not in ("faults", "requests")}
-    people = Story(setup=own).people()
+    setup = {name: value for name, value in raw.items() if name not in ("faults", "requests")}
+    people = Story(setup=setup).people()
     if raw["workload"].get("rate", 1):
         if any(" crash" in line for line in lines):
-            own.setdefault("clients", [])  # each stays with its server, as in the search
+            setup.setdefault("clients", [])  # As in the search, clients do not fail over.
     else:
-        own = _without_the_usual(own, [*raw["faults"], *requests])
-    own = {name: value for name, value in own.items() if value != {}}
-    asked = [_request_step(one, raw["nodes"], people) for one in requests]
+        setup = _without_the_usual(setup, [*raw["faults"], *requests])
+    setup = {name: value for name, value in setup.items() if value != {}}
+    request_steps = [_request_step(request, raw["nodes"], people) for request in requests]
     return Story(
-        setup=humanize_durations({**own, **({"faults": others} if others else {})}),
-        steps=tuple(sorted([*map(read_step, lines), *asked], key=lambda step: step.at_us)),
+        setup=humanize_durations({**setup, **({"faults": others} if others else {})}),
+        steps=tuple(sorted([*map(read_step, lines), *request_steps], key=lambda step: step.at_us)),
         story=name_nodes_by_letter(said),
         seed=seed,
         expect=tuple(expect),
@@ -78,29 +84,34 @@ def story_of(schedule: Schedule, said: str, expect: Sequence[str], claim: str = 
     )
 
 
-def _without_the_usual(own: Raw, events: Sequence[Raw]) -> Raw:
-    """Without what a story with requests of its own has by itself."""
-    last = max((one["at_us"] + one.get("for_us", 0) for one in events), default=0)
+def _without_the_usual(setup: Raw, events: Sequence[Raw]) -> Raw:
+    """Remove the scenario fields whose values a story with explicit requests has by default."""
+    last = max((entry["at_us"] + entry.get("for_us", 0) for entry in events), default=0)
     usual: Raw = {"quiet_us": 0, "duration_us": last + AFTER_US}
-    people = own.get("clients", ())
-    if people and all(one.keys() == {"name", "rate"} for one in people):  # the steps name them
-        asking = dict.fromkeys(one["node"] for one in events if "f" in one)
-        if [node for node in asking if node >= own["nodes"]] == [
-            own["nodes"] + at for at in range(len(people))
+    people = setup.get("clients", ())
+    # The steps name these clients.
+    if people and all(entry.keys() == {"name", "rate"} for entry in people):
+        asking = dict.fromkeys(entry["node"] for entry in events if "f" in entry)
+        if [node for node in asking if node >= setup["nodes"]] == [
+            setup["nodes"] + at for at in range(len(people))
         ]:
             usual["clients"] = people
-    load = {name: it for name, it in own["workload"].items() if name not in ("rate", "keys")}
-    kept = {name: value for name, value in own.items() if usual.get(name, []) != value}
+    load = {
+        name: load_value
+        for name, load_value in setup["workload"].items()
+        if name not in ("rate", "keys")
+    }
+    kept = {name: value for name, value in setup.items() if usual.get(name, []) != value}
     return {**kept, "workload": load}
 
 
 def name_nodes_by_letter(said: str) -> str:
-    """A sentence with the names that nodes have in a story."""
+    """Replace node numbers in a sentence with a story's letters, so "node 0" becomes "node A"."""
     return re.sub(r"(?<=node )\d+", lambda number: LETTERS[int(number[0])], said)
 
 
 def _fault_lines(fault: Raw) -> Iterator[str]:
-    """A fault as steps, one for each node; none where steps cannot say it."""
+    """Yield the story steps for a fault, or nothing if steps cannot express it."""
     do = DO.get(fault.get("kind", "partition"))
     if do is None or not fault.keys() <= SAID:
         return
@@ -123,33 +134,39 @@ def _name(node: int | str) -> str:
 
 
 def _letters(shape: str) -> str:
-    """A cut with the nodes' names."""
+    """Replace the node numbers in a partition's groups or links with letters."""
     if shape in SHAPES:
         return shape
     return re.sub(r"\d+", lambda number: LETTERS[int(number[0])], shape)
 
 
 def _request_step(ask: Raw, nodes: int, people: Sequence[str]) -> Step:
-    """A request as a step."""
+    """Convert a scenario's explicit request into a story step."""
     node, f, value = ask["node"], ask["f"], ask["value"]
     server = ask.get("to") if node >= nodes else node
-    said: Raw = {"do": STEPS.get(f, f), "value": value}
+    fields: Raw = {"do": STEPS.get(f, f), "value": value}
     if f == "cas":
-        said = {"do": "write", "old": NOTHING if value[0] is None else value[0], "value": value[1]}
+        fields = {
+            "do": "write",
+            "old": NOTHING if value[0] is None else value[0],
+            "value": value[1],
+        }
     if f == "write-for":
-        said = {"do": "write", "value": value[0], "for_us": value[1]}
+        fields = {"do": "write", "value": value[0], "for_us": value[1]}
     return Step(
         at_us=ask["at_us"],
         on=ANY if server is None else "leader" if server == LEADER else _name(server),
         key=ask["key"],
         who=people[node - nodes] if node >= nodes else "",
         level=ask.get("level", ""),
-        **said,
+        **fields,
     )
 
 
 def search_base_from_story(story: Story) -> Raw:
-    """What a search keeps of a story: its cluster, and its requests with who asks them."""
+    """Return the fields of a story that stay fixed in a search: its cluster, clients and
+    requests.
+    """
     scenario = story.scenario()
     raw = {name: value for name, value in story.setup.items() if name not in DRAWN}
     if not scenario.requests:
@@ -161,14 +178,18 @@ def search_base_from_story(story: Story) -> Raw:
         **raw,
         "nodes": story.nodes,
         "duration_us": scenario.load_us,
-        "workload": {name: it for name, it in load.items() if it != usual[name] or name in LOAD},
+        "workload": {
+            name: load_value
+            for name, load_value in load.items()
+            if load_value != usual[name] or name in LOAD
+        },
         "requests": list(msgspec.to_builtins(scenario.requests)),
         **({"clients": _groups(story)} if scenario.clients else {}),
     }
 
 
 def _groups(story: Story) -> list[Raw]:
-    """Its clients, and those that its steps name, who ask nothing else."""
+    """Return a story's client groups, plus a group without load for each client named in a step."""
     named = [dict(group) for group in story.setup.get("clients", ())]
     known = Story(setup={"clients": named}).people()
     return [*named, *({"name": who, "rate": 0} for who in story.people() if who not in known)]
@@ -178,11 +199,14 @@ def _groups(story: Story) -> list[Raw]:
 def make_requests_explicit(
     schedule: Schedule, history: Sequence[Operation], key: str | None
 ) -> Schedule | None:
-    """The same trial with the requests of one key written out, the last reads too, and no load; None
-    where there are some that no step can ask."""
+    """Replace a schedule's workload with the requests in `history`, including the final reads.
+
+    Only requests for `key` are kept, unless it is None. Returns None if no request remains, or if
+    story steps cannot express some request.
+    """
     raw = schedule.raw
     asked = [op for op in history if key in (None, op.key) and op.f != "update"]
-    if any(op.f in LOCKS for op in asked):  # libraries ask for them again by themselves
+    if any(op.f in LOCKS for op in asked):  # Client libraries repeat lock requests by themselves.
         requests = raw.get("requests", [])
     elif all(op.f in ASKED_AGAIN for op in asked):
         requests = [_request_of(op, raw["nodes"]) for op in asked]
@@ -206,7 +230,7 @@ def _request_of(op: Operation, nodes: int) -> Raw:
 
 
 def drop_request_chunks(schedule: Schedule) -> Iterator[Schedule]:
-    """Without some of its requests: half of them, a quarter, ..., one."""
+    """Yield schedules without half of the requests, then without a quarter, down to one request."""
     requests = schedule.raw.get("requests", ())
     size = len(requests) // 2
     while size:

@@ -1,10 +1,8 @@
-"""Loads beside the usual one: writes that are drawn one by one, locks, and transactions.
+"""The special workloads of `capray search`: single writes, locks and transactions.
 
-Decides: who asks what, and when.
-May not know: what must hold.
-
-Under a usual load a key is written again within a second, which hides what a replica lacks. Here
-each key is written once, and many writes come just before or after a fault begins or ends.
+The default workload overwrites each key within a second, which hides a write that a replica has
+missed. The write-once workload instead writes each key only once, mostly near the start or the end
+of a fault.
 """
 
 from __future__ import annotations
@@ -18,8 +16,8 @@ from capray.scenario.workload import LEADER
 T = TypeVar("T")
 Raw = dict[str, Any]
 MS, SECOND = 1_000, 1_000_000
-WRITES = (3, 5, 8, 14)  # of a schedule
-# a load that asks nothing before a trial ends, but for the last reads
+WRITES = (3, 5, 8, 14)  # The possible numbers of writes in a schedule.
+# This workload is so slow that it issues only the final reads.
 SILENT = {"rate": 0.001, "arrivals": "even"}
 LOCKERS = ("ann", "bob")
 LOCK = "seat"
@@ -33,7 +31,10 @@ def pick_random(dice: Stream, values: Sequence[T]) -> T:
 def generate_write_once_load(
     dice: Stream, raw: Raw, faults: Sequence[Raw], logs: bool, led: bool
 ) -> Raw:
-    """A scenario's requests and load: writes of a key each; where keys are `logs`, of one log."""
+    """Sample scenario fields that write each key once, or that append to one log if `logs` is true.
+
+    If `led` is true, about half of the writes go to the leader.
+    """
     times = sorted(_moment(dice, raw, faults) for _ in range(pick_random(dice, WRITES)))
     requests = [
         {
@@ -45,7 +46,7 @@ def generate_write_once_load(
         }
         for number, at_us in enumerate(times)
     ]
-    if logs:  # a log is made for its first record
+    if logs:  # The first record creates the log.
         requests.insert(0, {**requests[0], "at_us": SECOND // 2, "value": len(times) + 1})
     patience = {name: us for name, us in raw["workload"].items() if name == "deadline_us"}
     load = {**SILENT, "keys": 1 if logs else len(times), **patience}
@@ -53,7 +54,9 @@ def generate_write_once_load(
 
 
 def _moment(dice: Stream, raw: Raw, faults: Sequence[Raw]) -> int:
-    """Anywhen, while a fault lasts, or some milliseconds from where it begins or ends."""
+    """Sample a write's time: anywhere, during a fault, or shortly before or after its start or
+    end.
+    """
     end: int = raw["duration_us"]
     way = dice.below(6)
     if not faults or way == 0:
@@ -74,19 +77,22 @@ def _moment(dice: Stream, raw: Raw, faults: Sequence[Raw]) -> int:
 
 
 def generate_transfer_load(dice: Stream, raw: Raw) -> Raw:
-    """A scenario's clients and load: transfers among a few accounts, written in one of the usual
-    ways."""
-    how = {
+    """Sample scenario fields for bank transfers, with a random locking style and retry policy."""
+    transactions = {
         "style": pick_random(dice, STYLES),
         "retry": pick_random(dice, ("never", "refused", "with_key")),
     }
-    plain = {name: it for name, it in raw["workload"].items() if name in ("rate", "deadline_us")}
-    load = {**plain, "keys": pick_random(dice, (2, 4))}
-    return {"clients": [{"count": 3}], "transactions": how, "workload": load}
+    kept = {
+        name: value for name, value in raw["workload"].items() if name in ("rate", "deadline_us")
+    }
+    load = {**kept, "keys": pick_random(dice, (2, 4))}
+    return {"clients": [{"count": 3}], "transactions": transactions, "workload": load}
 
 
 def generate_lock_load(dice: Stream, raw: Raw) -> Raw:
-    """A scenario's clients, requests and load: one has a lock, and another waits for it."""
+    """Sample scenario fields in which one client acquires a lock and a second client waits for
+    it.
+    """
     nodes, end = raw["nodes"], raw["duration_us"]
     requests = []
     for number in range(len(LOCKERS)):

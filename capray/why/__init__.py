@@ -1,5 +1,9 @@
-"""Why a trial ended badly: how likely that still was at each moment, and what happened where it was
-decided."""
+"""The implementation of `capray why`, which finds the fault or event that caused a trial's failure.
+
+Start reading at `decisive_moment.py`. It forks the trial at different times
+(`reseeded_trial_forks.py`) and counts how many forks still fail (`bad_outcomes.py`). The other
+modules describe and plot the result.
+"""
 
 from __future__ import annotations
 

@@ -1,7 +1,6 @@
-"""The bad ends of a trial that one can ask about.
+"""The kinds of failure that `capray why` can explain, such as lost writes and stale reads.
 
-Decides: which there are, and how bad each is: a count of requests that fared so.
-May not know: how likely they were, how a trial goes on.
+Each entry of `ENDS` counts its failures in a trial's record. The keys are the values of `--end`.
 """
 
 from __future__ import annotations
@@ -20,22 +19,25 @@ from capray.measures.inputs.phases import FAILED_KINDS, FaultTimeline, intended_
 from capray.measures.inputs.trial_data import LOCKS, TrialData
 from capray.record.record import Record
 
-DOWN = (*FAILED_KINDS, "disk-full")  # nobody expects an answer of a machine that has one of these
-MANY = 0.05  # of all requests: fewer without an answer are no side without service
+DOWN = (*FAILED_KINDS, "disk-full")  # A node with one of these faults is not expected to respond.
+MANY = 0.05  # Failed requests count as a failure only above this fraction of all requests.
 
 
 class BadOutcome(NamedTuple):
-    """A bad end: how many requests fared so, and what it is called, of one and of several; `did`:
-    what a run did that ended so."""
+    """A kind of failure, with the function that counts its occurrences in a record.
+
+    `one` and `several` follow the count in a sentence. `did` is the verb phrase for a fork that
+    reproduces the failure.
+    """
 
     count: Callable[[Record], int]
     one: str
     several: str
-    least: float = 0.0  # a smaller share of all requests is none
-    did: str = "ended so"
+    least: float = 0.0  # The count must exceed this fraction of all requests.
+    did: str = "reproduced the failure"
 
     def said(self, count: int) -> str:
-        """`1 write was lost`."""
+        """State a count of this failure, as in "3 reads were stale"."""
         return f"{count:,} {self.one if count == 1 else self.several}"
 
 
@@ -43,22 +45,22 @@ def _observed(record: Record) -> TrialData:
     return TrialData(record.history, FaultTimeline(record.faults, record.nodes), record=record)
 
 
-def _lost(record: Record) -> int:
+def _count_lost_writes(record: Record) -> int:
     seen = _observed(record)
     return len(lost_operations(seen) if seen.logs is None else lost_records(seen))
 
 
-def _old(record: Record) -> int:
+def _count_stale_reads(record: Record) -> int:
     return len(stale_read_ages(_observed(record)))
 
 
-def _torn(record: Record) -> int:
-    """1 where no single copy could have given all the answers."""
+def _count_nonlinearizable(record: Record) -> int:
+    """Return 1 if the trial's history is proven inconsistent, and otherwise 0."""
     return int(is_trial_consistent(_observed(record)) is False)
 
 
-def _shared(record: Record) -> int:
-    """The pairs of clients that had one lock at a time."""
+def _count_overlapping_locks(record: Record) -> int:
+    """Count the pairs of clients that held the same lock at the same time."""
     return sum(
         1
         for held in find_lock_holds(record.history, record.end).values()
@@ -66,8 +68,8 @@ def _shared(record: Record) -> int:
     )
 
 
-def _unanswered(record: Record) -> int:
-    """The requests without an answer, but for those that asked a machine that was down."""
+def _count_failed_requests(record: Record) -> int:
+    """Count the failed requests, except lock requests, final reads and requests to failed nodes."""
     down: dict[int, list[tuple[int, int]]] = {}
     for fault in record.faults:
         if fault.kind in DOWN:
@@ -83,36 +85,41 @@ def _unanswered(record: Record) -> int:
     )
 
 
-# The worst first: of several that a trial has, the first is asked about.
+# The most serious failure comes first, and is the one that is explained by default.
 ENDS = {
-    "lost": BadOutcome(_lost, "write was lost", "writes were lost", did="lost a write"),
+    "lost": BadOutcome(
+        _count_lost_writes,
+        "acknowledged write was lost",
+        "acknowledged writes were lost",
+        did="lost writes",
+    ),
     "locks": BadOutcome(
-        _shared,
-        "lock had two holders at once",
-        "locks had two holders at once",
-        did="gave a lock to two",
+        _count_overlapping_locks,
+        "pair of clients held the same lock at once",
+        "pairs of clients held the same lock at once",
+        did="granted a lock twice",
     ),
     "old": BadOutcome(
-        _old, "read was out of date", "reads were out of date", did="had reads out of date"
+        _count_stale_reads, "read was stale", "reads were stale", did="had stale reads"
     ),
     "truth": BadOutcome(
-        _torn,
-        "pair of answers contradicted one another",
-        "answers contradicted",
-        did="told two truths",
+        _count_nonlinearizable,
+        "violation of linearizability was found",
+        "violations of linearizability were found",
+        did="violated linearizability",
     ),
     "unanswered": BadOutcome(
-        _unanswered,
-        "request got no answer",
-        "requests got no answer",
+        _count_failed_requests,
+        "request failed or timed out",
+        "requests failed or timed out",
         MANY,
-        "left requests unanswered",
+        "had failed requests",
     ),
 }
 
 
 def count_bad_outcomes(record: Record) -> dict[str, int]:
-    """The bad ends of a trial, each with its count."""
-    least = sum(not op.final for op in record.history)
-    counts = {name: end.count(record) for name, end in ENDS.items()}
-    return {name: count for name, count in counts.items() if count > ENDS[name].least * least}
+    """Return the kinds of failure that a trial has, with their counts, most serious first."""
+    requests = sum(not op.final for op in record.history)
+    counts = {name: outcome.count(record) for name, outcome in ENDS.items()}
+    return {name: count for name, count in counts.items() if count > ENDS[name].least * requests}

@@ -1,21 +1,19 @@
-"""Where a trial's bad end was decided: by its schedule of faults, or by luck, and at which event.
+"""The search for the fault or random event that made a trial's failure likely.
 
-Decides: from which moments runs go on, how many, and what counts as a turn.
-May not know: how a run goes on (reseeded_trial_forks.py), the words of the answer
-(describe_findings.py).
+A fork is a copy of the trial that continues from some time with a new seed. The search first runs
+the whole fault schedule with other seeds.
 
-First the whole schedule is run under other seeds. Where most of these end so too, the schedule
-decides, and the question is which of its faults: runs leave just before and just after one, and meet
-no later fault. Else luck decides: runs leave the trial at a moment and meet all its faults, and the
-time over which more of them end so is halved, event by event.
+- If most of those trials fail too, the faults are the cause. A binary search forks the trial around
+  the start of each fault, and cancels the later faults in each fork.
+- Otherwise random timing is the cause. A binary search over the trial's events finds where the
+  fraction of failing forks rises most, and these forks keep all faults. Because that rise can be
+  noise, both sides get further forks, and the interval is widened if they do not differ.
 
-- The end is asked for as a whole: at least half as many requests fare so as in the trial itself. So
-  it has a meaning for runs whose clients ask otherwise.
-- Of several faults each is left out in turn, to see which of them it takes.
-- Halving finds the event that looks steepest, which may be chance. So both its sides get runs of
-  their own, and where these do not differ a wider time is taken.
-- All follows from the scenario and the seed: what bounds the number of runs is their messages, not a
-  clock.
+A fork reproduces the failure if it has at least half as many affected requests as the trial.
+Individual requests cannot be compared, because the clients of a fork send different requests. If
+there are several faults, each is also removed in turn to see whether the failure needs it.
+
+The result is deterministic, because the effort is limited by a count of messages and not by time.
 """
 
 from __future__ import annotations
@@ -43,19 +41,23 @@ from capray.why.narrate_events import (
 from capray.why.reseeded_trial_forks import START, Branches
 
 S = 1_000_000
-WORK = 1_000_000  # messages of all runs: some 20 s of a slow processor
-AT_LEAST = 50  # runs, also where each takes long
-EACH = 3_000  # what a run costs beside them: the copy, and to judge it
-MOST_RUNS, LEAST_RUNS = 12, 5  # from a moment that is told of; none of 5 and all of 5 differ
-LUCK = 0.7  # where more trials of other seeds end so, it is not luck
-WIDER = 3  # halvings that are taken back at once
-MOST_FAULTS = 12  # of more none is left out: it would take minutes
-SETTLED_S = (2, 5, 10)  # after the last fault: when the end may show already
+WORK = 1_000_000  # The budget in messages for all forks, which is about 20 s on a slow CPU.
+AT_LEAST = 50  # The budget covers at least this many forks, even of a long trial.
+EACH = 3_000  # The fixed cost of forking and evaluating a trial, expressed in messages.
+# The number of forks per time. Five is enough for "none" and "all" to differ significantly.
+MOST_RUNS, LEAST_RUNS = 12, 5
+LUCK = 0.7  # If more than this fraction of other seeds fail, the cause is not random timing.
+WIDER = 3  # The number of bisection steps that are undone at once to widen the interval.
+MOST_FAULTS = 12  # With more faults than this, removing each in turn would take minutes.
+SETTLED_S = (2, 5, 10)  # The seconds after the last fault at which forks may be evaluated early.
 
 
 class BranchPoint(msgspec.Struct, frozen=True):
-    """Of `runs` runs that left the trial just after `at` (microseconds) so many ended as it did.
-    0 runs: it has ended so."""
+    """The result of forking a trial just after the time `at`, in microseconds.
+
+    `ended` of the `runs` forks reproduced the failure. A point with no forks marks the end of the
+    trial, where the failure has already happened.
+    """
 
     at: int
     ended: int
@@ -67,35 +69,50 @@ class BranchPoint(msgspec.Struct, frozen=True):
 
     @property
     def range(self) -> tuple[float, float]:
-        """What the true share may be, at 95 %: Wilson's interval."""
+        """The 95% Wilson confidence interval of the fraction of forks that fail."""
         return wilson_interval(self.ended, self.runs) if self.runs else (1.0, 1.0)
 
     def is_below(self, other: BranchPoint) -> bool:
-        """Whether no chance explains that it is less."""
+        """Return whether this point's confidence interval lies entirely below the other's."""
         return self.range[1] < other.range[0]
 
 
 class Why(msgspec.Struct, frozen=True, kw_only=True):
-    """Why a trial ended badly."""
+    """The cause of a trial's failure, as `capray.why` reports it.
 
-    record: str  # the digest of the trial's record
-    end: str  # one of ENDS
-    count: int  # of the requests that fared so
-    until: int  # the moment at which the runs are judged
-    seeds: BranchPoint  # trials of other seeds under the same faults
-    by_luck: bool  # else by the schedule
-    # the line, by time: runs that leave then, and meet no later fault unless `by_luck`
+    Attributes:
+        record: The digest of the trial's record.
+        end: The kind of failure: `lost`, `locks`, `old`, `truth` or `unanswered`.
+        count: The number of occurrences of the failure in the trial.
+        until: The time in microseconds at which forks are evaluated.
+        seeds: The result of trials with the same faults and other seeds.
+        by_luck: True if random timing caused the failure, and False if it is systematic.
+        points: The result of forking at each examined time, in order. Unless `by_luck` is true,
+            the forks omit all later faults.
+        turn: The points just before and just after the decisive event, or None if there is none.
+        events: The events between those two points, most informative first.
+        needed: The faults without which the failure does not occur, if there are several faults.
+        kinds: The kinds of all faults in the trial.
+    """
+
+    record: str
+    end: str
+    count: int
+    until: int
+    seeds: BranchPoint
+    by_luck: bool
     points: list[BranchPoint]
-    turn: (
-        tuple[BranchPoint, BranchPoint] | None
-    )  # just before it was decided, and just after; None: it grew
-    events: list[NarratedEvent]  # what happened between these, what tells most first
-    needed: list[NarratedEvent] = []  # of several faults those without which it does not end so
-    kinds: tuple[str, ...] = ()  # of all its faults
+    turn: tuple[BranchPoint, BranchPoint] | None
+    events: list[NarratedEvent]
+    needed: list[NarratedEvent] = []
+    kinds: tuple[str, ...] = ()
 
 
 class DecisiveMomentSearch:
-    """How likely the end was at the moments that were looked at."""
+    """The state of the binary search: the failure probability at each time examined so far.
+
+    A fork counts as failed if it has at least `enough` occurrences of the failure.
+    """
 
     def __init__(
         self, branches: Branches, record: Record, enough: int, tick: Callable[[int, int], None]
@@ -103,7 +120,7 @@ class DecisiveMomentSearch:
         self.branches = branches
         self.record = record
         self.enough = enough
-        self.tick = tick  # told of each moment looked at, and of the runs so far
+        self.tick = tick  # Receives each examined time and the number of forks so far.
         self.by_luck = True
         self.points: dict[int, BranchPoint] = {}
         self.work = self.runs = 0
@@ -111,32 +128,36 @@ class DecisiveMomentSearch:
         self.usual = min(MOST_RUNS, max(LEAST_RUNS, WORK // 6 // self._cost(START)))
 
     def _cost(self, at: int) -> int:
-        """What a run from a moment costs, in messages."""
+        """Estimate the cost, in messages, of one fork that starts at the time `at`."""
         messages = self.record.counters["messages"]
         return EACH + messages * (self.branches.until - at) // self.record.end
 
     def look(self, at: int, runs: int = 0) -> BranchPoint:
-        """Have more runs leave at a moment, as many as usual unless it is said."""
+        """Run more forks from the time `at`, and return the accumulated result for that time."""
         runs = runs or self.usual
-        there = self.points.get(at, BranchPoint(at, 0, 0))
-        lucks = range(there.runs, there.runs + runs)
-        counts = self.branches.leave(at, lucks, scheduled=self.by_luck)
+        previous = self.points.get(at, BranchPoint(at, 0, 0))
+        fork_seeds = range(previous.runs, previous.runs + runs)
+        counts = self.branches.leave(at, fork_seeds, scheduled=self.by_luck)
         self.work += runs * self._cost(at)
         self.runs += runs
         self.tick(at, self.runs)
-        ended = there.ended + sum(count >= self.enough for count in counts)
-        self.points[at] = BranchPoint(at, ended, there.runs + runs)
+        ended = previous.ended + sum(count >= self.enough for count in counts)
+        self.points[at] = BranchPoint(at, ended, previous.runs + runs)
         return self.points[at]
 
     # ---- the schedule ----------------------------------------------------------------------------
     def which_fault(self, begins: Sequence[int]) -> tuple[BranchPoint, BranchPoint] | None:
-        """Just before and just after the fault that decided; None where none did."""
+        """Return the points just before and after the fault that made the failure likely.
+
+        `begins` lists the start times of the faults. Returns None if no fault makes a significant
+        difference.
+        """
         self.by_luck, self.points = False, {}
         low, high = 0, len(begins) - 1
         before = self.look(begins[0] - 1 if begins else START)
         if not begins or before.share > LUCK:
             return None
-        while low < high:  # the first after which it is likely
+        while low < high:  # Find the first fault after which the failure is likely.
             middle = (low + high) // 2
             if self.look(begins[middle]).share > before.share + (1 - before.share) / 2:
                 high = middle
@@ -150,36 +171,38 @@ class DecisiveMomentSearch:
 
     # ---- luck ------------------------------------------------------------------------------------
     def which_event(self, instants: Sequence[int]) -> tuple[BranchPoint, BranchPoint] | None:
-        """Just before and just after the event that decided, or a short time that did; None where it
-        grew more likely bit by bit."""
+        """Return the points around the event or short interval that made the failure likely.
+
+        `instants` lists the times of all events. Returns None if the probability rose gradually.
+        """
         moments = [START, *instants]
         sides = [(0, len(moments) - 1)]
         low, high = self.points[START], self.end
         while self.work < self.most_work and sides[-1][1] - sides[-1][0] > 1:
             middle = sum(sides[-1]) // 2
-            there = self.look(moments[middle], LEAST_RUNS)
-            if there.share - low.share > high.share - there.share:
-                high, place = there, (sides[-1][0], middle)
+            point = self.look(moments[middle], LEAST_RUNS)
+            if point.share - low.share > high.share - point.share:
+                high, interval = point, (sides[-1][0], middle)
             else:
-                low, place = there, (middle, sides[-1][1])
-            sides.append(place)
+                low, interval = point, (middle, sides[-1][1])
+            sides.append(interval)
         for one, other in sides[:0:-WIDER]:
-            before, after = self._sure(moments[one]), self._sure(moments[other])
+            before, after = self._refine(moments[one]), self._refine(moments[other])
             if before.is_below(after):
                 return before, after
         return None
 
-    def _sure(self, at: int) -> BranchPoint:
-        """What is known of a moment after twice as many runs as usual."""
+    def _refine(self, at: int) -> BranchPoint:
+        """Return the result for a time after running twice the usual number of forks from it."""
         if at >= self.branches.until:
             return self.end
-        there = self.points.get(at, BranchPoint(at, 0, 0))
-        more = 2 * self.usual - there.runs
-        return self.look(at, more) if more > 0 else there
+        previous = self.points.get(at, BranchPoint(at, 0, 0))
+        more = 2 * self.usual - previous.runs
+        return self.look(at, more) if more > 0 else previous
 
     @property
     def end(self) -> BranchPoint:
-        """The end itself, where nothing is open any more."""
+        """The point at the evaluation time, where the failure has already happened."""
         return BranchPoint(self.branches.until, 0, 0)
 
 
@@ -190,66 +213,88 @@ def why(
     tick: Callable[[int, int], None] = lambda at, runs: None,
     names: Sequence[str] = (),
 ) -> Why | None:
-    """Why a trial ended badly; None where it did not. `end`: of several bad ends the one that is
-    asked about, one of ENDS; else the worst. `tick` is told of each moment looked at, and of the
-    runs so far; `names`: of the machines. Raises InputError; Failed where the policy raised in a run.
+    """Find the fault or random event that caused a trial's failure.
+
+    The trial is forked at different times with new seeds, to find when the failure became likely.
+
+    Args:
+        scenario: The scenario, as a `Scenario` or as a dict of its fields.
+        seed: The seed of the trial.
+        end: The failure to explain: `lost` (lost writes), `locks` (a lock with two holders), `old`
+            (stale reads), `truth` (not linearizable) or `unanswered` (failed requests). The
+            default is the first of these that the trial has.
+        tick: A progress callback, which receives the examined time in microseconds and the number
+            of forks so far.
+        names: The names of the nodes, for the descriptions of events.
+
+    Returns:
+        The explanation, or None if the trial does not have such a failure.
+
+    Raises:
+        InputError: The scenario or `end` is invalid.
+        TrialsFailed: The policy raised an exception in a fork.
 
     >>> cut = {"shape": "0|1,2", "at": "2s", "for": "1s"}
     >>> answer = why({"policy": "rdbms", "nodes": 3, "faults": [cut], "duration": "4s"})
     >>> answer.end, answer.by_luck, answer.events[0].said
-    ('unanswered', False, '1 of 3 machines, the leader, was cut off for 1 s')
+    ('unanswered', False, '1 of 3 nodes, the leader, was isolated for 1 s')
     """
     if end and end not in ENDS:
         raise invalid_value("end", end, f"one of {', '.join(ENDS)}")
     scenario = resolve_scenario(scenario)
     record, early = _records(scenario, seed)
-    there = count_bad_outcomes(record)
-    end = end or next(iter(there), "")
-    if end not in there:
+    failures = count_bad_outcomes(record)
+    end = end or next(iter(failures), "")
+    if end not in failures:
         return None
-    counts = [(one.end, ENDS[end].count(one)) for one in early]
-    settled = [(at, count) for at, count in counts if count >= 0.9 * there[end]]
-    until, count = settled[0] if settled else (record.end, there[end])
-    line = DecisiveMomentSearch(
+    counts = [(partial.end, ENDS[end].count(partial)) for partial in early]
+    settled = [(at, count) for at, count in counts if count >= 0.9 * failures[end]]
+    until, count = settled[0] if settled else (record.end, failures[end])
+    search = DecisiveMomentSearch(
         Branches(scenario, seed, until, ENDS[end].count), record, -(-count // 2), tick
     )
-    seeds = line.look(START)
+    seeds = search.look(START)
     if seeds.share > LUCK:
-        turn = line.which_fault(sorted({fault.at for fault in record.faults if fault.at < until}))
+        turn = search.which_fault(sorted({fault.at for fault in record.faults if fault.at < until}))
     else:
-        turn = line.which_event(collect_event_times(Trial(scenario, seed), until))
+        turn = search.which_event(collect_event_times(Trial(scenario, seed), until))
     return Why(
         record=record.digest(),
         end=end,
-        count=there[end],
+        count=failures[end],
         until=until,
-        seeds=line.points[START] if line.by_luck else seeds,
-        by_luck=line.by_luck,
-        points=[*(line.points[at] for at in sorted(line.points)), line.end],
+        seeds=search.points[START] if search.by_luck else seeds,
+        by_luck=search.by_luck,
+        points=[*(search.points[at] for at in sorted(search.points)), search.end],
         turn=turn,
         events=[] if turn is None else _events(Trial(scenario, seed), turn, record, names),
-        needed=list(_needed(line, seeds, names)),
+        needed=list(_needed(search, seeds, names)),
         kinds=tuple(fault.kind for fault in record.faults),
     )
 
 
 def _needed(
-    line: DecisiveMomentSearch, seeds: BranchPoint, names: Sequence[str]
+    search: DecisiveMomentSearch, seeds: BranchPoint, names: Sequence[str]
 ) -> Iterator[NarratedEvent]:
-    """The faults without which the trial ends otherwise, and so do its repetitions: surely more of
-    them than with all faults, or all. `seeds`: how those with all faults ended."""
-    whole, record = line.branches, line.record
+    """Yield each fault that the failure needs, by removing one fault at a time.
+
+    Without a needed fault, the trial itself passes, and other seeds fail never or significantly
+    less often than with all faults (`seeds`).
+    """
+    whole, record = search.branches, search.record
     faults = whole.scenario.faults
     for at, index in _windows(faults, record) if 1 < len(faults) <= MOST_FAULTS else ():
         others = (*faults[:at], *faults[at + 1 :])
         fewer = replace(whole.scenario, faults=others, duration_us=whole.scenario.load_us)
         branches = Branches(fewer, whole.seed, whole.until, whole.count)
-        line.tick(record.faults[index].at, line.runs)
-        counts = branches.leave(whole.until, [0])  # the trial itself: no luck is left to change
-        if counts[0] < line.enough:
+        search.tick(record.faults[index].at, search.runs)
+        counts = branches.leave(whole.until, [0])  # A fork at the very end is the trial itself.
+        if counts[0] < search.enough:
             counts = branches.leave(START, range(LEAST_RUNS), scheduled=True)
-            line.runs += len(counts)
-            without = BranchPoint(START, sum(count >= line.enough for count in counts), len(counts))
+            search.runs += len(counts)
+            without = BranchPoint(
+                START, sum(count >= search.enough for count in counts), len(counts)
+            )
             if not without.ended or without.is_below(seeds):
                 yield NarratedEvent(
                     FAULT, record.faults[index].at, describe_fault_at_index(record, index, names)
@@ -257,19 +302,28 @@ def _needed(
 
 
 def _windows(faults: Sequence[Fault], record: Record) -> list[tuple[int, int]]:
-    """Each fault that struck and its window, by their numbers, in the order in which they struck."""
-    left = dict(enumerate(record.faults))
-    found = []
-    for at, fault in sorted(enumerate(faults), key=lambda it: (bool(it[1].event), it[1].at_us)):
-        fitting = (i for i, one in left.items() if one.kind == fault.kind and one.at >= fault.at_us)
+    """Pair the index of each scenario fault that occurred with its index in `record.faults`.
+
+    The pairs are in the order of `record.faults`.
+    """
+    unmatched = dict(enumerate(record.faults))
+    pairs = []
+    for at, fault in sorted(
+        enumerate(faults), key=lambda entry: (bool(entry[1].event), entry[1].at_us)
+    ):
+        fitting = (
+            i
+            for i, window in unmatched.items()
+            if window.kind == fault.kind and window.at >= fault.at_us
+        )
         if (index := next(fitting, None)) is not None:
-            found.append((at, index))
-            del left[index]
-    return sorted(found, key=lambda pair: pair[1])
+            pairs.append((at, index))
+            del unmatched[index]
+    return sorted(pairs, key=lambda pair: pair[1])
 
 
 def _records(scenario: Scenario, seed: int) -> tuple[Record, list[Record]]:
-    """The trial's record, and what it had left some seconds after the last fault."""
+    """Return a trial's final record, and its partial records a few seconds after the last fault."""
     trial, early = Trial(scenario, seed), []
     faults = [fault.at_us + fault.for_us for fault in scenario.faults]
     for seconds in SETTLED_S if faults else ():

@@ -1,99 +1,110 @@
-"""Why a trial ended badly, in a few sentences.
-
-Decides: the words.
-May not know: how it was found out.
-"""
+"""The sentences in which `capray why` explains a failure, in the terminal and in its figure."""
 
 from __future__ import annotations
 
 from capray.theme import percent
 from capray.why.bad_outcomes import ENDS
-from capray.why.decisive_moment import BranchPoint, Why
+from capray.why.decisive_moment import LUCK, BranchPoint, Why
 from capray.why.narrate_events import FAULT
 
-MOST = 2  # events of a longer time that are named
+MOST = 2  # At most this many events of the decisive interval are named.
 LONG_US = 100_000
 FAULTS = {
-    "partition": "cut",
+    "partition": "network partition",
     "crash-process": "crash",
-    "crash-host": "loss of power",
+    "crash-host": "power loss",
     "pause": "pause",
 }
 
 
 def explain_bad_outcome(why: Why) -> list[str]:
-    """What happened, when it was decided, which of several faults it took, and how sure that is."""
-    return [_what(why), _when(why), *_needed(why), _how_sure(why)]
+    """Describe a failure, its decisive moment, the faults that it needs, and the evidence."""
+    return [
+        _describe_failure(why),
+        _describe_decisive_moment(why),
+        *_describe_necessary_faults(why),
+        _describe_evidence(why),
+    ]
 
 
-def _what(why: Why) -> str:
+def _describe_failure(why: Why) -> str:
     end, seeds = ENDS[why.end], why.seeds
-    again = f"{seeds.ended} of {seeds.runs} repetitions {end.did}"
+    again = f"{seeds.ended} of {seeds.runs} trials with other seeds {end.did}"
+    failure = end.said(why.count)
     if why.by_luck:
-        return f"{end.said(why.count)}. Chance decided it: under the same faults {again}."
+        return f"{failure}. The cause was random timing: with the same faults, {again}."
     if why.turn is None:
-        return f"{end.said(why.count)}, and not by chance: {again}, too."
-    one = FAULTS.get(why.kinds[0], "fault") if len(why.kinds) == 1 else "faults"
-    return f"{end.said(why.count)}. The {one} decided it: {again}, too."
+        return f"{failure}. The failure is systematic: {again} too."
+    cause = FAULTS.get(why.kinds[0], "fault") if len(why.kinds) == 1 else "faults"
+    return f"{failure}. The {cause} caused the failure: {again} too."
 
 
-def _needed(why: Why) -> list[str]:
-    """Nothing where there was one fault, or the one that it took is named already."""
-    said = [f"at {format_moment(fault.at)} {fault.said}" for fault in why.needed]
-    if len(said) > 1:
-        return [f"It took {len(said)} faults, and none can be left out: {'; '.join(said)}."]
-    if said and why.needed[0].said not in _when(why):
-        return [f"It would not have happened without one fault: {said[0]}."]
+def _describe_necessary_faults(why: Why) -> list[str]:
+    """Name the faults that the failure needs, unless the only such fault was already named."""
+    faults = [f"at {format_moment(fault.at)} {fault.said}" for fault in why.needed]
+    if len(faults) > 1:
+        return [f"The failure needs all of these {len(faults)} faults: {'; '.join(faults)}."]
+    if faults and why.needed[0].said not in _describe_decisive_moment(why):
+        return [f"The failure needs this fault: {faults[0]}."]
     return []
 
 
-def _when(why: Why) -> str:
+def _describe_decisive_moment(why: Why) -> str:
     if why.turn is None:
         if why.by_luck:
-            return "No single moment decided: it grew more likely bit by bit."
-        return "No fault decided: without any it happened too."
+            return "No single event was decisive. The failure became more likely gradually."
+        if why.points[0].share > LUCK:
+            return "No fault is needed, because the failure also occurs without any."
+        return "No single fault was found to be decisive."
     before, after = why.turn
-    sure = "certain" if after.share == 1 else "likely"
-    events = _events(why)
+    likelihood = "certain" if after.share == 1 else "likely"
+    events = _describe_events(why)
     if after.at - before.at <= 1 or len({event.at for event in why.events}) == 1:
-        return f"It was {sure} from {format_moment(after.at)} on: {events}."
+        return f"The failure became {likelihood} at {format_moment(after.at)}, when {events}."
     span = f"between {format_moment(before.at)} and {format_moment(after.at)}"
-    return f"It became {sure} {span}{', when ' + events if events else ''}."
+    return f"The failure became {likelihood} {span}{', when ' + events if events else ''}."
 
 
-def _events(why: Why) -> str:
-    """The events that tell most, in their order."""
-    # the schedule's faults come whatever the luck; over a longer time one may have begun it
+def _describe_events(why: Why) -> str:
+    """Describe the most informative events of the decisive interval, in their order."""
+    # Scheduled faults occur under every seed, so they cannot explain a random failure. In a long
+    # interval, however, a fault may have started the chain of events.
     is_long = why.turn is not None and why.turn[1].at - why.turn[0].at > LONG_US
     by_luck = why.by_luck and not is_long
-    there = [event for event in why.events if not (by_luck and event.weight == FAULT)]
-    there = there or why.events
-    most = max((event.weight for event in there), default=0)
-    chosen = list(dict.fromkeys(event.said for event in there if event.weight == most))
-    more = f"; and {len(chosen) - MOST:,} more" if len(chosen) > MOST else ""
+    events = [event for event in why.events if not (by_luck and event.weight == FAULT)]
+    events = events or why.events
+    top_weight = max((event.weight for event in events), default=0)
+    chosen = list(dict.fromkeys(event.said for event in events if event.weight == top_weight))
+    more = f"; and {len(chosen) - MOST:,} more events" if len(chosen) > MOST else ""
     return "; ".join(chosen[:MOST]) + more
 
 
-def _how_sure(why: Why) -> str:
-    did = f" runs {ENDS[why.end].did}"
+def _describe_evidence(why: Why) -> str:
+    did = f" forks {ENDS[why.end].did}"
     if why.turn is None:
         first = why.points[0]
-        return f"Repeated from {format_moment(first.at)} on, {_share(first, did)}."
+        start = format_moment(first.at)
+        return (
+            f"The trial was forked at {start} with new seeds, and {_format_fraction(first, did)}."
+        )
     before, after = why.turn
-    return f"Repeated from just before that, {_share(before, did)}; from just after it, {_share(after)}."
+    return (
+        f"The trial was forked with new seeds. From just before that point, {_format_fraction(before, did)}. "
+        f"From just after it, {_format_fraction(after, ' did')}."
+    )
 
 
-def _share(point: BranchPoint, did: str = "") -> str:
-    """`3 of 10 (11% to 60%)`: the range holds the true share at 95 %. `did`: what so many did."""
+def _format_fraction(point: BranchPoint, did: str = "") -> str:
+    """Format the failing forks of a point, as in "3 of 10 did (95% CI: 11% to 60%)"."""
     if not point.runs:
-        return "all"
+        return f"all{did}"
     low, high = point.range
-    sure = f"{percent(low)} to {percent(high)}"
+    interval = f"{percent(low)} to {percent(high)}"
     if point.ended in (0, point.runs):
-        sure = f"at least {percent(low)}" if point.ended else f"at most {percent(high)}"
-    return f"{point.ended} of {point.runs}{did} ({sure})"
+        interval = f"at least {percent(low)}" if point.ended else f"at most {percent(high)}"
+    return f"{point.ended} of {point.runs}{did} (95% CI: {interval})"
 
 
 def format_moment(us: int) -> str:
-    """A moment: `10 s`, `0.305111 s`."""
+    """Format a time in microseconds as seconds, or as "the start" if it is negative."""
     return "the start" if us < 0 else f"{us / 1_000_000:g} s"

@@ -1,7 +1,7 @@
-"""A trial with the line below it: how likely its bad end still was at each moment.
+"""The figure of `capray why`: the probability of the failure over the time of a trial.
 
-Decides: how the line is drawn, under the requests and on their axis of time.
-May not know: how it was found out.
+The curve shows the fraction of forks from each time that reproduced the failure, with confidence
+intervals. It is drawn below the trial's requests and shares their time axis.
 """
 
 from __future__ import annotations
@@ -18,10 +18,11 @@ from capray.why.decisive_moment import BranchPoint, Why
 from capray.why.describe_findings import explain_bad_outcome, format_moment
 
 S = 1_000_000
-HIGH = {True: 110, False: 90}  # pixels of the line's part, wide and narrow
-NEAR = 9  # pixels: of points that are nearer only the surest keeps its range
+# The height of the curve in pixels, in the wide and the narrow layout.
+HIGH = {True: 110, False: 90}
+NEAR = 9  # Of points that are closer than this many pixels, only one shows its confidence interval.
 SECTION = """
-<section id=why><h2>Why it ended so</h2><p>{said}</p>
+<section id=why><h2>Cause of the failure</h2><p>{said}</p>
 {drawn}</section>"""
 ALONE = """<!doctype html><html lang=en><meta charset=utf-8>
 <meta name=viewport content="width=device-width"><title>{title}</title>
@@ -34,20 +35,20 @@ svg{{max-width:100%;height:auto}}.phone{{display:none}}
 def draw_why(
     trial: TrialSummary, why: Why, name: str, wide: bool = True, colours: Mapping[str, str] = LIGHT
 ) -> str:
-    """The figure as SVG."""
+    """Draw a trial's requests and its failure probability as an SVG with the heading `name`."""
     figure = ProbabilityDrawing(trial, wide, colours)
-    said = explain_bad_outcome(why)
-    figure.heading(name, said[:-1])
+    sentences = explain_bad_outcome(why)
+    figure.heading(name, sentences[:-1])
     figure.y += 20
     figure.sides()
     figure.line(why)
     figure.seconds()
     figure.legend()
-    return figure.svg(f"{name}: {' '.join(said)}")
+    return figure.svg(f"{name}: {' '.join(sentences)}")
 
 
 def why_section(trial: TrialSummary, why: Why) -> str:
-    """The line as a part of a report's page, which has the trial's requests above it."""
+    """Render the explanation and the failure probability as a section of a trial's HTML report."""
     drawn = render_responsive(lambda wide: _line_alone(trial, why, wide))
     said = "<br>".join(escape(sentence) for sentence in explain_bad_outcome(why))
     return SECTION.format(said=said, drawn=drawn)
@@ -61,24 +62,24 @@ def _line_alone(trial: TrialSummary, why: Why, wide: bool) -> str:
 
 
 def why_page(trial: TrialSummary, why: Why, name: str) -> str:
-    """The figure as a page of its own, which opens offline."""
+    """Render the figure of `capray why` as a self-contained HTML page."""
     drawn = render_responsive(lambda wide: draw_why(trial, why, name, wide, PAGE))
     return ALONE.format(title=escape(name), css=css(), drawn=drawn)
 
 
 class ProbabilityDrawing(StripsDrawing):
-    """The strips of a trial, and below them the line."""
+    """A drawing of a trial's request strips that can add the failure probability below them."""
 
     def line(self, why: Why) -> None:
-        """How many of the runs that left at each moment ended as badly."""
+        """Draw the fraction of forks from each time that reproduced the failure."""
         high = HIGH[self.wide]
         self.y += 40
-        asked = f"how many runs {ENDS[why.end].did}?"
+        label = f"percentage that {ENDS[why.end].did}"
         if self.wide:
-            self.text(self.left, f"Repeated from this moment on: {asked}", 12.5)
+            self.text(self.left, f"Forks of the trial from this time: {label}", 12.5)
         else:
-            self.text(self.left, "Repeated from this moment on:", 12.5, down=-16)
-            self.text(self.left, asked, 12.5)
+            self.text(self.left, "Forks of the trial from this time:", 12.5, down=-16)
+            self.text(self.left, label, 12.5)
         self.y += 10
         top, bottom = self.y, self.y + high
         for share in (0, 0.5, 1):
@@ -87,7 +88,7 @@ class ProbabilityDrawing(StripsDrawing):
             said = f"{share:.0%}"
             self.text(self.left - 9, said, 12, "faint", anchor="end", down=y + 4 - self.y)
         places = [(self._x(point), bottom - high * point.share, point) for point in why.points]
-        for x, _, point in self._clear(places):
+        for x, _, point in self._spaced_points(places):
             low, up = (bottom - high * share for share in point.range)
             self.path(f"M{x:.1f} {low:.1f}V{up:.1f}", "stale", 5, 'opacity=".35"')
         way = "L".join(f"{x:.1f} {y:.1f}" for x, y, _ in places)
@@ -95,29 +96,29 @@ class ProbabilityDrawing(StripsDrawing):
         for x, y, _ in places:
             self.path(f"M{x:.1f} {y:.1f}h0", "stale", 6, 'stroke-linecap="round"')
         if why.turn is not None:
-            self._turn(why, top, bottom)
+            self._mark_decisive_event(why, top, bottom)
         self.y = bottom + 4
 
     def _x(self, point: BranchPoint) -> float:
         return min(self.width, self.at(max(0, point.at) / S))
 
-    def _clear(
+    def _spaced_points(
         self, places: list[tuple[float, float, BranchPoint]]
     ) -> list[tuple[float, float, BranchPoint]]:
-        """The points whose ranges stand clear of one another, those of most runs first."""
+        """Select points whose confidence bars do not overlap, preferring those with more forks."""
         chosen: list[tuple[float, float, BranchPoint]] = []
         for one in sorted(places, key=lambda place: -place[2].runs):
             if one[2].runs and all(abs(one[0] - other[0]) >= NEAR for other in chosen):
                 chosen.append(one)
         return chosen
 
-    def _turn(self, why: Why, top: float, bottom: float) -> None:
-        """Where it was decided."""
+    def _mark_decisive_event(self, why: Why, top: float, bottom: float) -> None:
+        """Draw a labelled vertical line at the time of the decisive event."""
         assert why.turn is not None
         x = self._x(why.turn[1])
         self.path(f"M{x:.1f} {top - 4:.1f}V{bottom + 4:.1f}", "ink", 1.4)
-        said = f"decided at {format_moment(round(why.turn[1].at, -3))}"
-        right = x > self.width - 170
+        said = f"decisive event at {format_moment(round(why.turn[1].at, -3))}"
+        right = x > self.width - 190
         self.text(
             x + (-7 if right else 7),
             said,

@@ -1,12 +1,9 @@
-"""Runs that leave a trial at one of its moments, and go on with other luck.
+"""Forks of a running trial that continue with new seeds, for `capray why`.
 
-Decides: how such a run is made: a copy of this process, which costs some milliseconds and copies all
-that a policy may hold.
-May not know: which moments are of interest.
-
-Up to that moment all is as it was, to the byte. From then on every stream of random numbers is
-another one (simulation/reseed.py), and no fault begins that had not begun: so the line also shows
-what each fault did. Runs of the whole schedule under other seeds keep theirs.
+Each fork is a child process from `os.fork`, which takes a few milliseconds and copies any state
+that a policy may hold. A fork is identical to the trial up to the fork time. Then all its random
+streams are reseeded (`capray.simulation.reseed`). By default, faults that have not yet begun are
+cancelled, so that the forks show the effect of each fault.
 """
 
 from __future__ import annotations
@@ -25,13 +22,13 @@ from capray.scenario.scenario import Scenario
 from capray.simulation.reseed import reseed_trial
 from capray.simulation.trial import Trial
 
-START = -1  # the moment before everything
+START = -1  # A time before the first event.
 
 Count = Callable[[Record], int]
 
 
 class Branches:
-    """The runs that leave one trial; each is followed to `until`, and judged there by `count`."""
+    """A runner of forks of one trial. Each fork runs to `until` and is evaluated by `count`."""
 
     def __init__(self, scenario: Scenario, seed: int, until: int, count: Count) -> None:
         self.scenario = scenario
@@ -40,12 +37,15 @@ class Branches:
         self.count = count
         self.trial = Trial(scenario, seed)
         self.trial.now = START
-        self.under_way: deque[tuple[int, int]] = deque()  # process, the pipe of its answer
+        self.under_way: deque[tuple[int, int]] = deque()  # Each child's process ID and result pipe.
         self.most = len(os.sched_getaffinity(0)) if hasattr(os, "sched_getaffinity") else 1
 
     def leave(self, moment: int, lucks: Iterable[int], scheduled: bool = False) -> list[int]:
-        """What `count` gives for a run with each of these lucks that leaves at a moment. `scheduled`:
-        faults begin as they would. Raises TrialsFailed where the policy raised in one."""
+        """Fork the trial at `moment` once for each seed in `lucks`, and return each fork's count.
+
+        If `scheduled` is true, later faults still occur. Raises TrialsFailed if the policy raises
+        an exception in a fork.
+        """
         if moment < self.trial.now:
             self.trial = Trial(self.scenario, self.seed)
         self.trial.advance(moment)
@@ -53,35 +53,36 @@ class Branches:
         try:
             for luck in lucks:
                 if len(self.under_way) == self.most:
-                    counts.append(self._ended())
-                self._begin(luck, scheduled)
+                    counts.append(self._wait_for_oldest())
+                self._start_fork(luck, scheduled)
             while self.under_way:
-                counts.append(self._ended())
+                counts.append(self._wait_for_oldest())
         finally:
-            for process, pipe in self.under_way:  # only where one failed, or the user ends it all
+            # Forks remain only after an error or an interrupt.
+            for process, pipe in self.under_way:
                 os.kill(process, signal.SIGKILL)
                 os.waitpid(process, 0)
                 os.close(pipe)
             self.under_way.clear()
         return counts
 
-    def _begin(self, luck: int, scheduled: bool) -> None:
-        ours, theirs = os.pipe()
+    def _start_fork(self, luck: int, scheduled: bool) -> None:
+        read_end, write_end = os.pipe()
         process = os.fork()
         if process:
-            os.close(theirs)
-            self.under_way.append((process, ours))
+            os.close(write_end)
+            self.under_way.append((process, read_end))
             return
         try:
-            gc.disable()  # to look for garbage would copy all memory
-            answer = msgspec.msgpack.encode(self._go_on(luck, scheduled))
+            gc.disable()  # Garbage collection would touch, and therefore copy, all memory pages.
+            answer = msgspec.msgpack.encode(self._run_fork(luck, scheduled))
             while answer:
-                answer = answer[os.write(theirs, answer) :]
+                answer = answer[os.write(write_end, answer) :]
         finally:
-            os._exit(0)  # nothing else of this process may end twice
+            os._exit(0)  # Skip the exit handlers and buffers that were inherited from the parent.
 
-    def _go_on(self, luck: int, scheduled: bool) -> int | str:
-        """In the copy: the count, or the text of an error."""
+    def _run_fork(self, luck: int, scheduled: bool) -> int | str:
+        """Continue the trial in the child process, and return the count or an error's text."""
         trial = self.trial
         try:
             reseed_trial(trial, luck)
@@ -89,18 +90,18 @@ class Branches:
                 trial.network.call_off()
             trial.advance(self.until)
             return self.count(trial.record(self.until))
-        except Exception as error:  # noqa: BLE001  a policy's own: told to who asked
+        except Exception as error:  # noqa: BLE001  # (the parent reports a policy's error)
             return error_text(error)
 
-    def _ended(self) -> int:
-        """Wait for the run that began first."""
+    def _wait_for_oldest(self) -> int:
+        """Wait for the oldest running fork, and return its count."""
         process, pipe = self.under_way[0]
         with open(pipe, "rb", closefd=False) as answer:
-            said = answer.read()
+            payload = answer.read()
         os.close(pipe)
         os.waitpid(process, 0)
         self.under_way.popleft()
-        count = msgspec.msgpack.decode(said) if said else "it was killed"
+        count = msgspec.msgpack.decode(payload) if payload else "its process was killed"
         if isinstance(count, str):
-            raise TrialsFailed(f"a run that went on with other luck failed:\n{count}")
+            raise TrialsFailed(f"a fork of the trial with a new seed failed:\n{count}")
         return int(count)

@@ -115,7 +115,7 @@ def test_a_cluster_in_a_file_says_the_question_too(tmp_path, monkeypatch, capsys
         (["choose", "etcd", "--fear", "flood"], "fear: 'flood'"),
         (["choose", "oracle"], "policy: 'oracle'"),
         (["choose", "redis", "--engine", "cloud"], "engine: 'cloud'"),
-        (["run", "--fear", "crash", "--partition", "halves"], "no --partition beside it"),
+        (["run", "--fear", "crash", "--partition", "halves"], "no --partition at the same time"),
     ],
 )
 def test_what_cannot_be_asked_is_one_line(words, said, monkeypatch, capsys):

@@ -60,10 +60,10 @@ class NeverComesBack(Abd):
 @pytest.mark.parametrize(
     ("policy", "faults", "claim", "complaint"),
     [
-        (NeverSyncs, "power", "no-lost-writes", "a write is gone that was acknowledged"),
-        (ForgetsTheRecord, "power", "tells-the-record", "told the record"),
-        (GoesByTheTimeOfDay, "clock", "clocks-end-nothing", "a clock that is set ends a "),
-        (NeverComesBack, "crash", "answers", "answers nothing in the end"),
+        (NeverSyncs, "power", "no-lost-writes", "a write that was acknowledged"),
+        (ForgetsTheRecord, "power", "tells-the-record", "the last version that it reported"),
+        (GoesByTheTimeOfDay, "clock", "clocks-end-nothing", "a clock jump makes a "),
+        (NeverComesBack, "crash", "answers", "fails all its final reads"),
     ],
 )
 def test_a_mistake_is_noticed(policy: Any, faults: str, claim: str, complaint: str) -> None:
@@ -75,9 +75,14 @@ def test_a_mistake_is_noticed(policy: Any, faults: str, claim: str, complaint: s
 @pytest.mark.parametrize(
     ("incident", "claim", "complaint", "mended"),
     [
-        ("zookeeper-lock-until-told", "one-holder", "two hold the lock seat at once", "suspended"),
-        ("lock-holder-stands-still", "fenced", "the later has no higher token", "etcd"),
-        ("money-from-nothing", "keeps-the-money", "hold 80 more than at first", "in_place"),
+        (
+            "zookeeper-lock-until-told",
+            "one-holder",
+            "two clients hold the lock seat at once",
+            "suspended",
+        ),
+        ("lock-holder-stands-still", "fenced", "is not higher than the earlier token", "etcd"),
+        ("money-from-nothing", "keeps-the-money", "hold 80 more than at the start", "in_place"),
         ("money-two-orders", "isolated", "not repeatable-read: long fork", "one_server"),
         ("money-gone-in-a-failover", "keeps-acknowledged", "were confirmed: 1", "synchronous"),
     ],

@@ -77,10 +77,10 @@ def test_patroni_is_excused_where_two_promotions_get_one_timelines_number() -> N
     """rewind.py, _check_timeline_and_lsn: `local_timeline == primary_timeline` needs no rewind. After
     its restart A is promoted to timeline 2, and so is B, which has not heard of that."""
     named, promised = patroni_says("1s crash A for 1s", rewinds=True)
-    assert "of x there is 1 on node 0, nothing on node 1" in named and not promised
+    assert "x is 1 on node 0, nothing on node 1" in named and not promised
 
 
 def test_patroni_is_excused_from_nothing_else() -> None:
     assert patroni_says("", rewinds=True) == ("", "")
     named, promised = patroni_says("", rewinds=False)
-    assert "replicas never agree" in named and promised == named
+    assert "replicas do not converge" in named and promised == named

@@ -79,7 +79,7 @@ def test_a_find_is_written_first_and_made_small_while_there_is_time(
     monkeypatch.setattr("capray.searching.api.time", clock)
     [find] = capray.search(AnswersAlone, ["linearizable"], "60s", out=tmp_path)
     assert not find.small and "requests" not in find.scenario
-    assert list(recheck_counterexamples(tmp_path)) == [(Path(find.story), "still breaks")]
+    assert list(recheck_counterexamples(tmp_path)) == [(Path(find.story), "still fails.")]
 
 
 def test_a_given_story_keeps_its_requests() -> None:
@@ -105,9 +105,9 @@ def test_a_claim_whose_measure_no_trial_has_is_refused() -> None:
 def test_earlier_finds_still_break_or_are_mended(tmp_path: Path) -> None:
     [find] = capray.search(AnswersAlone, ["linearizable"], schedules=40, out=tmp_path)
     file = Path(find.story)
-    assert list(recheck_counterexamples(tmp_path)) == [(file, "still breaks")]
+    assert list(recheck_counterexamples(tmp_path)) == [(file, "still fails.")]
     file.write_text(file.read_text().replace(find.policy, "abd"))
-    assert list(recheck_counterexamples(tmp_path)) == [(file, "is mended")]
+    assert list(recheck_counterexamples(tmp_path)) == [(file, "now passes.")]
 
 
 def test_the_same_seed_makes_the_same_finds() -> None:

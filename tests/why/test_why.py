@@ -122,10 +122,10 @@ def test_luck_that_decided_is_found_to_the_event() -> None:
     assert low < 0.25 < high  # the coin's own
     assert [event.said for event in found.events] == ["the timer `coin` of machine 0 ran out"]
     assert explain_bad_outcome(found)[1] == (
-        "It was certain from 2.5 s on: the timer `coin` of machine 0 ran out."
+        "The failure became certain at 2.5 s, when the timer `coin` of node 0 fired."
     )
     named = why(tossed(), unlucky(tossed()), names=("Ann", "Bob", "Cy"))
-    assert named is not None and named.events[0].said == "the timer `coin` of Ann ran out"
+    assert named is not None and named.events[0].said == "the timer `coin` of Ann fired"
     assert msgspec.json.decode(msgspec.json.encode(found), type=Why) == found
 
 
@@ -139,7 +139,7 @@ def test_where_the_schedule_decides_the_fault_is_named() -> None:
     assert found is not None and not found.by_luck and found.end == "unanswered"
     assert found.turn is not None and [one.at for one in found.turn] == [2 * S - 1, 2 * S]
     assert explain_bad_outcome(found)[1] == (
-        "It was certain from 2 s on: 1 of 3 nodes, the leader, was isolated for 1 s."
+        "The failure became certain at 2 s, when 1 of 3 nodes, the leader, was isolated for 1 s."
     )
 
 
@@ -150,8 +150,10 @@ def test_every_fault_is_named_without_which_it_ends_otherwise() -> None:
     found = why(story.scenario(), names=story.node_names())
     assert found is not None and [one.at for one in found.needed] == [100_000, 500_000]
     what, _, took, _ = explain_bad_outcome(found)
-    assert what.endswith("The faults decided it: 5 of 5 repetitions left requests unanswered, too.")
-    assert took.startswith("It took 2 faults, and none can be left out: at 0.1 s 1 of 3 nodes")
+    assert what.endswith(
+        "caused the failure: 5 of 5 trials with other seeds had failed requests too."
+    )
+    assert took.startswith("The failure needs all of these 2 faults: at 0.1 s 1 of 3 ")
     assert "for 2 s (A); at 0.5 s " in took and took.endswith("for 2 s (B).")
 
 
@@ -220,9 +222,9 @@ def test_the_figure_says_and_shows_the_moment() -> None:
     for wide in (True, False):
         drawn = ElementTree.fromstring(draw_why(trial, found, "<Coin>", wide))
         said = [text.text for text in drawn.iter("{http://www.w3.org/2000/svg}text")]
-        assert "<Coin>" in said and "decided at 2.5 s" in said and "100%" in said
+        assert "<Coin>" in said and "decisive event at 2.5 s" in said and "100%" in said
     section = why_section(trial, found)
-    assert "decided at 2.5 s" in section and "<Coin>" not in section
+    assert "decisive event at 2.5 s" in section and "<Coin>" not in section
 
 
 def test_a_directory_has_the_line_on_its_page(
@@ -234,10 +236,10 @@ def test_a_directory_has_the_line_on_its_page(
     explain(trial, "", None, tmp_path / "new", False)
     assert capsys.readouterr().out.splitlines() == [
         *explain_bad_outcome(answer()),
-        f"Open it: {tmp_path / 'new' / 'report.html'}",
+        f"Report: {tmp_path / 'new' / 'report.html'}",
     ]
     page = (tmp_path / "new" / "report.html").read_text()
-    assert "Why it ended so" in page and "decided at 2.5 s" in page
+    assert "Cause of the failure" in page and "decisive event at 2.5 s" in page
     (tmp_path / "why.txt").write_text("somebody's own")
     with pytest.raises(InputError, match="an empty or new directory"):
         explain(trial, "", None, tmp_path, False)

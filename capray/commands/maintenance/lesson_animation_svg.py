@@ -1,12 +1,9 @@
-"""The lesson as a short loop, an SVG that any browser plays, for the manual.
+"""An animated SVG of the introductory lesson, for the manual.
 
-Decides: which steps are shown, for how long, and what stands still at the end.
-May not know: how a story was run. All that is shown is in what `capray play` shows of it: who
-asked, what they were told, which messages were stopped, what each machine holds.
-
-It begins with what came out, for who looks for two seconds: who was told ok. Then it tells from the
-cut on how that came about, until the network is healed. Who wants less motion sees the last picture
-alone.
+The animation is built only from the data that `capray play` shows: the requests, their results, the
+blocked messages and the value on each node. It opens with the outcome, for readers who only glance
+at it, and then shows the steps from the start of the partition until it heals. A browser that
+prefers reduced motion shows only the last frame.
 """
 
 from __future__ import annotations
@@ -21,21 +18,28 @@ from capray.report.figures.static.canvas import Drawing
 from capray.theme import DARK, FONT, LIGHT, LOOK, ValueColours, join_names
 
 CLOSING = "One truth, or an answer for everybody. Not both."
-FIRST_S, CUT_S, ASKED_S, TOLD_S, LAST_S = 4.0, 1.5, 0.9, 2.0, 3.0  # seconds that a picture stays
-EDGE = 20  # between the card's edge and what is in it
-R, LINE = 35, 126  # a machine's radius, and the height at which machines stand
-LEFT, RIGHT = 62, 46  # room for words above the outermost machines
-SOON_US, LATE_US = 2_000, 1_000_000  # sent at once; as good as never arrived
+# The duration of each kind of frame, in seconds.
+FIRST_S, CUT_S, ASKED_S, TOLD_S, LAST_S = 4.0, 1.5, 0.9, 2.0, 3.0
+EDGE = 20  # The card's padding, in pixels.
+R, LINE = 35, 126  # A node's radius, and the y coordinate of the row of nodes.
+LEFT, RIGHT = 62, 46  # The margins for the labels above the outermost nodes.
+# A message belongs to a request if it is sent within SOON_US, and counts as blocked if it arrives
+# after LATE_US.
+SOON_US, LATE_US = 2_000, 1_000_000
 TELLS = {"ok": ("✓ ok", "answered"), "fail": ("✗ refused", "cut"), "info": ("no answer", "cut")}
 STILL = "@media (prefers-reduced-motion: reduce) { .frame { display: none } .last { opacity: 1 !important } }"
 
 Film = Mapping[str, Any]
-Told = tuple[str, str, str]  # what was asked, what was told, and its colour
+Told = tuple[str, str, str]  # The request's label, the response's label and the response's colour.
 
 
 class LessonFrame(NamedTuple):
-    """One picture of the loop: its words, the instant that it shows, what stands above the machines
-    of each store, the requests whose messages fly, and what each store kept in the end."""
+    """One frame of the lesson's animation.
+
+    It lasts `seconds`, has the caption `words` and shows the simulated time `at`. For each
+    database, `told` holds the labels above its nodes, `asks` the request whose messages are
+    animated, and `ends` the outcome line with its colour.
+    """
 
     seconds: float
     words: str
@@ -48,7 +52,9 @@ class LessonFrame(NamedTuple):
 def draw_lesson(
     shown: Mapping[str, Any], wide: bool = True, colours: Mapping[str, str] = LIGHT
 ) -> str:
-    """`shown`: what `capray play` shows of a story, as plain data."""
+    """Render the lesson as an animated SVG. `shown` is the story data that `capray play`
+    displays.
+    """
     loop = LessonAnimation(shown, wide, colours)
     for picture in build_lesson_frames(shown):
         loop.add(picture)
@@ -57,8 +63,10 @@ def draw_lesson(
 
 # ---- which pictures ------------------------------------------------------------------------------
 def build_lesson_frames(shown: Mapping[str, Any]) -> list[LessonFrame]:
-    """From the cut until the network is healed: each request first as it is asked, then as it was
-    answered."""
+    """Build the frames from the start of the partition until it heals, framed by the outcome.
+
+    Each request gets one frame while it is pending and another with its response.
+    """
     films = [store["film"] for store in shown["stores"]]
     kinds = [scene["do"] for scene in shown["scenes"]]
     first, healed = kinds.index("cut"), kinds.index("heal") if "heal" in kinds else len(kinds)
@@ -66,7 +74,7 @@ def build_lesson_frames(shown: Mapping[str, Any]) -> list[LessonFrame]:
     ends = [scene["at"] for scene in shown["scenes"][first + 1 : healed + 1]]
     told: list[dict[int, Told]] = [{} for _ in films]
     writes: list[dict[int, Told]] = [{} for _ in films]
-    out: list[LessonFrame] = []
+    frames: list[LessonFrame] = []
     settled = int(shown["until"])
     for scene, end in zip(scenes, [*ends, shown["until"]]):
         settled = end - 1
@@ -77,38 +85,38 @@ def build_lesson_frames(shown: Mapping[str, Any]) -> list[LessonFrame]:
                 if ask:
                     words[ask["node"]] = (question, "…", "faint")
             before = [dict(words) for words in told]
-            out.append(LessonFrame(ASKED_S, _caption(scene), scene["at"] - 1, before, asks))
+            frames.append(LessonFrame(ASKED_S, _caption(scene), scene["at"] - 1, before, asks))
             for words, kept, film, ask in zip(told, writes, films, asks):
                 if ask:
                     words[ask["node"]] = _reply(film, ask, question)
                     if ask["f"] == "write":
                         kept[ask["node"]] = words[ask["node"]]
         lasts = TOLD_S if any(asks) else CUT_S
-        out.append(LessonFrame(lasts, _caption(scene), settled, [dict(words) for words in told]))
+        frames.append(LessonFrame(lasts, _caption(scene), settled, [dict(words) for words in told]))
     outcomes = [_outcome(film) for film in films]
     last = LessonFrame(LAST_S, CLOSING, settled, writes, ends=outcomes)
-    return [last._replace(seconds=FIRST_S, words=str(shown["title"])), *out, last]
+    return [last._replace(seconds=FIRST_S, words=str(shown["title"])), *frames, last]
 
 
 def _request_of(film: Film, scene: Mapping[str, Any]) -> Mapping[str, Any] | None:
-    """The request of a step."""
+    """Return the request that a story step made, or None if the step is not a request."""
     asked = (op for op in film["asked"] if op["at"] == scene["at"] and op["f"] == scene["do"])
     return next(asked, None)
 
 
 def _question(scene: Mapping[str, Any], asks: Sequence[Mapping[str, Any] | None]) -> str:
-    """`seat = ann` for a write, `whose seat?` for a read."""
+    """Label a request, as in "seat = ann" for a write and "whose seat?" for a read."""
     value = next(ask.get("value") for ask in asks if ask)
     return f"whose {scene['key']}?" if value is None else f"{scene['key']} = {value}"
 
 
 def _caption(scene: Mapping[str, Any]) -> str:
-    """What the author says of a step, up to the first comma or full stop."""
+    """Return a step's remark or description, up to its first punctuation mark."""
     return re.split(r"[,.;:]", scene["remark"] or scene["words"])[0] + "."
 
 
 def _reply(film: Film, ask: Mapping[str, Any], question: str) -> Told:
-    """What stands above a machine once it has answered."""
+    """Return the labels and the colour to show above a node after it has responded."""
     if ask["f"] == "read" and ask["type"] == "ok":
         result = str(ask.get("result"))
         return (
@@ -116,29 +124,35 @@ def _reply(film: Film, ask: Mapping[str, Any], question: str) -> Told:
             if ask.get("stale")
             else (question, result, "answered")
         )
-    too = any(
-        (one["f"], one["type"], one["key"]) == ("write", "ok", ask["key"])
-        and one["at"] < ask["at"]
-        and one.get("side") not in (None, ask.get("side"))
-        for one in film["asked"]
+    conflicts = any(
+        (earlier["f"], earlier["type"], earlier["key"]) == ("write", "ok", ask["key"])
+        and earlier["at"] < ask["at"]
+        and earlier.get("side") not in (None, ask.get("side"))
+        for earlier in film["asked"]
     )
-    if ask["type"] == "ok" and too:  # the other side was told yes before
+    if ask["type"] == "ok" and conflicts:  # The other side has already acknowledged a write.
         return question, "✓ ok, too", "said"
     return question, *TELLS[ask["type"]]
 
 
 def _outcome(film: Film) -> tuple[str, str]:
-    """Whose writes were accepted while the network was cut, and the colour of that."""
+    """Return a sentence on which writes were acknowledged during the partition, and its colour."""
     writes = [op for op in film["asked"] if op.get("side") and op["f"] == "write"]
-    told = [str(op["value"]) for op in writes if op["type"] == "ok"]
-    if len(told) < 2:
-        return f"Only {told[0]} was told ok" if told else "Nobody was told ok", "ink"
-    said = join_names(told)
-    return f"{said[0].upper()}{said[1:]} were {'both' if len(told) == 2 else 'all'} told ok", "said"
+    acknowledged = [str(op["value"]) for op in writes if op["type"] == "ok"]
+    if len(acknowledged) < 2:
+        return (
+            f"Only {acknowledged[0]} was told ok" if acknowledged else "Nobody was told ok",
+            "ink",
+        )
+    names = join_names(acknowledged)
+    return (
+        f"{names[0].upper()}{names[1:]} were {'both' if len(acknowledged) == 2 else 'all'} told ok",
+        "said",
+    )
 
 
 def _holds(film: Film, node: int, key: str, at: int) -> list[str]:
-    """What a machine holds of a key at an instant: several values where it kept them all."""
+    """Return a node's values for a key at the time `at`. There are several if it keeps siblings."""
     look = [one for one in film["looks"][node] if one[0] <= at][-1]
     value = look[4].get(key, [])
     return sorted(map(str, value if isinstance(value, list) else [value]))
@@ -146,7 +160,7 @@ def _holds(film: Film, node: int, key: str, at: int) -> list[str]:
 
 # ---- how they are drawn --------------------------------------------------------------------------
 class LessonAnimation:
-    """The pictures one after another, in a card."""
+    """A builder of the SVG card that shows the lesson's frames in a loop."""
 
     def __init__(self, shown: Mapping[str, Any], wide: bool, colours: Mapping[str, str]) -> None:
         self.stores, self.key, self.colours = shown["stores"], shown["keys"][0], dict(colours)
@@ -158,7 +172,7 @@ class LessonAnimation:
         self.frames: list[str] = []
 
     def add(self, picture: LessonFrame) -> None:
-        """One more picture."""
+        """Append a frame to the animation."""
         lines = [picture.words] if self.wide else wrap(picture.words, 30)
         out = Drawing(self.panel, self.colours)
         for i, line in enumerate(lines):
@@ -182,7 +196,7 @@ class LessonAnimation:
         self.begun += picture.seconds
 
     def _store(self, picture: LessonFrame, number: int) -> str:
-        """The machines of one store, in a row as the cut groups them."""
+        """Draw the nodes of one database in a row, grouped by their side of the partition."""
         store = self.stores[number]
         film, out = store["film"], Drawing(self.panel, self.colours)
         xs, cut = _places(film, self.panel)
@@ -214,7 +228,7 @@ class LessonAnimation:
         return "".join(out.parts)
 
     def _machine(self, out: Drawing, film: Film, node: int, x: float, at: int) -> None:
-        """A machine with what it holds, in the colour of that value."""
+        """Draw a node with its name and its value, in the colour of that value."""
         value = "+".join(_holds(film, node, self.key, at))
         fill, edge = self.colours["paper"], self.colours["missing"]
         if value:
@@ -231,7 +245,7 @@ class LessonAnimation:
             out.parts.append(f'<text x="{x:.0f}" y="{LINE + down}" {look}>{escape(said)}</text>')
 
     def _is_stopped(self, film: Film, ask: Mapping[str, Any]) -> bool:
-        """Whether the cut stops what the asked machine sends."""
+        """Return whether the partition blocks a message that a node sends for this request."""
         return any(
             arrived is None or arrived > ask["at"] + LATE_US
             for sent, arrived, src, *_ in film["messages"]
@@ -246,7 +260,7 @@ class LessonAnimation:
         cut: float | None,
         seconds: float,
     ) -> list[str]:
-        """What the asked machine sends at once: it arrives, or stops at the cut."""
+        """Animate the messages that a request triggers, which arrive or stop at the partition."""
         src, at = ask["node"], ask["at"]
         sent = [one for one in film["messages"] if one[2] == src and at <= one[0] < at + SOON_US]
         out = []
@@ -263,7 +277,7 @@ class LessonAnimation:
         return out
 
     def svg(self, title: str) -> str:
-        """The whole loop."""
+        """Return the complete SVG document."""
         many = len(self.stores)
         inside = many * (self.panel + 44) - 44 if self.wide else self.panel
         width, high = (
@@ -281,7 +295,7 @@ class LessonAnimation:
 
 
 def _places(film: Film, width: int) -> tuple[list[float], float | None]:
-    """Where machines stand, side by side as the first cut groups them, and where that cut is."""
+    """Return the x coordinates of the nodes, and of the first partition's line if there is one."""
     cut = next((one for one in film["faults"] if one["groups"]), None)
     groups = cut["groups"] if cut else [range(len(film["names"]))]
     step = (width - LEFT - RIGHT) / (len(film["names"]) - 1 + 0.55 * (len(groups) - 1))
@@ -296,7 +310,7 @@ def _places(film: Film, width: int) -> tuple[list[float], float | None]:
 
 
 def _animated(what: str, total: float, times: str, values: str, more: str = "") -> str:
-    """A change that is repeated with the loop."""
+    """Return an SVG `<animate>` element that changes an attribute in every loop."""
     when = f' keyTimes="{times}"' if times else ""
     more = f" {more}" if more else ""
     return f'<animate attributeName="{what}"{more} dur="{total:g}s" repeatCount="indefinite"{when} values="{values}"/>'

@@ -1,7 +1,6 @@
-"""The trial that a command's options name: `capray run`'s, and of every command that looks at one.
+"""The construction of one trial from a scenario file and command-line options.
 
-Decides: how a file and the options beside it become one scenario.
-May not know: what is done with the trial.
+`capray run`, `capray why` and `capray search` share this code. Options override the file.
 """
 
 from __future__ import annotations
@@ -31,7 +30,7 @@ _CONFIG_NAME = re.compile(r"(?i)\.(?:ya?ml|conf|cfg|cnf|properties|service|env|c
 
 
 class FaultOptions(msgspec.Struct, frozen=True):
-    """What --partition and the options that belong to it say, or --fear."""
+    """The values of `--partition`, `--at`, `--for`, `--on` and `--fear`."""
 
     shape: str | None = None
     at: str | None = None
@@ -41,19 +40,20 @@ class FaultOptions(msgspec.Struct, frozen=True):
 
 
 class NamedTrial(msgspec.Struct, frozen=True, kw_only=True):
-    """A trial, and what it was made from."""
+    """A scenario and a seed, with the story, the plain data and the file that they came from."""
 
     scenario: Scenario
     seed: int
-    story: Story | None = None  # which it tells
-    raw: dict[str, Any] = {}  # the file's plain data, with all options
+    story: Story | None = None
+    raw: dict[str, Any] = {}  # The file's data, with the options applied.
     file: Path | None = None
     config: ClusterConfig | None = None  # The result of reading the files of `--config`.
 
     @property
     def told_from(self) -> tuple[dict[str, Any], Path, str] | None:
-        """Of a story what its figure and its page are told from: its plain data, its file, and the
-        variant that is still to be put in."""
+        """The data, file and (empty) variant from which a story is rendered, or None if no
+        story.
+        """
         return (
             ({**self.raw, "seed": self.seed}, self.file, "") if self.story and self.file else None
         )
@@ -69,8 +69,11 @@ def trial_from_options(
     config_files: Sequence[Path] = (),
     **fields: object,
 ) -> NamedTrial:
-    """The trial of a scenario's or a story's file, over which the options go; `fields` are those of
-    the scenario itself. Raises InputError."""
+    """Build a trial from a scenario or story file, and apply the command-line options to it.
+
+    `fields` are top-level scenario fields, of which None values are ignored. A note is printed for
+    each option that has no effect. Raises InputError for invalid input.
+    """
     require_parent_option("--partition SHAPE", cut.shape, at=cut.at, for_=cut.lasts, on=cut.on)
     raw = _read_scenario(file, variant)
     seed = _checked_seed(raw.get("seed", 0) if seed is None else seed)
@@ -91,7 +94,7 @@ def trial_from_options(
         raw["faults"] = _faults(cut.shape, cut, seed)
     if cut.fears:
         if cut.shape is not None:
-            raise invalid_value("fear", " ".join(cut.fears), "no --partition beside it")
+            raise invalid_value("fear", " ".join(cut.fears), "no --partition at the same time")
         raw = apply_fault_profiles(raw, [parse_fault_profile(one) for one in cut.fears])
     story = story_from_dict(raw) if is_story(raw) else None
     with warnings.catch_warnings():
@@ -120,9 +123,9 @@ def _read_scenario(path: Path | None, variant: str) -> dict[str, Any]:
         )
     path = story_file(path)
     raw: dict[str, Any] = read_toml(path) if path else {}
-    raw.pop("choose", None)  # what `capray choose` reads of the same file
+    raw.pop("choose", None)  # Only `capray choose` reads this table.
     if path and not raw:
-        warn_input(f"{path} is empty: the defaults are run")
+        warn_input(f"{path} is empty, so the default scenario is used")
     return apply_variant(raw, variant) if variant else raw
 
 
@@ -133,37 +136,37 @@ def _checked_seed(seed: object) -> int:
 
 
 def parse_settings(pairs: list[str]) -> dict[str, Any]:
-    """`KEY=VALUE` pairs as a dict.  Raises InputError for a pair without `=`."""
-    out: dict[str, Any] = {}
+    """Parse `KEY=VALUE` strings into a dict, and raise InputError for a string without `=`."""
+    settings: dict[str, Any] = {}
     for pair in pairs:
         name, equals, value = pair.partition("=")
         if not equals or not name:
             raise invalid_value("--set", pair, "KEY=VALUE")
-        out[name.replace("-", "_")] = value
-    return out
+        settings[name.replace("-", "_")] = value
+    return settings
 
 
 def drop_unset_options(**fields: object) -> dict[str, Any]:
-    """What was given on the command line."""
+    """Return only the options whose value is not None."""
     return {name: value for name, value in fields.items() if value is not None}
 
 
 def require_parent_option(option: str, given: object, **idle: str | None) -> None:
-    """Refuse options that would be ignored, since what they belong to was not given."""
+    """Raise InputError if an option in `idle` is set although the `option` that it needs is not."""
     for name, value in idle.items():
         if value is not None and given is None:
-            raise invalid_value(name.strip("_"), value, f"{option} beside it, which it belongs to")
+            raise invalid_value(name.strip("_"), value, f"effect only together with {option}")
 
 
 def _table(raw: dict[str, Any], name: str) -> dict[str, Any]:
-    found = raw.get(name, {})
-    if not isinstance(found, dict):
-        raise invalid_value(name, found, f"a table: [{name}]")
-    return found
+    table = raw.get(name, {})
+    if not isinstance(table, dict):
+        raise invalid_value(name, table, f"a table: [{name}]")
+    return table
 
 
 def _faults(shape: str, cut: FaultOptions, seed: int) -> list[dict[str, Any]]:
-    """The faults that --partition means."""
+    """Translate `--partition` and its related options into a scenario's list of faults."""
     if shape == "none":
         return []
     at, length = AT if cut.at is None else cut.at, FOR if cut.lasts is None else cut.lasts

@@ -1,10 +1,7 @@
-"""Standard output for a command's answers alone.
+"""Standard output for commands, protected from Ray's messages and from closed pipes.
 
-Decides: what is an answer, and goes to standard output, and what is a report beside it.
-May not know: commands.
-
-A reader who has seen enough (`capray check *.jsonl | head -1`) is no error, and the status stays
-the answer's: a command that judges goes on without a reader, any other ends there, with 0.
+A reader that closes the pipe early, as in `capray check *.jsonl | head -1`, is not an error. A
+command whose exit code is a verdict then continues without output. Any other command exits with 0.
 """
 
 from __future__ import annotations
@@ -19,8 +16,11 @@ JUDGES = {"check", "compare", "reproduce"}
 
 
 class MainThreadStdout(io.TextIOBase):
-    """Standard output for this thread's answers alone. Ray prints what its machines report (a node
-    that died) from threads of its own, to standard output: that goes to standard error."""
+    """A replacement for `sys.stdout` that sends the output of other threads to standard error.
+
+    Ray prints events such as a dead node to standard output from its own threads, which would
+    corrupt the output of `--json`.
+    """
 
     def __init__(self) -> None:
         self.out, self.err, self.thread = sys.stdout, sys.stderr, threading.get_ident()
@@ -52,17 +52,17 @@ class MainThreadStdout(io.TextIOBase):
 
 
 def print_table(lines: Sequence[Sequence[str]]) -> None:
-    """Print lines of cells, each column as wide as its longest."""
+    """Print rows of cells as left-aligned columns."""
     widths = [max(map(len, column)) for column in zip(*lines)]
     for line in lines:
         print("  ".join(cell.ljust(width) for cell, width in zip(line, widths)).rstrip())
 
 
 def handle_closed_stdout() -> None:
-    """Go on, or end, now that the reader of standard output has closed it."""
+    """Exit with 0 after a broken pipe, or discard further output if the exit code is a verdict."""
     if len(sys.argv) < 2 or sys.argv[1] not in JUDGES:
         os._exit(0)
-    # what is still in Python's buffer, and what follows, goes nowhere
+    # Send the buffered output and all later output to the null device.
     nowhere = os.open(os.devnull, os.O_WRONLY)
     os.dup2(nowhere, sys.__stdout__.fileno() if sys.__stdout__ else 1)
     os.close(nowhere)

@@ -1,8 +1,4 @@
-"""What `capray` says by itself, and to a command that there is not.
-
-Decides: the three ways in, and which command was meant.
-May not know: what commands do.
-"""
+"""The text that `capray` prints without arguments, and its error for an unknown command."""
 
 from __future__ import annotations
 
@@ -12,30 +8,37 @@ from difflib import get_close_matches
 from capray.errors import InputError
 
 WAYS_IN = """\
-New here?          capray play
-Your Redis broke?  capray play redis-short-outage
-Your own cut?      capray run --help"""
-FOR = {  # what one is after -> its commands
-    "see": "play gallery course",
-    "measure": "run sweep experiment",
-    "understand": "why search choose policies",
-    "judge a log": "check import",
-    "use results": "report compare reproduce export",
+capray simulates the replication protocols of real databases under network
+partitions, and measures their availability and consistency.
+
+Take an interactive lesson    capray play
+Replay a real outage          capray run redis-short-outage
+Simulate your own partition   capray run --policy etcd --partition halves"""
+FOR = {  # The commands for each purpose.
+    "Learn": "play gallery course",
+    "Measure": "run sweep experiment",
+    "Investigate": "why search choose policies",
+    "Check real histories": "check import",
+    "Use results": "report compare reproduce export",
 }
 
 
 def welcome(commands: Sequence[str]) -> str:
-    """Three lines for who is new, then all commands by what they are for."""
-    groups = {f"to {what}": names.split() for what, names in FOR.items()}
-    groups["and"] = [one for one in commands if not any(one in own for own in groups.values())]
-    lines = [f"{what:19}{', '.join(own)}" for what, own in groups.items() if own]
-    return "\n".join([WAYS_IN, "", *lines, "", "What each does: capray --help"])
+    """Return an introduction with three example commands, and all commands grouped by purpose."""
+    groups = {heading: names.split() for heading, names in FOR.items()}
+    groups["Other"] = [
+        command
+        for command in commands
+        if not any(command in members for members in groups.values())
+    ]
+    lines = [f"{heading:30}{', '.join(members)}" for heading, members in groups.items() if members]
+    return "\n".join([WAYS_IN, "", *lines, "", "`capray --help` describes every command."])
 
 
 def no_such_command(typed: str, commands: Sequence[str]) -> InputError:
-    """The complaint, with the command that was meant where one is near."""
-    begun = [one for one in commands if typed and one.startswith(typed.lower())]
-    near = begun or get_close_matches(typed.lower(), commands, 1)
-    if near:
-        return InputError(f"No such command {typed!r}. Did you mean {' or '.join(near)}?")
+    """Build the error for an unknown command, and suggest a similar command if there is one."""
+    prefixed = [command for command in commands if typed and command.startswith(typed.lower())]
+    suggestions = prefixed or get_close_matches(typed.lower(), commands, 1)
+    if suggestions:
+        return InputError(f"No such command {typed!r}. Did you mean {' or '.join(suggestions)}?")
     return InputError(f"No such command {typed!r}; it takes one of {', '.join(commands)}")

@@ -1,10 +1,8 @@
-"""The lines of a terminal: how long ones are broken, and the one that says how far a command is.
+"""Line wrapping and the progress line for output to a terminal.
 
-Decides: where a line may be broken, and that progress is wiped before anything else is printed.
-May not know: what lines say.
-
-A command just prints. Within `fit_output_to_terminal`, which every command runs in, what goes to a
-terminal is broken at words. What goes to a file or a pipe stays as it is, and so does JSON.
+Commands simply call `print`. They run inside `fit_output_to_terminal`, which wraps long lines at
+word boundaries and erases the progress line before other output. JSON, and all output to a file or
+a pipe, is left unchanged.
 """
 
 from __future__ import annotations
@@ -17,12 +15,13 @@ from collections.abc import Iterator
 from contextlib import contextmanager, redirect_stderr, redirect_stdout, suppress
 from typing import Any, TextIO
 
-USUAL = 80  # columns, where no terminal says how many
-ROOM = 24  # columns that a table's last cell needs to go on below itself
+USUAL = 80  # The width in columns if the terminal's width is unknown.
+ROOM = 24  # A table's last cell wraps within its own column if that column is at least this wide.
 WIPE = "\r\033[K"
 _STYLE = re.compile(r"\033\[[0-9;?]*[A-Za-z]")
-_COMMAND = re.compile(r" *capray [a-z]+ (?!.*\S  )(?!.*[.:]$)")  # no table's row, no sentence
-_PIECE = re.compile(  # blanks, and what no line ends in if it can be helped
+# Excludes table rows and sentences.
+_COMMAND = re.compile(r" *capray [a-z]+ (?!.*\S  )(?!.*[.:]$)")
+_PIECE = re.compile(  # Matches spaces followed by text that should stay on one line.
     r"""(\ *)(
         (?: `[^`]*`                                # a command within a sentence
           | capray(?:\ [^ ]*[^ ,.;:])+             # the same, up to a comma or a full stop
@@ -37,88 +36,90 @@ _ARGUMENT = re.compile(r"""( *)((?:--[a-z-]+ (?!-)|'[^']*'|"[^"]*"|[^ ])+)""")
 
 
 def columns(stream: Any = None) -> int:
-    """The width of the terminal that standard output, or `stream`, goes to; else what COLUMNS
-    says, or USUAL."""
+    """Return the terminal width of `stream` (standard output by default), or $COLUMNS, or 80."""
     with suppress(OSError, ValueError):
-        if found := os.get_terminal_size((stream or sys.stdout).fileno()).columns:
-            return found
-    said = os.environ.get("COLUMNS", "")
-    return int(said) if said.isdecimal() and int(said) else USUAL
+        if width := os.get_terminal_size((stream or sys.stdout).fileno()).columns:
+            return width
+    setting = os.environ.get("COLUMNS", "")
+    return int(setting) if setting.isdecimal() and int(setting) else USUAL
 
 
 def wrap_line(line: str, width: int) -> list[str]:
-    """A line as lines of at most `width` columns, broken at blanks; a longer word stays whole.
-    An indented line goes on as far in, a table's row below its last cell, and a line that is a
-    command as a shell takes it.
+    """Wrap a line at spaces to at most `width` columns, without splitting long words.
+
+    An indented line keeps its indentation, a table row continues below its last cell, and a
+    `capray` command is continued with backslashes.
 
     >>> wrap_line("  cut off for 20 s, no answer", 17)
     ['  cut off for', '  20 s, no answer']
     >>> wrap_line("capray run --policy redis --for 60s", 30)
-    ['capray run --policy redis \\\\', '  --for 60s']
+    ['capray run --policy redis \\\\\\\\', '  --for 60s']
     """
-    if _wide(line) <= width:
+    if _display_width(line) <= width:
         return [line]
     plain = _STYLE.sub("", line).rstrip()
     indent = len(plain) - len(plain.lstrip())
     if _COMMAND.match(plain):
-        *first, last = _filled(_ARGUMENT.findall(line), width - 2, indent + 2)
+        *first, last = _fill_lines(_ARGUMENT.findall(line), width - 2, indent + 2)
         return [*(f"{one} \\" for one in first), last]
     if "  " in plain.lstrip():
-        cell = _wide(plain[: plain.rindex("  ") + 2])
+        cell = _display_width(plain[: plain.rindex("  ") + 2])
         indent = cell if width - cell >= ROOM else indent + 4
     pieces = [
         piece
         for gap, whole in _PIECE.findall(line)
         for piece in (
-            _WORD.findall(gap + whole) if _wide(whole) > width - indent else [(gap, whole)]
+            _WORD.findall(gap + whole) if _display_width(whole) > width - indent else [(gap, whole)]
         )
     ]
-    return _filled(pieces, width, indent)
+    return _fill_lines(pieces, width, indent)
 
 
-def _filled(pieces: list[tuple[str, str]], width: int, indent: int) -> list[str]:
-    """Lines of as many pieces, each after its blanks, as there is room for."""
+def _fill_lines(pieces: list[tuple[str, str]], width: int, indent: int) -> list[str]:
+    """Fill lines greedily with (leading spaces, text) pieces, and indent the continuation lines."""
     lines = [""]
     for gap, piece in pieces:
-        if not _wide(piece):  # a style's end
+        if not _display_width(piece):  # An ANSI escape sequence takes no room.
             lines[-1] += piece
-        elif _wide(lines[-1] + gap + piece) > width and _wide(lines[-1]):
+        elif _display_width(lines[-1] + gap + piece) > width and _display_width(lines[-1]):
             lines.append(" " * indent + piece)
         else:
             lines[-1] += gap + piece
     return lines
 
 
-def _wide(text: str) -> int:
-    """The columns that a text takes."""
+def _display_width(text: str) -> int:
+    """Return the number of terminal columns that a text occupies, ignoring ANSI escapes."""
     plain = _STYLE.sub("", text)
     if plain.isascii():
         return len(plain)
-    from rich.cells import cell_len  # which takes time to import
+    from rich.cells import cell_len  # Imported late, because Rich is slow to import.
 
     return cell_len(plain)
 
 
 def show_progress_line(text: str) -> bool:
-    """Say how far a command is, in place of what it said before; "" wipes it, and so does all that
-    is printed next. Returns whether there is a terminal: elsewhere nothing is written."""
+    """Replace the progress line on standard error with `text`, or erase it if `text` is empty.
+
+    Returns False and writes nothing if standard error is not a terminal.
+    """
     if not sys.stderr.isatty():
         return False
     out = sys.stderr.out if isinstance(sys.stderr, Terminal) else sys.stderr
-    width = columns(out) - 1  # of a line that wraps only the last part can be written over
+    width = columns(out) - 1  # A wrapped line could not be overwritten completely.
     print(WIPE + wrap_line(text, width)[0][:width], end="", file=out, flush=True)
     Terminal.shows_progress = bool(text)
     return True
 
 
 class Terminal(io.TextIOBase):
-    """A stream to a terminal that wipes the progress and breaks long lines."""
+    """A terminal stream that erases the progress line before writing, and wraps long lines."""
 
-    shows_progress = False  # of the one terminal that both streams go to
+    shows_progress = False  # This is shared, because both streams write to the same terminal.
 
     def __init__(self, out: TextIO) -> None:
         self.out = out
-        self.begun = ""  # a line whose end has not come
+        self.begun = ""  # The buffered start of an unfinished line.
 
     def write(self, text: str) -> int:
         *lines, self.begun = (self.begun + text).split("\n")
@@ -151,9 +152,10 @@ class Terminal(io.TextIOBase):
 
 @contextmanager
 def fit_output_to_terminal() -> Iterator[None]:
-    """Within it all that is printed to a terminal goes through a `Terminal`."""
+    """Wrap standard output and standard error in a `Terminal` if they are terminals."""
     streams: list[Any] = [
-        Terminal(one) if one.isatty() else one for one in (sys.stdout, sys.stderr)
+        Terminal(original) if original.isatty() else original
+        for original in (sys.stdout, sys.stderr)
     ]
     with redirect_stdout(streams[0]), redirect_stderr(streams[1]):
         try:

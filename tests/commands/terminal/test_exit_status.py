@@ -47,7 +47,7 @@ def test_an_interrupt_is_said_and_has_its_own_status(tmp_path):
         time.sleep(0.05)
     running.send_signal(signal.SIGINT)
     said = running.communicate(timeout=60)[1]
-    assert running.returncode == 130 and said.rstrip().endswith("what was finished is kept")
+    assert running.returncode == 130 and said.rstrip().endswith("already written are kept.")
 
 
 def test_capray_alone_says_what_there_is(monkeypatch, capsys):
@@ -64,5 +64,5 @@ def test_what_an_extra_installs_is_asked_for_by_its_name(monkeypatch, capsys):
     monkeypatch.setattr(sys, "argv", ["capray", "bench", "--only", "local"])
     with pytest.raises(SystemExit, match="2"):
         main()
-    said = "simpy is missing; it takes the extra `bench`: pip install 'capray[bench]'\n"
+    said = "simpy is missing. Install the extra `bench` with: pip install 'capray[bench]'\n"
     assert capsys.readouterr().err.endswith(f"capray: {said}")

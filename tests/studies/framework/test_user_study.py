@@ -77,7 +77,7 @@ def test_a_file_that_is_no_study_is_refused_in_one_line(tmp_path: Path, typed: T
     for name, said in (
         ("json", "a name that no other module has"),
         ("other", "a value STUDY"),
-        ("nowhere", "'./nowhere.py' is not accepted; it takes a file that is there"),
+        ("nowhere", "'./nowhere.py' is not accepted; it takes an existing file"),
     ):
         status, answer = typed(tmp_path, "experiment", f"./{name}.py")
         assert status == 2 and said in answer, answer
