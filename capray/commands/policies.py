@@ -79,7 +79,9 @@ def show_policies(name: str | None, as_json: bool) -> None:
 
 def show(name: str, policy: type[Replica]) -> None:
     """Print a policy's guarantees, its source and its settings."""
-    print(name, f"  {policy.claims}", f"  {policy_source_note(policy)}", sep="\n")
+    print(
+        name, f"  Guarantees: {policy.claims}", f"  Model: {policy_source_note(policy)}", sep="\n"
+    )
     rows = settings_table(policy)
     if not rows:
         print("    (no settings)")

@@ -25,6 +25,7 @@ from capray.searching.counterexample import Counterexample, recheck_counterexamp
 from capray.searching.evaluate import RUNS, run
 from capray.searching.generate import parse_scenario_quietly
 from capray.searching.guided_search import Search
+from capray.searching.setting_notes import ignore_unused_setting_notes
 from capray.searching.story_conversion import search_base_from_story
 
 STRONGEST = ("linearizable", "no-lost-writes")  # Users tend to assume these properties.
@@ -69,9 +70,9 @@ def search_and_print(
     """
     policy = raw.get("policy", Scenario().policy)
     story = story_from_dict(raw)
-    asked |= {
-        name: value for name, value in search_base_from_story(story).items() if name != "policy"
-    }
+    with ignore_unused_setting_notes():
+        fixed_fields = search_base_from_story(story)
+    asked |= {name: value for name, value in fixed_fields.items() if name != "policy"}
     claims = claims or ([story.claim] if story.claim else [])
     out = out or Path("results") / f"search-{policy.replace(':', '.')}"
     line = SearchProgress(policy)
@@ -96,7 +97,7 @@ def search_and_print(
     for file, said in () if as_json else recheck_counterexamples(out):
         print(f"The earlier counterexample {file} {said}", flush=True)
     finds = search(policy, claims, budget, where=where, out=out, tell=line, found=found, **asked)
-    tried = f"{line.tried} schedules"
+    tried = "1 schedule" if line.tried == 1 else f"{line.tried} schedules"
     if finds:
         broken = "1 property was" if len(finds) == 1 else f"{len(finds)} properties were"
         raise TrialsFailed(f"{broken} violated. The search tried {tried}.")

@@ -34,6 +34,7 @@ from capray.searching.generate import (
     parse_scenario_quietly,
 )
 from capray.searching.guided_search import BATCH, Search
+from capray.searching.setting_notes import note_unused_settings
 from capray.searching.story_conversion import humanize_durations
 from capray.sweep.replay_command import format_toml
 
@@ -195,6 +196,7 @@ def _prepare_search(
         "transacts": _workload_period("transactions", transacts, transacts, claims),
     }
     plan = build_search_space(load(name), base, faults or promises.kinds, for_good, **loads)
+    note_unused_settings(base_scenario, plan)
     return ClaimChecker(promises, named, against, also), Search(plan, seed)
 
 

@@ -1,11 +1,10 @@
-"""Runs what the incidents' files say was tried, and keeps the numbers beside them:
+"""A script that simulates the mitigations of each incident and stores the results.
 
     python -m capray.commands.maintenance.run_mitigations [NAME ...] [--check]
 
-Decides: under which outages and load each thing is tried.
-May not know: how the numbers are shown.
-Each is told as the incident's own story. Then its set-up meets, under load and with several seeds,
-a cut around its leader, and that leader's death.
+An incident's `[helps]` table lists the mitigations. Each is first applied to the incident's own
+story. Its cluster is then tested under load, with several seeds, against an isolated leader and a
+crashed leader. The results go into `NAME.helps.json`, which the terminal and the gallery display.
 """
 
 from __future__ import annotations
@@ -49,18 +48,20 @@ from capray.scenario.stories.story import Story, story_from_dict
 from capray.scenario.toml_format import read_toml
 from capray.theme import format_duration, percent
 
-SETTLED_US = 10_000_000  # an outage begins no sooner, nor before the story's first step
-SOON_US = 15_000_000  # most stores have got over a machine's death by then
-SLOW_US = 1_500_000  # of a later answer it is said how late it came
-PLACE = ("policy", "link", "disk")  # what a set-up keeps of its story, beside nodes and settings
+# An outage begins at this time or at the story's first step, whichever is later.
+SETTLED_US = 10_000_000
+SOON_US = 15_000_000  # Most databases have recovered from a crash after this time.
+SLOW_US = 1_500_000  # The latency of a slower response is reported.
+# The fields that the trials under load take from the story, besides its nodes and settings.
+PLACE = ("policy", "link", "disk")
 
 
 def run_all_mitigations(name: str) -> list[MitigationResult]:
-    """Run all that an incident's file says was tried. Raises InputError."""
+    """Simulate an incident and each of its mitigations. Raises InputError if it has none."""
     raw = read_toml(file_of(name))
     helps = parse_mitigation_spec(raw)
     if helps is None:
-        raise invalid_value("incident", name, "one whose file has [helps]")
+        raise invalid_value("incident", name, "an incident whose file has a [helps] table")
     steps = story_from_dict(raw).steps
     at_us = max(SETTLED_US, steps[0].at_us if steps else 0)
     lengths = [duration_us(length, "outages") for length in helps.outages]
@@ -85,21 +86,24 @@ def _run(tried: Mitigation, at_us: int, lengths: Sequence[int]) -> MitigationRes
 
 
 def describe_watched_outcome(watch: str, told: NarratedStory, seen: MeasuredRecord) -> str:
-    """What came of a story's request at a time (`12s`), of a measure, or what a node holds in the
-    end (`C holds x`). Raises InputError."""
+    """Describe the outcome that an incident watches, in the plain words of the play pages.
+
+    `watch` is the time of a request (`12s`), a metric, or a node's final value (`C holds x`).
+    Raises InputError for anything else.
+    """
     if watch[0].isdecimal():
         at_us = duration_us(watch, "watch")
         lines = [line for line in told.lines if (line.kind, line.at_us) == ("request", at_us)]
         if not lines:
             raise invalid_value(
-                "watch", watch, "the time of a request, a measure, or NODE holds KEY"
+                "watch", watch, "the time of a request, a metric, or NODE holds KEY"
             )
         return summarize_response(lines[-1])
     if " holds " in watch:
         return judge(f"{watch} = 0", seen).found
     column = watch if watch in seen.measurement else f"{watch}_us"
     if column not in seen.measurement:
-        raise invalid_value("watch", watch, "a measure of `capray run --all`")
+        raise invalid_value("watch", watch, "a metric of `capray run --all`")
     value = seen.measurement[column]
     if column.endswith("_us"):
         return "never" if value is None else format_duration(value) if value else "0 s"
@@ -107,16 +111,16 @@ def describe_watched_outcome(watch: str, told: NarratedStory, seen: MeasuredReco
 
 
 def summarize_response(line: StoryLine) -> str:
-    """What a request was told, in the few words of a cell."""
+    """Summarize a request's result for a table cell, in the plain words of the play pages."""
     answer = line.answer.partition(" (")[0]
     if line.wrong:
-        return f"{answer}, {'and ' * (answer == 'ok')}{line.wrong}"
+        return f"ok, and {line.wrong}" if answer == "ok" else f"{answer}, {line.wrong}"
     is_late = line.took_us is not None and line.took_us > SLOW_US and answer == "ok"
     return f"ok after {format_duration(line.took_us or 0)}" if is_late else answer
 
 
 def _setup(story: Story, raw: Mapping[str, Any]) -> dict[str, Any]:
-    """A story's cluster as it is at first, with clients beside its nodes."""
+    """Return a scenario for a story's initial cluster, with a steady workload and no steps."""
     known = fields_of(load(raw["policy"]).Settings)
     settings = {k: v for k, v in settings_of(raw).items() if k in known or f"{k}_us" in known}
     nodes = raw.get("members") or story.nodes
@@ -136,7 +140,7 @@ def _trials(setup: str, fault: dict[str, Any], more: dict[str, Any]) -> list[Rec
     return [simulate_in_process(scenario, seed) for seed in range(SEEDS)]
 
 
-@cache  # many incidents share a set-up
+@cache  # Many incidents share a configuration.
 def _cut(setup: str, at_us: int, for_us: int) -> PartitionImpact:
     fault = {"kind": "partition", "shape": "isolate-leader", "at_us": at_us, "for_us": for_us}
     rows = [measure(record) for record in _trials(setup, fault, {})]
@@ -156,7 +160,10 @@ def _death(setup: str, at_us: int, for_us: int, workload: dict[str, Any]) -> lis
 
 @cache
 def _new_leader(setup: str, at_us: int) -> int | None:
-    """With one key, so that a store with a leader for each has one."""
+    """Return the mean failover time after the leader crashes, or None if any trial has no failover.
+
+    The workload has one key, so that a database with a leader for each key has a single leader.
+    """
     for for_us in (SOON_US, WAITED_US):
         records = _death(setup, at_us, for_us, {"keys": 1, "rate": 7})
         waits = [measure(record).get("failover_write_us") for record in records]
@@ -167,43 +174,51 @@ def _new_leader(setup: str, at_us: int) -> int | None:
 
 @cache
 def _others_answer(setup: str, at_us: int) -> float:
-    asked = [
+    requests = [
         op
         for record in _death(setup, at_us, SOON_US, {"rate": 7})
         for op in record.history
         if op.invoke >= at_us and not op.final and op.node not in record.faults[0].nodes
     ]
-    return round(fmean(map(is_ok, asked)), 4)
+    return round(fmean(map(is_ok, requests)), 4)
 
 
 def serialize_runs(runs: Sequence[MitigationResult]) -> str:
-    """The text of the file: a line for each run."""
+    """Format the results as a JSON array with one line for each mitigation."""
     return "[\n" + ",\n".join(msgspec.json.encode(run).decode() for run in runs) + "\n]\n"
 
 
 def main(words: Sequence[str] | None = None) -> int:
-    """Run the incidents that are named, or all. Returns the exit status."""
-    parser = argparse.ArgumentParser(description="Run what helps against each incident.")
-    parser.add_argument("names", nargs="*", metavar="NAME", help="incidents; without any, all")
-    parser.add_argument("--check", action="store_true", help="write nothing: 1 where any differs")
-    given, differ = parser.parse_args(words), False
+    """Update or check the stored results of the named incidents, and return the exit code."""
+    parser = argparse.ArgumentParser(
+        description="Simulate each incident's mitigations, and store the results."
+    )
+    parser.add_argument(
+        "names", nargs="*", metavar="NAME", help="The incidents to run. The default is all."
+    )
+    parser.add_argument(
+        "--check",
+        action="store_true",
+        help="Write nothing, and exit with code 1 if a stored result differs.",
+    )
+    arguments, differ = parser.parse_args(words), False
     try:
-        for name in given.names or incidents():
+        for name in arguments.names or incidents():
             if name not in incidents():
-                raise invalid_value("incident", name, "a name that docs/incidents.md has")
-            text, kept = (
+                raise invalid_value("incident", name, "the name of a built-in incident")
+            text, path = (
                 serialize_runs(run_all_mitigations(name)),
                 mitigation_results_path(file_of(name)),
             )
-            if not kept.exists() or kept.read_text(encoding="utf-8") != text:
+            if not path.exists() or path.read_text(encoding="utf-8") != text:
                 differ = True
-                print(f"{kept.name}: {'differs' if given.check else 'written'}", flush=True)
-                if not given.check:
-                    replace_file(kept, text)
+                print(f"{path.name}: {'differs' if arguments.check else 'written'}", flush=True)
+                if not arguments.check:
+                    replace_file(path, text)
     except InputError as error:
         print(f"{name}: {error}", file=sys.stderr)
         return 2
-    return int(differ and given.check)
+    return int(differ and arguments.check)
 
 
 if __name__ == "__main__":

@@ -1,6 +1,7 @@
-"""A story's lines: each request with its answer, each fault, and whether all came as expected.
+"""The construction of a story's timeline from the record of its trial.
 
-Decides: the words and the order in which a person reads a story.  May not know: how a trial runs.
+The timeline has a line for each scripted request, fault, leader change and rollback, and it
+includes the results of the story's expectations. `capray.report.prose.story_formatting` prints it.
 """
 
 from __future__ import annotations
@@ -11,7 +12,13 @@ from typing import Any
 
 import msgspec
 
+from capray.commands.terminal.story_outcome_text import (
+    describe_failure,
+    describe_violation,
+    summarize_verdict,
+)
 from capray.commands.terminal.transaction_lines import with_transactions
+from capray.commands.terminal.trial_text import PRIMARY_POLICIES
 from capray.engines.trial_jobs import run_local
 from capray.errors import TrialsFailed
 from capray.measures.consistency.list_anomalous_operations import LOST, OLD
@@ -44,35 +51,45 @@ from capray.scenario.scenario import Scenario
 from capray.scenario.stories.steps import ASKS, Step, format_step_action
 from capray.scenario.stories.story import Story, step_request
 
+# The description of the start and of the end of each kind of fault. `{}` stands for its nodes.
 BEGUN = {
-    "link": "worse links:",
-    "partition": "cut",
-    "crash-process": "crash",
-    "crash-host": "power lost at",
+    "link": "degraded links at {}",
+    "partition": "partition {}",
+    "crash-process": "process crash on {}",
+    "crash-host": "power loss on {}",
+    "pause": "process pause on {}",
+    "skew": "clock skew on {}",
+    "slow": "slowdown on {}",
+    "disk-full": "disk full on {}",
+    "wipe": "disk wiped on {}",
 }
 ENDED = {
-    "link": "links as before:",
-    "crash-process": "up again:",
-    "crash-host": "up again:",
-    "pause": "goes on:",
+    "link": "links recover at {}",
+    "crash-process": "restart of {}",
+    "crash-host": "restart of {}",
+    "pause": "process resumes on {}",
+    "skew": "clock skew ends on {}",
+    "slow": "slowdown ends on {}",
+    "disk-full": "disk space freed on {}",
+    "wipe": "restart of {} with an empty disk",
 }
-ENDED["wipe"] = "back, with an empty disk:"
-ORDER = {"fault": 0, "leader": 1, "clients": 2, "request": 3, "instant": 3}  # at one instant
-MOST_LEADERS = 12  # that are told one by one
+# The order of lines that have the same time.
+ORDER = {"fault": 0, "leader": 1, "clients": 2, "request": 3, "instant": 3}
+MOST_LEADERS = 12  # Further leader changes are only counted.
 
 
 def narrate_story(story: Story, record: Record, measurement: Mapping[str, Any]) -> NarratedStory:
-    """What happened in a story's trial, and whether it was expected.
+    """Build the timeline and the verdict of a story's trial, and check its expectations.
 
-    Raises InputError for a sentence that is none.
+    Raises InputError for an expectation that cannot be parsed.
     """
     seen = MeasuredRecord(record, measurement, story.node_names())
     machines = (*seen.names, *story.people())
     operations = operations_of(story, record)
-    asked = without_lock_notifications(record)
-    found = judging.find_trial_anomalies(asked)
-    wrong = {id(asked.history[i]): OLD for i in found.stale}
-    wrong |= {id(asked.history[i]): LOST for i in found.lost}
+    requests_only = without_lock_notifications(record)
+    anomalies = judging.find_trial_anomalies(requests_only)
+    wrong = {id(requests_only.history[i]): OLD for i in anomalies.stale}
+    wrong |= {id(requests_only.history[i]): LOST for i in anomalies.lost}
     marks = [step.at_us for step, _ in operations]
     marks += [at for fault in record.faults for at in (fault.at, fault.until) if at is not None]
     lines = [
@@ -87,22 +104,30 @@ def narrate_story(story: Story, record: Record, measurement: Mapping[str, Any]) 
     lines += _leaders(record, seen.names)
     lines += _exits(record, seen.names)
     lines += _rollbacks(record, seen.names)
-    told = {id(operation) for _, operation in operations}
-    lines += _clients(_of_others(story, record, told), record)
+    scripted = {id(operation) for _, operation in operations}
+    lines += _clients(_unscripted_operations(story, record, scripted), record)
     lines.sort(key=lambda line: (line.at_us, ORDER[line.kind]))
-    verdict = verdict_of(record, found, seen.names)
-    expect = [judge(one, seen) for one in story.expect]
+    verdict = verdict_of(record, anomalies, seen.names)
+    expect = [judge(sentence, seen) for sentence in story.expect]
     if story.claim:
         from capray.searching.counterexample import judge_story_claim
 
         expect.append(judge_story_claim(story, record.seed))
     return NarratedStory(
-        lines=lines, expect=expect, truth=verdict.truth, wrong=verdict.wrong, verdict=verdict.line
+        lines=lines,
+        expect=expect,
+        truth=verdict.truth,
+        wrong=verdict.wrong,
+        verdict=verdict.line,
+        violation=describe_violation(record, anomalies, verdict),
+        summary=summarize_verdict(record, anomalies, verdict, machines),
     )
 
 
 def simulate_in_process(scenario: Scenario, seed: int) -> Record:
-    """The record of a trial in this process. Raises TrialsFailed where its policy did."""
+    """Run a trial in this process and return its record. Raises TrialsFailed if the policy
+    fails.
+    """
     [(_, outcome, _)] = run_local([(0, scenario, seed)])
     if not isinstance(outcome, Record):
         raise TrialsFailed(str(outcome))
@@ -110,21 +135,21 @@ def simulate_in_process(scenario: Scenario, seed: int) -> Record:
 
 
 def operations_of(story: Story, record: Record) -> list[tuple[Step, Operation]]:
-    """Each request of a story's steps, with what became of it."""
-    asked: dict[tuple[Any, ...], list[Operation]] = {}
+    """Pair each request step of a story with its operation in the trial's history."""
+    by_request: dict[tuple[Any, ...], list[Operation]] = {}
     for op in record.history:
-        asked.setdefault((op.invoke, *original_request(op), op.session), []).append(op)
+        by_request.setdefault((op.invoke, *original_request(op), op.session), []).append(op)
     people = story.people()
-    out = []
+    pairs = []
     for step in story.steps:
         if step.do in ASKS:
             f, value = step_request(step)
             who = people.index(step.who) if step.who else None
-            there = asked[step.at_us, f, step.key, value, who]
+            matching = by_request[step.at_us, f, step.key, value, who]
             node = None if step.who or step.on == "leader" else story.node(step.on)
-            place = next(i for i, op in enumerate(there) if node in (None, op.node))
-            out.append((step, there.pop(place)))
-    return out
+            place = next(i for i, op in enumerate(matching) if node in (None, op.node))
+            pairs.append((step, matching.pop(place)))
+    return pairs
 
 
 def _request(step: Step, operation: Operation, seen: MeasuredRecord, wrong: str) -> StoryLine:
@@ -147,6 +172,7 @@ def _request(step: Step, operation: Operation, seen: MeasuredRecord, wrong: str)
         wrong=wrong,
         took_us=None if operation.complete is None else operation.complete - operation.invoke,
         judged=judge_answer(step.expect, operation) if step.expect else None,
+        result="" if word == "ok" else describe_failure(operation),
     )
 
 
@@ -156,32 +182,32 @@ def _instant(step: Step, seen: MeasuredRecord) -> StoryLine:
 
 
 def _fault(fault: FaultWindow, names: Sequence[str]) -> Iterator[StoryLine]:
-    """What a fault does when it begins and when it ends, with the nodes that it met."""
+    """Yield the timeline's lines for the start and the end of a fault."""
     where = ",".join(names[node] for node in fault.nodes) or format_partition(fault, names)
     if fault.shape == "unplug":
-        yield StoryLine(at_us=fault.at, kind="fault", said=f"unplugged: {where}")
+        yield StoryLine(at_us=fault.at, kind="fault", said=f"network unplugged at {where}")
         if fault.until is not None:
-            yield StoryLine(at_us=fault.until, kind="fault", said=f"plugged in again: {where}")
+            yield StoryLine(
+                at_us=fault.until, kind="fault", said=f"network plugged in again at {where}"
+            )
         return
     if fault.shape in SHAPES:
         where = f"{fault.shape}: {where}"
     if fault.kind in CHANGES and fault.until == fault.at:
-        came = f", refused: {fault.note}" if fault.note else ""
-        said = f"{fault.kind} {where.replace(',', ' by ')}{came}"
+        rejection = f", refused: {fault.note}" if fault.note else ""
+        said = f"{fault.kind} {where.replace(',', ' by ')}{rejection}"
         yield StoryLine(at_us=fault.at, kind="fault", said=said)
         return
-    yield StoryLine(
-        at_us=fault.at, kind="fault", said=f"{BEGUN.get(fault.kind, fault.kind)} {where}"
-    )
+    said = BEGUN.get(fault.kind, f"{fault.kind} {{}}").format(where)
+    yield StoryLine(at_us=fault.at, kind="fault", said=said)
     if fault.until is not None:
-        said = (
-            "healed" if fault.groups else f"{ENDED.get(fault.kind, f'{fault.kind} ends:')} {where}"
-        )
+        ending = ENDED.get(fault.kind, f"{fault.kind} ends on {{}}").format(where)
+        said = "the partition heals" if fault.groups else ending
         yield StoryLine(at_us=fault.until, kind="fault", said=said)
 
 
 def _exits(record: Record, names: Sequence[str]) -> Iterator[StoryLine]:
-    """Each process that ended by itself, and why."""
+    """Yield a line for each process that exited by itself, with the reason."""
     for event in record.members:
         if event.what == "exits":
             said = f"{names[event.node]} exits: {event.why}"
@@ -193,6 +219,7 @@ def _leaders(record: Record, names: Sequence[str]) -> Iterator[StoryLine]:
 
     A leadership that ends with a crash gets no line here, because the fault has a line of its own.
     """
+    title = "primary" if record.policy in PRIMARY_POLICIES else "leader"
     reigns = sorted(leadership_spans(record))
     next_roles = {(at, node): role for at, node, role in record.roles or () if role != LEADER}
     for _, ends, node in reigns[:MOST_LEADERS]:
@@ -201,10 +228,10 @@ def _leaders(record: Record, names: Sequence[str]) -> Iterator[StoryLine]:
             said = f"the server on {name} stops" if role == "down" else f"{name} steps down"
             yield StoryLine(at_us=ends, kind="leader", said=said)
     for begins, _, node in reigns[:MOST_LEADERS]:
-        yield StoryLine(at_us=begins, kind="leader", said=f"{names[node]} leads")
+        yield StoryLine(at_us=begins, kind="leader", said=f"{names[node]} leads (becomes {title})")
     if more := reigns[MOST_LEADERS:]:
         yield StoryLine(
-            at_us=more[0][0], kind="leader", said=f"the lead changes {len(more)} times more"
+            at_us=more[0][0], kind="leader", said=f"{len(more)} more leader changes follow"
         )
 
 
@@ -225,9 +252,12 @@ def _rollbacks(record: Record, names: Sequence[str]) -> Iterator[StoryLine]:
         yield StoryLine(at_us=at, kind="fault", said=f"{names[node]} rolls back {writes}")
 
 
-def _of_others(story: Story, record: Record, told: set[int]) -> list[Operation]:
-    """What no step asks. A lock that a step's person asked for is told already: what that person's
-    library asked again, or noted, is no request of another client."""
+def _unscripted_operations(story: Story, record: Record, told: set[int]) -> list[Operation]:
+    """Return the operations that belong to no step. `told` has the `id` of each that does.
+
+    Final reads, notifications of lost locks, and the lock or transaction retries of a scripted
+    client are excluded too.
+    """
     people = story.people()
     named = {people.index(step.who) for step in story.steps if step.who}
     return [
@@ -240,7 +270,7 @@ def _of_others(story: Story, record: Record, told: set[int]) -> list[Operation]:
 
 
 def _clients(others: Sequence[Operation], record: Record) -> Iterator[StoryLine]:
-    """What the clients that no step names got, from one fault's beginning or end to the next."""
+    """Yield the number of successful unscripted requests for each period between fault events."""
     turned = {t for fault in record.faults for t in (fault.at, fault.until) if t is not None}
     turns = sorted({0, *turned, record.end})
     for start, end in pairwise(turns):
@@ -250,15 +280,18 @@ def _clients(others: Sequence[Operation], record: Record) -> Iterator[StoryLine]
             ok = [is_ok(op) for op in asked if kind_of(op) == kind]
             counts += [f"{sum(ok)} of {len(ok)} {kind}s"] if ok else []
         if counts:
-            said = f"until {format_story_time(end)} all other clients: {', '.join(counts)} answered in time"
+            succeeded = " and ".join(counts)
+            said = f"other clients until {format_story_time(end)}: {succeeded} succeeded"
             yield StoryLine(at_us=start, kind="clients", said=said)
 
 
 def _with_held(
     line: StoryLine, op: Operation, seen: MeasuredRecord, marks: Sequence[int]
 ) -> StoryLine:
-    """A request's line with what the nodes hold then, and who leads. `marks`: when requests are
-    made, and faults begin or end."""
+    """Add the value on each node and the current leaders to a request's line.
+
+    The values are sampled before the next of `marks`, the times of all steps and fault events.
+    """
     if not line.key:
         return line
     record, names = seen.record, seen.names

@@ -114,8 +114,7 @@ def trial_from_options(
 
 
 def _read_scenario(path: Path | None, variant: str) -> dict[str, Any]:
-    """A scenario's or a story's file (or an incident's, by its name) as plain data; without one,
-    the defaults."""
+    """Read a scenario file, story file or named incident as plain data. No path gives {}."""
     if path is not None and _CONFIG_NAME.search(path.name):
         raise InputError(
             f"scenario: {str(path)!r} looks like a database's configuration file and not like a "

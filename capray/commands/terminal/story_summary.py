@@ -1,9 +1,8 @@
-"""What `capray run` prints of a story; of an incident also what helps, or how the options have
-changed it.
+"""The terminal output of `capray run` for a story or a built-in incident.
 
-Decides: when an incident is held against itself as it happened, and not against what its file
-expects; and with which status that ends.
-May not know: how a story is run or judged.
+An unchanged incident ends with its mitigations. If options have changed the incident, its
+expectations no longer apply. The trial is then compared with the original incident, and the exit
+code is 1 only if an expectation fails and a consistency violation remains.
 """
 
 from __future__ import annotations
@@ -16,30 +15,43 @@ import msgspec
 
 from capray.commands.maintenance.run_mitigations import describe_watched_outcome, summarize_response
 from capray.commands.support.narrate_story import narrate_story, simulate_in_process
+from capray.commands.terminal.story_outcome_text import REJECTED, TIMED_OUT
 from capray.commands.terminal.wrap_and_progress import columns
 from capray.errors import TrialsFailed, duration_us
 from capray.measures.measure import measure
 from capray.measures.story_expectations import MeasuredRecord
 from capray.play.site.incidents import file_of, incidents
 from capray.play.site.mitigations import (
+    SEEDS,
+    WRITES_A_SECOND,
+    Mitigation,
+    MitigationResult,
     MitigationTable,
+    PartitionImpact,
     build_mitigation_table,
     changed_settings,
+    mitigation_results_path,
     parse_mitigation_spec,
 )
 from capray.report.prose.story_formatting import NarratedStory, StoryLine, print_story
 from capray.scenario.stories.story import apply_variant, story_from_dict, variants_of
 from capray.scenario.toml_format import read_toml
-from capray.theme import format_duration, join_names
+from capray.theme import format_duration, join_names, percent
 
-UNANSWERED = {"refused": "is refused", "no answer": "gets no answer"}
-MOST_NAMED = 3  # requests that fared otherwise
+# The verb phrase for a failed request, by its answer in the story language.
+UNANSWERED = {"refused": "is rejected", "no answer": "gets no successful response"}
+# The standard terms for the plain words in the stored results of mitigations.
+OUTCOME_TERMS = {"refused": REJECTED, "and lost": "later lost", "out of date": "stale"}
+MOST_NAMED = 3  # The most newly failing requests that are named.
 Raw = dict[str, Any]
 
 
 class Incident(NamedTuple):
-    """An incident that a command line names: its file, its story or variant as it stands there, the
-    same with all options, and what these change, in words."""
+    """A built-in incident as it is run.
+
+    `was` is the story or variant as its file defines it, and `now` is the same with the options
+    applied. `changes` lists the differences as NAME=VALUE.
+    """
 
     file: Path
     was: Raw
@@ -48,8 +60,9 @@ class Incident(NamedTuple):
 
 
 def incident_of(raw: Raw, given: Path) -> Incident | None:
-    """The incident that a story is, from its plain data with all options and the file that was
-    named; null where it is somebody's own."""
+    """Match a story's data and file name to a built-in incident, or return None for a user's
+    story.
+    """
     if given.stem not in incidents():
         return None
     file = file_of(given.stem)
@@ -58,58 +71,65 @@ def incident_of(raw: Raw, given: Path) -> Incident | None:
     whole = read_toml(file)
     stories = [whole] if "variants" in raw or "variants" not in whole else []
     stories = stories or [apply_variant(whole, name) for name in variants_of(whole)]
-    same = [one for one in stories if all(one.get(f) == raw.get(f) for f in ("steps", "expect"))]
-    found = [Incident(file, one, raw, _changes(one, raw)) for one in same]
-    return min(found, key=lambda one: len(one.changes), default=None)
+    same = [
+        story for story in stories if all(story.get(f) == raw.get(f) for f in ("steps", "expect"))
+    ]
+    matches = [Incident(file, story, raw, _changes(story, raw)) for story in same]
+    return min(matches, key=lambda story: len(story.changes), default=None)
 
 
 def _changes(was: Raw, now: Raw) -> list[str]:
-    """`down_after 10s`, `nodes 5`."""
+    """List the fields and settings that options have changed, such as `down_after=10s`."""
     fields = {name: now[name] for name in ("policy", "nodes", "link", "disk") if name in now}
     changed: Raw = {name: value for name, value in fields.items() if value != was.get(name)}
     had = {name: str(value).lower() for name, value in was.get("settings", {}).items()}
     for name, value in changed_settings(was, now).items():
         if str(value).lower() != had.get(name):
             changed[name] = value
-    return [f"{name} {value}" for name, value in changed.items()]
+    return [f"{name}={value}" for name, value in changed.items()]
 
 
 def print_story_summary(
     title: str, told: NarratedStory, heading: str, seen: MeasuredRecord, incident: Incident | None
 ) -> None:
-    """Print a story, its verdict, and what there is to say of an incident."""
+    """Print a story's timeline and verdict, and an incident's mitigations or changed outcome."""
     is_changed = incident is not None and bool(incident.changes)
-    print_story(title, _unexpecting(told) if is_changed else told, heading, columns())
-    print(told.verdict)
+    print_story(title, _without_expectations(told) if is_changed else told, heading, columns())
+    print(told.summary)
     if incident is None:
         return
     if is_changed:
-        print("", *_compared(incident, told, seen), sep="\n")
-    elif "variants" in incident.was or not read_toml(incident.file).get("variants"):
-        table = build_mitigation_table(incident.file, incident.was)
-        print(*(_what_helps(table, columns()) if table else ()), sep="\n", end="\n" * bool(table))
+        print("", *_compare_with_original(incident, told, seen), sep="\n")
+        return
+    is_variant = "variants" not in incident.was and read_toml(incident.file).get("variants")
+    if not is_variant and (table := build_mitigation_table(incident.file, incident.was)):
+        print(*_describe_mitigations(incident, table, columns()), sep="\n")
 
 
 def raise_if_unexpected(told: NarratedStory, incident: Incident | None) -> None:
-    """Raises TrialsFailed where a story did not come as it expects; where an incident was changed,
-    only if something is still wrong."""
+    """Raise TrialsFailed if an expectation of a story failed.
+
+    An incident that options have changed fails only if it also has a consistency violation.
+    """
     if not told.failed():
         return
     if incident is None or not incident.changes:
         raise TrialsFailed(told.complaint())
     if told.wrong:
-        raise TrialsFailed(f"with {join_names(incident.changes)}: {told.wrong}")
+        raise TrialsFailed(f"with {join_names(incident.changes)}: {told.violation}")
 
 
-def _unexpecting(told: NarratedStory) -> NarratedStory:
+def _without_expectations(told: NarratedStory) -> NarratedStory:
     lines = [
         msgspec.structs.replace(one, judged=None) for one in told.lines if one.kind != "instant"
     ]
     return msgspec.structs.replace(told, lines=lines, expect=[])
 
 
-# ---- beside the incident as it was ---------------------------------------------------------------
-def _compared(incident: Incident, told: NarratedStory, seen: MeasuredRecord) -> Iterator[str]:
+# ---- comparison with the original ----------------------------------------------------------------
+def _compare_with_original(
+    incident: Incident, told: NarratedStory, seen: MeasuredRecord
+) -> Iterator[str]:
     story = story_from_dict(incident.was)
     record = simulate_in_process(story.scenario(), incident.now.get("seed", story.seed))
     then = MeasuredRecord(record, measure(record), story.node_names())
@@ -119,23 +139,46 @@ def _compared(incident: Incident, told: NarratedStory, seen: MeasuredRecord) -> 
     gained = [now for old, now in pairs if _unanswered(old) and not _unanswered(now)]
     price = [now for old, now in pairs if _unanswered(now) and not _unanswered(old)]
     if was.wrong or told.wrong:
-        cured = "no write is lost" if was.wrong.endswith(" lost") else "nothing is wrong"
-        now, old = told.wrong or cured, was.wrong or "nothing was wrong"
-        yield f"{changes}: {now}. (As it happened: {old}.)"
+        cured = "no write was lost" if was.wrong.endswith(" lost") else "there was no violation"
+        now, old = told.violation or cured, was.violation or "there was no violation"
+        yield f"{changes}, {now}. In the original incident, {old}."
     elif helps is not None and _is_watched(helps.watch, was):
         now, old = (
-            describe_watched_outcome(helps.watch, told, seen),
-            describe_watched_outcome(helps.watch, was, then),
+            _describe_watched(helps.watch, told, seen),
+            _describe_watched(helps.watch, was, then),
         )
-        yield f"{changes}, {helps.about}: {now}. (As it happened: {old}.)"
+        yield f"{changes}, {helps.about}: {now}. In the original incident: {old}."
     else:
-        yield f"{changes}: {len(gained)} more requests are answered, and {len(price)} fewer."
+        counts = f"{len(gained)} failed requests now succeed, and {len(price)} others now fail"
+        yield f"{changes}, {counts}."
     if price:
-        named = [
-            f"{_called(one)} {UNANSWERED[summarize_response(one)]}" for one in price[:MOST_NAMED]
-        ]
-        more = [f"{len(price) - MOST_NAMED} more fail"] * (len(price) > MOST_NAMED)
-        yield f"{'In return' if was.wrong and not told.wrong else 'Now'} {join_names(named + more)}."
+        failures = [f"{_name_request(line)} {_failure_verb(line)}" for line in price[:MOST_NAMED]]
+        if len(price) > MOST_NAMED:
+            failures.append(f"{len(price) - MOST_NAMED} more requests fail")
+        opening = "In return," if was.wrong and not told.wrong else "Now"
+        yield f"{opening} {join_names(failures)}."
+
+
+def _failure_verb(line: StoryLine) -> str:
+    if line.result.startswith(TIMED_OUT):
+        return "times out"
+    return UNANSWERED[summarize_response(line)]
+
+
+def _describe_watched(watch: str, told: NarratedStory, seen: MeasuredRecord) -> str:
+    """Describe the request, metric or stored value that an incident watches, in standard terms."""
+    if watch[0].isdecimal():
+        at_us = duration_us(watch, "watch")
+        lines = [line for line in _requests(told) if line.at_us == at_us]
+        if lines and lines[-1].result:
+            return lines[-1].result.partition(" (")[0]
+    return _in_standard_terms(describe_watched_outcome(watch, told, seen))
+
+
+def _in_standard_terms(outcome: str) -> str:
+    for plain, term in OUTCOME_TERMS.items():
+        outcome = outcome.replace(plain, term)
+    return outcome
 
 
 def _requests(told: NarratedStory) -> list[StoryLine]:
@@ -147,45 +190,103 @@ def _unanswered(line: StoryLine) -> bool:
 
 
 def _is_watched(watch: str, told: NarratedStory) -> bool:
-    """Whether a story has what is watched: a variant may have other steps."""
+    """Return whether a story has the watched request, which a variant's steps may omit."""
     return not watch[0].isdecimal() or any(
         line.at_us == duration_us(watch, "watch") for line in _requests(told)
     )
 
 
-def _called(line: StoryLine) -> str:
-    """`the write at 12 s`."""
+def _name_request(line: StoryLine) -> str:
+    """Name a request by its kind and time, as in "the write at 12 s"."""
     kind = next((word for word in ("write", "read") if word in line.said.split(" =")[0]), "request")
     return f"the {kind} at {format_duration(line.at_us)}"
 
 
-# ---- what helps ----------------------------------------------------------------------------------
-def _what_helps(table: MitigationTable, width: int) -> Iterator[str]:
-    """The sentence, the lines to copy, and a few lines for each thing tried."""
-    best = table.best
-    yield f"\nWhat helps: {table.says}"
-    yield from _indented(best.lines if best else {})
+# ---- mitigations ---------------------------------------------------------------------------------
+def _describe_mitigations(incident: Incident, table: MitigationTable, width: int) -> Iterator[str]:
+    """Yield the recommended mitigation, its configuration lines and a table of all mitigations."""
+    yield f"\nMitigation: {table.says}"
+    yield from _indented(table.best.lines if table.best else {})
     yield ""
-    yield from _tried(table, width)
-    yield from table.alike
+    stored = mitigation_results_path(incident.file).read_bytes()
+    results = msgspec.json.decode(stored, type=list[MitigationResult])
+    outcomes = [_outcome_cell(tried, result) for tried, result in zip(table.tried, results)]
+    if outcomes[0] == "ok, later lost":
+        outcomes = ["ok, kept" if outcome == "ok" else outcome for outcome in outcomes]
+    spec = parse_mitigation_spec(incident.was)
+    under_load = _columns_under_load(spec.outages if spec else (), results)
+    differing = {head: cells for head, cells in under_load.items() if len(set(cells)) > 1}
+    names = ["As in the incident", *(tried.name for tried in table.tried[1:])]
+    yield from _format_table(names, {table.heads[0]: outcomes, **differing}, width)
+    for head, cells in under_load.items():
+        if head not in differing:
+            yield f"If {head}, the result is the same for all of them: {cells[0]}."
+    if under_load:
+        load = f"{WRITES_A_SECOND} writes/s and {WRITES_A_SECOND} reads/s"
+        yield f"The results for isolations and crashes are means of {SEEDS} trials with {load}."
 
 
-def _tried(table: MitigationTable, width: int) -> Iterator[str]:
-    """A row for each. Where that is too wide its name has a line of its own, or even each cell."""
-    rows = [[cell.said for cell in row] for row in table.rows]
-    heads = [_two_lines(head) for head in table.heads]
+def _outcome_cell(tried: Mitigation, result: MitigationResult) -> str:
+    """Describe what a mitigation does to the request or metric that the incident watches."""
+    if result.came != "no answer":
+        return _in_standard_terms(result.came)
+    # The stored result does not distinguish a timeout from an error, so the story is run again.
+    story = story_from_dict(tried.raw)
+    record = simulate_in_process(story.scenario(), story.seed)
+    seen = MeasuredRecord(record, measure(record), story.node_names())
+    return _describe_watched(tried.watch, narrate_story(story, record, seen.measurement), seen)
+
+
+def _columns_under_load(
+    outages: Sequence[str], results: Sequence[MitigationResult]
+) -> dict[str, list[str]]:
+    """Return the table columns for isolating and for crashing the leader, by heading."""
+    target = "the leader" if results[0].leads else "one node"
+    cells = {}
+    for index, length in enumerate(outages):
+        head = f"{target} is isolated for {format_duration(duration_us(length, 'outages'))}"
+        cells[head] = [_partition_cell(result.outages[index]) for result in results]
+    if outages:
+        cells[f"{target} crashes"] = [_crash_cell(result) for result in results]
+    return cells
+
+
+def _partition_cell(impact: PartitionImpact) -> str:
+    if impact.lost:
+        lost = max(1, round(impact.lost))
+        return "1 write lost" if lost == 1 else f"{lost:,} writes lost"
+    if impact.stale:
+        return f"{percent(impact.stale)} stale reads"
+    return "conflicting writes" if impact.conflicts else "no writes lost"
+
+
+def _crash_cell(result: MitigationResult) -> str:
+    if not result.leads:
+        return f"others {percent(result.answered)} available"
+    if result.again_us is None:
+        return "no failover"
+    return f"{format_duration(result.again_us)} outage"
+
+
+def _format_table(
+    names: Sequence[str], cells_by_head: Mapping[str, Sequence[str]], width: int
+) -> Iterator[str]:
+    """Yield a row for each name. In a narrow terminal, names or cells get lines of their own."""
+    rows = list(zip(*cells_by_head.values()))
+    heads = [_two_lines(head) for head in cells_by_head]
     widths = [max(map(len, (*head, *column))) for head, column in zip(heads, zip(*rows))]
-    names, room = [one.name for one in table.tried], width - 2 - sum(widths) - 2 * len(widths)
+    room = width - 2 - sum(widths) - 2 * len(widths)
     if room < 0:
         yield from _indented(
-            {name: [*map(": ".join, zip(table.heads, row))] for name, row in zip(names, rows)}
+            {name: [*map(": ".join, zip(cells_by_head, row))] for name, row in zip(names, rows)}
         )
         return
     first = max(map(len, names)) if max(map(len, names)) <= room else 0
     for cells in zip(*heads):
         yield _row("", first, cells, widths)
     for name, row in zip(names, rows):
-        yield from [f"  {name}"] * (not first)
+        if not first:
+            yield f"  {name}"
         yield _row(name if first else "", first, row, widths)
 
 
@@ -196,7 +297,7 @@ def _indented(lines: Mapping[str, Sequence[str]]) -> Iterator[str]:
 
 
 def _two_lines(head: str) -> tuple[str, str]:
-    """A column's name, broken at the blank that is nearest to its middle."""
+    """Split a column heading into two lines at the space nearest to its middle."""
     blanks = [i for i, letter in enumerate(head) if letter == " "]
     middle = min(blanks, key=lambda i: abs(i - len(head) // 2), default=0)
     return head[:middle], head[middle:].strip()

@@ -1,6 +1,7 @@
-"""A story's line of a transaction: what came of all its tries, and what the servers show then.
+"""The lines for transactions in a story's timeline.
 
-May not know: the story's other lines.
+A transaction may take several attempts. Its line shows the final outcome and the rows on each
+server afterwards.
 """
 
 from __future__ import annotations
@@ -9,40 +10,78 @@ from collections.abc import Sequence
 
 from msgspec.structs import replace
 
+from capray.commands.terminal.story_outcome_text import classify_failure, describe_failure
 from capray.measures.inputs.replica_values import replica_values_at
-from capray.measures.inputs.transaction_ledger import is_transaction_attempt
+from capray.measures.inputs.transaction_ledger import final_ledger, is_transaction_attempt
 from capray.play.prose.transaction_outcomes import OK, WRONG, outcomes_by_transaction
 from capray.record.record import Operation, Record
 from capray.report.prose.story_formatting import StoryLine
+
+# The meaning of each SQLSTATE (PostgreSQL 15 manual, appendix A).
+SQL_ERRORS = {
+    "40001": "serialization failure",
+    "40P01": "deadlock",
+    "55P03": "lock not available",
+    "57014": "query cancelled",
+    "25P03": "idle in transaction timeout",
+    "23505": "unique violation",
+    "25006": "read-only transaction",
+    "0A000": "feature not supported",
+}
 
 
 def with_transactions(
     lines: Sequence[StoryLine], asked: Sequence[Operation], record: Record, names: Sequence[str]
 ) -> list[StoryLine]:
-    """The lines of a story's requests, which `asked` are; those of transactions in their words."""
-    fates, told = outcomes_by_transaction(record), list(lines)
-    ended = {one.value["first_try"]: one for one in record.history if is_transaction_attempt(one)}
+    """Return the request lines with each transaction's outcome filled in.
+
+    `asked` holds the first operation of each line.
+    """
+    outcomes, updated = outcomes_by_transaction(record), list(lines)
+    ended = {
+        attempt.value["first_try"]: attempt
+        for attempt in record.history
+        if is_transaction_attempt(attempt)
+    }
+    committed = final_ledger(record).transactions if ended else set()
     for i, first in enumerate(asked):
         if is_transaction_attempt(first):
-            fate, last = fates[first.value["id"]], ended[first.value["id"]]
-            is_wrong, at = fate.kind == WRONG, last.value["ended_us"]
-            more = f" ({fate.more})" if fate.more and not is_wrong else ""
-            told[i] = replace(
-                told[i],
-                answer=fate.told + more,
-                wrong=fate.more * is_wrong,
-                took_us=at - first.invoke if fate.kind == OK and not more else None,
+            outcome, last = outcomes[first.value["id"]], ended[first.value["id"]]
+            is_wrong, at = outcome.kind == WRONG, last.value["ended_us"]
+            more = f" ({outcome.more})" if outcome.more and not is_wrong else ""
+            updated[i] = replace(
+                updated[i],
+                answer=outcome.told + more,
+                wrong=outcome.more if is_wrong else "",
+                result=_describe_failed_attempt(last, committed),
+                took_us=at - first.invoke if outcome.kind == OK and not more else None,
                 held=_held(record, first.value["rows"], at, names),
             )
-    return told
+    return updated
+
+
+def _describe_failed_attempt(attempt: Operation, committed: set[int]) -> str:
+    """Describe a transaction's last attempt in standard terms, or return "" if it succeeded.
+
+    `committed` holds the IDs of the attempts that the database contains at the end.
+    """
+    if attempt.type == "ok":
+        return ""
+    if attempt.type == "info":
+        effect = "committed" if attempt.value["id"] in committed else "not committed"
+        return f"{classify_failure(attempt)} ({effect})"
+    sqlstate = (attempt.error or "")[:5]
+    if sqlstate in SQL_ERRORS:
+        return f"aborted ({sqlstate}, {SQL_ERRORS[sqlstate]})"
+    return describe_failure(attempt)
 
 
 def _held(
     record: Record, rows: Sequence[str], at_us: int, names: Sequence[str]
 ) -> dict[str, str] | None:
-    """Of the rows that anybody ever wrote or read."""
-    said: dict[str, list[str]] = {}
+    """Format the values of `rows` on each node at a time, or return None if no row has a value."""
+    by_node: dict[str, list[str]] = {}
     for row in rows:
         for node, [value] in (replica_values_at(record, row, at_us) or {}).items():
-            said.setdefault(names[node], []).append(f"{row} {value}")
-    return {name: ", ".join(some) for name, some in said.items()} or None
+            by_node.setdefault(names[node], []).append(f"{row} {value}")
+    return {name: ", ".join(values) for name, values in by_node.items()} or None

@@ -1,7 +1,7 @@
-"""A told story on paper: its lines, and how they are printed.
+"""The timeline of a story as data, and its layout in the terminal.
 
-Decides: how a story reads.  May not know: how it was run (capray.commands.support.narrate_story
-tells it).
+`capray.commands.support.narrate_story` builds a `NarratedStory` from a trial's record. `capray run`
+prints it with `print_story`, or as JSON.
 """
 
 from __future__ import annotations
@@ -13,27 +13,25 @@ from itertools import permutations
 
 import msgspec
 
-from capray.measures.consistency.list_anomalous_operations import LOST
+from capray.measures.consistency.list_anomalous_operations import LOST, OLD
 from capray.measures.story_expectations import ExpectationResult
 from capray.record.record import FaultWindow
 
-MOST_LINKS = 6  # that a cut's line names
-_CODE = re.compile(r"\(([A-Z_]{4,}) .*\)")  # an error that begins with its own short name
-ACROSS = {
-    "fault": "yellow",
-    "leader": "cyan",
-    "clients": "dim",
-    "instant": "",
-}  # lines that are one sentence, and how they look
+MOST_LINKS = 6  # The most links that the description of a partial partition names.
+_CODE = re.compile(r"\(([A-Z_]{4,}) .*\)")  # Matches an error that starts with its code.
+ANOMALY_TERMS = {LOST: "later LOST", OLD: "STALE"}
+# The kinds of line that span all columns, with their Rich styles.
+ACROSS = {"fault": "yellow", "leader": "cyan", "clients": "dim", "instant": ""}
 
 
 class StoryLine(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
-    """One line of a told story.
+    """One line in the timeline of a story.
 
-    `kind`: `request` of a story's client; `fault`: something breaks or mends; `leader`: a node
-    takes the lead; `clients`: what all others got until the next fault; `instant`: a sentence about
-    this moment.  `held` is what each node holds for the key as a read found it, or once a write is
-    copied (null: not known), and `leaders` who takes itself for the leader then.
+    `kind` is `request` for a scripted request, `fault` for the start or end of a fault, `leader`
+    for a leader change, `clients` for a summary of the unscripted requests, or `instant` for an
+    expectation at this time. `answer` is a request's result in the words of the story language.
+    `held` maps each node to its value of the key at the time of a read, or after a write has
+    replicated. `leaders` lists the nodes that consider themselves leader at that time.
     """
 
     at_us: int
@@ -42,25 +40,32 @@ class StoryLine(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     node: str = ""
     key: str = ""
     answer: str = ""
-    wrong: str = ""  # what became of an answer that was ok: lost, or out of date when it was given
+    wrong: str = ""  # The anomaly of a successful request, such as "lost" or "out of date".
     took_us: int | None = None
     held: Mapping[str, str] | None = None
     leaders: Sequence[str] = ()
     judged: ExpectationResult | None = None
+    result: str = ""  # The terminal's wording of `answer`, if that differs.
 
 
 class NarratedStory(msgspec.Struct, frozen=True, kw_only=True):
-    """A whole story: its lines, and the sentences about all of it. `truth`: yes, no or open,
-    whether one truth was told; `wrong`: what spoke against it; `verdict`: the story's last line."""
+    """The timeline of a story's trial, the results of its expectations and its verdict.
+
+    `truth` is "yes" if the trial was consistent, "no" if it was not, and "open" if that is
+    undecided. `wrong` and `verdict` give the violation and the verdict in the plain words of the
+    play pages. `violation` and `summary` give them in the standard terms of the terminal.
+    """
 
     lines: list[StoryLine]
     expect: list[ExpectationResult]
     truth: str = ""
     wrong: str = ""
     verdict: str = ""
+    violation: str = ""
+    summary: str = ""
 
     def failed(self) -> list[tuple[str, ExpectationResult]]:
-        """What did not come as expected, each with where it was expected: a step, or nothing."""
+        """Return the failed expectations, each with its step, or with "" if it has no step."""
         judged = [
             (f"{format_story_time(line.at_us)} {line.said}", line.judged) for line in self.lines
         ]
@@ -68,35 +73,38 @@ class NarratedStory(msgspec.Struct, frozen=True, kw_only=True):
         return [(words, one) for words, one in judged if one is not None and not one.holds]
 
     def complaint(self) -> str:
-        """The first line that failed, what was found instead, and how many others failed."""
+        """Describe the first failed expectation and its actual result, and count the others."""
         (words, one), *others = self.failed()
         line = f"{words}, expect {one.expect}".lstrip(", ")
-        if words.endswith(f"expect {one.expect}"):  # a step that says nothing else
+        if words.endswith(f"expect {one.expect}"):  # The step consists only of the expectation.
             line = words
-        more = f"; and {len(others)} more" if others else ""
-        return f"not as expected: {line}: {one.found}{more}"
+        results = (step.result for step in self.lines if step.judged is one)
+        found = next(results, "") or one.found
+        noun = "expectation" if len(others) == 1 else "expectations"
+        more = f". {len(others)} other {noun} failed too." if others else ""
+        return f"not as expected: {line} (result: {found}){more}"
 
 
 def format_partition(fault: FaultWindow, names: Sequence[str]) -> str:
-    """`A | B,C`: the sides of a cut; `A-C, B>C`: its links, where the sides still touch."""
+    """Format a partition's sides as `A | B,C`, or a partial partition's links as `A-C, B>C`."""
     if not is_partial(fault):
         return " | ".join(",".join(names[node] for node in group) for group in fault.groups)
     blocked = set(fault.blocked)
     both = [f"{names[a]}-{names[b]}" for a, b in fault.blocked if a < b and (b, a) in blocked]
     one = [f"{names[a]}>{names[b]}" for a, b in fault.blocked if (b, a) not in blocked]
     links, left = [*both, *one], len(both) + len(one) - MOST_LINKS
-    return ", ".join(links[:MOST_LINKS]) + f" and {left} more links" * (left > 0)
+    return ", ".join(links[:MOST_LINKS]) + (f" and {left} more links" if left > 0 else "")
 
 
 def is_partial(fault: FaultWindow) -> bool:
-    """Whether some nodes of different sides still reach each other."""
+    """Return whether some nodes on different sides of a partition can still communicate."""
     blocked = set(fault.blocked)
     apart = ((a, b) for one, other in permutations(fault.groups, 2) for a in one for b in other)
     return any(link not in blocked for link in apart)
 
 
 def format_node_values(held: Mapping[str, str] | None) -> str:
-    """`1 on A,B; 2 on C`: which nodes hold what."""
+    """Format the value on each node, as in `1 on A,B; 2 on C`."""
     if held is None:
         return ""
     where: dict[str, list[str]] = {}
@@ -106,8 +114,10 @@ def format_node_values(held: Mapping[str, str] | None) -> str:
 
 
 def print_story(title: str, told: NarratedStory, heading: str, width: int = 80) -> None:
-    """Print a told story, a line for each thing that happened. Where `width` has no room for it,
-    what the nodes hold stands below its request."""
+    """Print a story's timeline and the results of its expectations.
+
+    If a request's line would exceed `width`, the values on the nodes are printed below it.
+    """
     from rich.console import Console
 
     console = Console(file=sys.stdout, highlight=False, soft_wrap=True, markup=False)
@@ -120,7 +130,7 @@ def print_story(title: str, told: NarratedStory, heading: str, width: int = 80) 
     for line in told.lines:
         at, said, answer, held = _columns(line)
         fits = len(held) <= room
-        cells = [said.ljust(widths[1]), answer.ljust(widths[2]), held * fits]
+        cells = [said.ljust(widths[1]), answer.ljust(widths[2]), held if fits else ""]
         failed = line.judged is not None and not line.judged.holds
         style = "bold red" if failed else "yellow" if line.wrong else ACROSS.get(line.kind)
         row = ["", at.rjust(widths[0]), *([line.said] if line.kind in ACROSS else cells)]
@@ -129,24 +139,31 @@ def print_story(title: str, told: NarratedStory, heading: str, width: int = 80) 
             below = " " * (widths[0] + widths[1] + 8) + held
             console.print(below if len(below) <= width else held.rjust(width), style=style)
         if line.judged is not None and failed:
-            so = f"EXPECTED {line.judged.expect}, but got {line.judged.found}"
-            console.print(" " * (widths[0] + 6) + so, style=style)
-    for one in told.expect:
-        so = f"as expected ({one.found})" if one.holds else f"NOT SO: {one.found}"
-        console.print(f"  expect {one.expect}: {so}", style="green" if one.holds else "bold red")
+            outcome = f"EXPECTED {line.judged.expect}, but the result was: {line.result or line.judged.found}"
+            console.print(" " * (widths[0] + 6) + outcome, style=style)
+    for expectation in told.expect:
+        outcome = (
+            f"as expected ({expectation.found})"
+            if expectation.holds
+            else f"NOT AS EXPECTED ({expectation.found})"
+        )
+        console.print(
+            f"  expect {expectation.expect}: {outcome}",
+            style="green" if expectation.holds else "bold red",
+        )
 
 
 def _columns(line: StoryLine) -> tuple[str, str, str, str]:
-    """When, what, the answer, what the nodes hold; only when, where a line is one sentence."""
+    """Return a line's time, action, result and node values. A spanning line has only a time."""
     if line.kind in ACROSS:
         return format_story_time(line.at_us), "", "", ""
     took = f" in {_briefly(line.took_us)}" if line.took_us else ""
-    answer = _CODE.sub(r"(\1)", line.answer) + took + format_anomaly_suffix(line)
+    answer = _CODE.sub(r"(\1)", line.result or line.answer) + took + format_anomaly_suffix(line)
     return format_story_time(line.at_us), line.said, answer, format_node_values(line.held)
 
 
 def _briefly(us: int) -> str:
-    """A time in three digits: `568us`, `2.22ms`, `44.0s`."""
+    """Format a duration with three significant digits, such as `568us`, `2.22ms` or `44.0s`."""
     size, unit = (1e6, "s") if us >= 999_500 else (1e3, "ms") if us >= 1000 else (1, "us")
     number = us / size
     digits = 0 if unit == "us" or number >= 99.95 else 1 if number >= 9.995 else 2
@@ -154,10 +171,10 @@ def _briefly(us: int) -> str:
 
 
 def format_anomaly_suffix(line: StoryLine) -> str:
-    """What follows an answer that was wrong: `, but lost`, `, out of date`."""
-    return f", {'but ' * (line.wrong == LOST)}{line.wrong}" if line.wrong else ""
+    """Return the suffix that marks a request's anomaly, such as ", STALE", or "" for none."""
+    return f", {ANOMALY_TERMS.get(line.wrong, line.wrong)}" if line.wrong else ""
 
 
 def format_story_time(at_us: int) -> str:
-    """An instant in seconds, to the millisecond, so that a column of them is read at once."""
+    """Format a time in seconds, rounded to the millisecond."""
     return f"{round(at_us / 1_000_000, 3):.10g}s"
