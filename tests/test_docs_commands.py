@@ -34,6 +34,7 @@ SAMPLES = {one.file: one.text for one in blocks(ROOT / "docs" / "scenarios.md") 
 # Where each command's work begins.
 WORK = (
     "run.run_one",
+    "config_table.run_fault_table",
     "search.search_and_print",
     "why.explain",
     "sweep_progress_and_report.sweep_and_report",

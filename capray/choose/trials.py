@@ -49,16 +49,17 @@ def _initialize_worker() -> None:
     relax_gc()
 
 
-def run_in_process_pool(jobs: Sequence[Job]) -> Iterator[Ending]:
+def run_in_process_pool(
+    jobs: Sequence[Job], reduce: Callable[[Scenario, Record], Any] = measure_candidate_trial
+) -> Iterator[Ending]:
     """Run trials on all CPU cores of this machine, and yield their results as they finish.
 
     A process pool is used because Ray takes longer to start than the first round takes to run.
+    `reduce` turns each trial into its result inside the worker process.
     """
     workers = min(len(jobs), os.cpu_count() or 1)
     with ProcessPoolExecutor(workers, initializer=_initialize_worker) as pool:
-        running = {
-            pool.submit(attempt_trial, *job[1:], measure_candidate_trial): job[0] for job in jobs
-        }
+        running = {pool.submit(attempt_trial, *job[1:], reduce): job[0] for job in jobs}
         try:
             for ended in as_completed(running):
                 yield running[ended], ended.result(), 0

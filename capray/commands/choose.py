@@ -71,7 +71,7 @@ Out = Annotated[Path | None, Option(help="Write an HTML report into this directo
 
 
 def choose(
-    asked: Asked,
+    asked: Asked = [],  # noqa: B006
     nodes: options.Nodes = None,
     link: options.Link = None,
     disk: options.Disk = None,
@@ -86,6 +86,7 @@ def choose(
     out: Out = None,
     all_: All = False,
     json_: options.Json = False,
+    config: options.Config = [],  # noqa: B006
 ) -> None:
     """Compare configurations of a database under faults, recommend one, and show the trade-offs."""
     from capray.engines.engine import EngineConfig
@@ -96,7 +97,8 @@ def choose(
     where.validate()
     cluster = {"nodes": nodes, "link": link, "disk": disk, "rate": rate}
     own = {"fear": fear, "require": require, "move": move}
-    run_and_print_choice(question_of(asked, cluster, set_, own, seed), where, out, all_, json_)
+    question = question_of(asked, cluster, set_, own, seed, config)
+    run_and_print_choice(question, where, out, all_, json_)
 
 
 def run_and_print_choice(
@@ -124,6 +126,12 @@ def run_and_print_choice(
         build_recommendation(trials, standing, also)._replace(jitter=jitter)
         for also in (False, True)
     )
+    if _has_config(question):
+        from capray.configs.tuning import relative_to_current
+
+        answer, whole = (
+            relative_to_current(one, whole, question, trials.settings) for one in (answer, whole)
+        )
     page = None if out is None else _write_page(answer, whole, trials, out)
     if as_json:
         _print_json(whole, trials)
@@ -138,6 +146,7 @@ def question_of(
     settings: Sequence[str],
     own: dict[str, list[str]],
     seed: int,
+    config_files: Sequence[Path] = (),
 ) -> TuningQuestion:
     """Build the tuning question from the command line of `capray choose`.
 
@@ -145,8 +154,11 @@ def question_of(
     """
     files = list(dict.fromkeys(one for one in asked if one.endswith(".toml")))
     stores = [one for one in asked if one not in files]
+    if config_files and max(len(files), len(stores)) > 1:
+        raise invalid_value("config", " ".join(asked), "at most one policy and one scenario file")
     first, *beside = (
-        _question(stores, file, cluster, settings, own, seed) for file in files or [""]
+        _question(stores, file, cluster, settings, own, seed, config_files)
+        for file in files or [""]
     )
     for other in beside:
         for name, meaning in SHARED_FIELDS.items():
@@ -164,23 +176,23 @@ def _question(
     settings: Sequence[str],
     own: dict[str, list[str]],
     seed: int,
+    config_files: Sequence[Path] = (),
 ) -> TuningQuestion:
     """Build the tuning question for one cluster. `file` is empty if only options describe it."""
     from capray.choose.constraints import parse_constraint
     from capray.choose.named_fault_templates import parse_fault_profile
     from capray.choose.question import TuningQuestion, parse_settings_to_vary
     from capray.commands.support.trial_options import parse_settings
+    from capray.configs.set_options import translate_set_options
+    from capray.configs.tuning import start_from_config
     from capray.scenario.toml_format import read_toml
     from capray.scenario.transaction_clients import apply_setting_overrides
 
     raw = read_toml(file) if file else {}
     choices = _merge_choose_table(raw.pop("choose", {}), own)
-    if not stores and "policy" not in raw:
-        raise invalid_value(
-            "policy",
-            "nothing",
-            "a policy's name (see `capray policies`), or a file that sets `policy`",
-        )
+    if not (stores or config_files or "policy" in raw):
+        accepts = "a policy's name (see `capray policies`), or a file that sets `policy`"
+        raise invalid_value("policy", "nothing", accepts)
     overrides = {name: value for name, value in cluster.items() if value is not None}
     typed = [
         *filter(None, [file]),
@@ -192,10 +204,17 @@ def _question(
     ]
     if "rate" in overrides:
         raw["workload"] = {**raw.get("workload", {}), "rate": overrides.pop("rate")}
+    if config_files:
+        raw = _under_config(config_files, raw | overrides, stores, settings, choices["move"])
+        typed += [word for path in config_files for word in ("--config", str(path))]
+        typed += [word for policy in stores for word in ("--policy", policy)]
+    policies = tuple(stores) or (raw["policy"],)
+    for policy in policies:
+        settings = translate_set_options(policy, settings)
     pairs = parse_settings(list(settings))
     typed += [word for name, value in pairs.items() for word in ("--set", f"{name}={value}")]
-    return TuningQuestion(
-        stores=tuple(stores) or (raw["policy"],),
+    question = TuningQuestion(
+        stores=policies,
         raw=apply_setting_overrides({**raw, **overrides}, pairs),
         fears=tuple(map(parse_fault_profile, choices["fear"])),
         wishes=tuple(map(parse_constraint, choices["require"])),
@@ -204,6 +223,30 @@ def _question(
         seed=seed,
         file=file,
     )
+    return start_from_config(question, pairs) if config_files else question
+
+
+def _under_config(
+    files: Sequence[Path],
+    raw: dict[str, Any],
+    stores: Sequence[str],
+    settings: Sequence[str],
+    moves: Sequence[str],
+) -> dict[str, Any]:
+    """Return the scenario `raw` with the files of `--config` underneath, and print the notes."""
+    from capray.commands.support import config_options
+
+    raw = raw | {"policy": stores[0]} if stores else raw
+    config = config_options.read_config_under(files, raw, settings)
+    for move in moves:
+        if move.startswith("nodes="):
+            config_options.require_any_size(config, "move", move)
+    config_options.note_config(config)
+    return config.scenario(**{name: raw[name] for name in raw if name != "settings"})
+
+
+def _has_config(question: TuningQuestion) -> bool:
+    return "--config" in question.typed
 
 
 def _merge_choose_table(table: object, from_options: dict[str, list[str]]) -> dict[str, list[str]]:
@@ -231,7 +274,12 @@ def _run_race(
     from capray.choose.question import enumerate_candidates
     from capray.choose.trials import CandidateTrials
 
-    trials = CandidateTrials(question, enumerate_candidates(question))
+    candidates = enumerate_candidates(question)
+    if _has_config(question):
+        from capray.configs.tuning import with_current_candidate
+
+        candidates = with_current_candidate(question, candidates)
+    trials = CandidateTrials(question, candidates)
     progress = _RaceProgress(suffix)
     return trials, trials.race(engine, progress.bar, lambda now: progress.print_round(trials, now))
 

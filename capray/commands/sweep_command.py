@@ -34,6 +34,7 @@ def sweep(
     on_actors: options.OnActors = "first-seed",
     ray_calls: options.RayCalls = False,
     dashboard: options.Dashboard = False,
+    config: options.Config = [],
 ) -> None:
     """Run a sweep and draw its report. A killed sweep goes on where it stopped when it is started
     again."""
@@ -48,7 +49,12 @@ def sweep(
     from capray.sweep.axes import parse_over
     from capray.sweep.grid import apply_until_interval, extend_sweep, sweep_from_dict
 
-    if spec is not None:
+    if config:
+        from capray.commands.support.config_options import sweep_from_config
+
+        raw = sweep_from_config(config, read_toml(spec) if spec else {})
+        wanted = sweep_from_dict(raw | drop_unset_options(seeds=seeds), (spec or config[0]).stem)
+    elif spec is not None:
         wanted = sweep_from_dict(read_toml(spec) | drop_unset_options(seeds=seeds), spec.stem)
     else:
         wanted = build_partition_sweep(scale, seeds)
@@ -64,7 +70,7 @@ def sweep(
         dashboard,
     )
     wanted = extend_sweep(wanted, measure, parse_over(grid))
-    plain = seeds is None and until_interval is None and not measure and not grid
+    plain = seeds is None and until_interval is None and not (measure or grid or config)
     wanted, directory = resolve_name_and_directory(
         apply_until_interval(wanted, until_interval, max_seeds), plain, out
     )

@@ -9,6 +9,7 @@ from __future__ import annotations
 import re
 from pathlib import PurePosixPath
 
+from capray.configs.cluster import ASSUMED_NODES
 from capray.configs.embedded import parse_client_code, parse_flags, parse_sentinel_directives
 from capray.configs.entries import Entry, Section, last_value, normalize
 from capray.configs.loader import Loader
@@ -111,6 +112,10 @@ def _chart_sections(values: dict[str, Tree], product: str, loader: Loader) -> li
     ):
         image = f"{image}:{tag}"
     product = product or product_by_name(image) or product_of_file(loader.path.name, entries)
+    chart = last_value(entries, "nameOverride", "fullnameOverride")
+    product = product or product_by_name(chart)
+    if not product and loader.path.name.startswith("values"):
+        product = product_by_name(loader.path.resolve().parent.name)  # A chart's directory.
     sections.append(Section(entries, product, image=image))
     if own.get("architecture") == "standalone":
         return [*sections, Section([], product, 1, image=image)]
@@ -126,8 +131,8 @@ def _chart_sections(values: dict[str, Tree], product: str, loader: Loader) -> li
 def _parse_count(tree: Tree, loader: Loader) -> int:
     if isinstance(tree, str) and re.fullmatch("[0-9]{1,4}", tree):
         return int(tree)
-    loader.notes.append("A number of replicas is not a plain number, so it counts as 1.")
-    return 1
+    loader.notes.append(f"A number of replicas is a placeholder, so {ASSUMED_NODES} is assumed.")
+    return ASSUMED_NODES
 
 
 def _container_sections(

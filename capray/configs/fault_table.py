@@ -13,6 +13,7 @@ from itertools import pairwise
 from typing import Any, NamedTuple
 
 from capray.choose.constraints import Constraint
+from capray.choose.trials import run_in_process_pool
 from capray.configs.products import PRODUCTS
 from capray.configs.requirements import violates
 from capray.configs.usual_faults import SECOND_US, UsualFault, usual_faults
@@ -168,7 +169,7 @@ class _Runner(NamedTuple):
             scenario = self.scenario({**levels.get(row.level, {}), **settings}, row.fault)
             jobs += [(len(jobs) + n, scenario, seed) for n, seed in enumerate(seeds)]
             places += [(row, seed) for seed in seeds]
-        run = self.engine.run
+        run = run_in_process_pool if self.engine.where.engine == "local" else self.engine.run
         self.progress(stage, 0, len(jobs))
         for done, (number, metrics, _) in enumerate(run(jobs, measure_fault_trial), 1):
             row, seed = places[number]

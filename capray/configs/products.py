@@ -36,6 +36,8 @@ class Product:
         detection: The fields of the settings whose product is the time to detect a failure.
         levels: Client settings that the table compares side by side unless the user gives them.
         fixes: The changes of settings to try against the worst fault, the smallest change first.
+        also_varied: The settings that `capray choose --config` varies besides the policy's usual
+            ones, each with its values. An empty tuple means all values.
     """
 
     names: str
@@ -50,6 +52,7 @@ class Product:
     detection: tuple[str, ...] = ()
     levels: Mapping[str, Mapping[str, str]] = field(default_factory=dict)
     fixes: Sequence[Mapping[str, str]] = ()
+    also_varied: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
 
 
 _POSTGRES_NOT_MODELLED = {
@@ -106,6 +109,7 @@ PRODUCTS: dict[str, Product] = {
         complete=topology.complete_kafka,
         ignores=topology.kafka_ignores,
         roles={"controllers": "the active controller"},
+        also_varied={"default_replication_factor": ("1", "3")},
         detection=("broker_session_timeout_us",),
         fixes=(
             _KAFKA_SAFE,
@@ -193,6 +197,7 @@ PRODUCTS: dict[str, Product] = {
         complete=topology.complete_postgres,
         leader="primary",
         follower="standby",
+        also_varied={"promotion": ()},
         detection=("reconnect_attempts", "reconnect_interval_us"),
         fixes=(_SYNCHRONOUS, {**_SYNCHRONOUS, **_FAST_REPMGR}),
     ),

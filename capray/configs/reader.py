@@ -32,9 +32,8 @@ from capray.scenario.scenario import MAX_NODES
 
 # The name of an ignored key is shown only if it consists of words, because a stray line of a
 # certificate or a token can look like a key.
-_PLAIN_NAME = re.compile(
-    r"(?:(?:[a-z]{1,20}(?:[A-Z][a-z]{2,20}){0,6}[A-Z]{0,3}|[A-Z][a-z]{1,20}(?:[A-Z][a-z]{2,20}){0,6}|[A-Z]{1,20})\d?(?:[_.-](?!$)|$)){1,12}"
-)
+_WORD = r"(?:[A-Z]?[a-z]{1,20}(?:[A-Z][a-z]{2,20}){0,6}[A-Z]{0,3}|[A-Z]{1,20})[0-9]?"
+_PLAIN_NAME = re.compile(rf"{_WORD}(?:[_.-]{_WORD}){{0,11}}")
 
 
 def read_config(
@@ -121,7 +120,7 @@ def read_cluster(
 def require_readable(config: ClusterConfig) -> None:
     """Raise InputError if a needed key has no usable value. The message names only the keys."""
     if config.unreadable:
-        first = config.unreadable[0].replace("sentinel ", "").replace("priority", "priorities")
+        first = config.unreadable[0].replace("priority", "priorities")
         raise InputError(
             f"config: the value of {', '.join(config.unreadable)} is an unresolved placeholder or "
             f"is not valid. Give the value with --set {first}=VALUE"
@@ -198,7 +197,7 @@ def _main_name(key: ConfigKey) -> str:
 def _apply_key(policy: str, keys: list[ConfigKey], entries: list[Entry], draft: Draft) -> None:
     """Apply the last of a key's entries, and add a note if the entries disagree."""
     entry = entries[-1]
-    name = keys[0].name.replace("monitor", "quorum", policy == "redis") or keys[0].setting
+    name = keys[0].name if keys[0].name not in ("", "monitor") else keys[0].setting
     try:
         setting, value = convert_value(policy, keys, entry.value)
     except UnmodelledValue:

@@ -27,6 +27,11 @@ def _count_listed(text: str) -> int:
     return 0 if len(items) == 1 and "$" in text else len(items)
 
 
+def _count_servers(draft: Draft, member_list: str) -> int:
+    """Return the number of containers, or 0 if the only container has an unknown list of peers."""
+    return 0 if len(draft.servers) == 1 and "$" in member_list else len(draft.servers)
+
+
 def _image_version(draft: Draft) -> tuple[int, int] | None:
     """Return the major and minor version in the tag of the servers' image, if it has one."""
     for section in draft.sections:
@@ -83,14 +88,12 @@ def complete_mysql(draft: Draft) -> None:
 def complete_patroni(draft: Draft) -> None:
     """Place the PostgreSQL servers on the first nodes, and separate etcd members after them."""
     members = {entry.value for entry in draft.entries if entry.key == "name" and not entry.parents}
-    servers = len(draft.servers) or (len(members) if len(members) > 1 else 0)
+    servers = len(draft.servers) or len(members)
+    servers = servers if servers > 1 else 0  # A single member's file says nothing about the others.
     etcd = sum(section.nodes for section in draft.others if section.product == "etcd")
     if draft.set_nodes(servers + etcd if servers else 0) and etcd:
         draft.settings["etcd"] = list(range(servers, draft.nodes))
-        if servers > 1:
-            draft.settings["standbys"] = list(range(1, servers))
-        else:
-            draft.not_modelled.append("a Patroni cluster without a standby")
+        draft.settings["standbys"] = list(range(1, servers))
     elif not draft.is_set("etcd"):
         draft.notes.append("Every node is assumed to run an etcd member beside PostgreSQL.")
     if draft.has_image("spilo"):
@@ -111,8 +114,10 @@ def complete_patroni(draft: Draft) -> None:
 
 
 def patroni_ignores(entry: Entry, section: Section, setting: str) -> str:
-    """Return why Patroni does not read a cluster-wide key at this place, or "" if it does."""
+    """Return why Patroni does not read a key at this place, or "" if it does."""
     cluster_wide = ("ttl", "loop_wait", "retry_timeout", "primary_start_timeout", "failsafe_mode")
+    if entry.parent == "postgresql" and setting.startswith(("synchronous_commit", "wal_", "hot_")):
+        return "it is outside postgresql.parameters, where Patroni does not read it"
     if not setting.startswith((*cluster_wide, "synchronous_mode", "maximum_lag_on_failover")):
         return ""
     is_member_file = any(
@@ -203,7 +208,8 @@ def complete_redis(draft: Draft) -> None:
 
 def complete_etcd(draft: Draft) -> None:
     """Count the members, and take the version from the image, because it decides pre-vote."""
-    draft.set_nodes(max(len(draft.servers), _count_listed(draft.value("initial-cluster"))))
+    members = draft.value("initial-cluster")
+    draft.set_nodes(max(_count_servers(draft, members), _count_listed(members)))
     version = _image_version(draft)
     if version and version[0] == 3:
         modelled = f"3.{min(max(version[1], 4), 6)}"
@@ -222,7 +228,7 @@ def complete_zookeeper(draft: Draft) -> None:
     voters = sum("observer" not in server for server in listed)
     if voters < len(listed):
         draft.not_modelled.append("observers")
-    draft.set_nodes(voters or len(draft.servers))
+    draft.set_nodes(voters or _count_servers(draft, draft.value("servers")))
     if any(re.match(r"(?:[\w.]+/library/)?zookeeper(?::|$)", one.image) for one in draft.servers):
         note = "The official image has the defaults initLimit=5 and syncLimit=2."
         draft.assume(note, init_limit=5, sync_limit=2)
@@ -252,6 +258,11 @@ def complete_mongodb(draft: Draft) -> None:
             by_number.setdefault(entry.parent, {})[entry.key] = entry.value
     members = list(by_number.values()) or _mongodb_containers(draft)
     draft.consulted.update(("host", "arbiterOnly", "priority", "_id"))
+    if not by_number and len(members) != 1:
+        draft.notes.append(
+            "The files hold no rs.initiate() or rs.conf(), so the members are assumed to have "
+            "equal priorities and the default timeouts."
+        )
     seeds = _count_listed(draft.value("seeds"))
     if draft.set_nodes(len(members) or (seeds if seeds > 1 else 0)) and members:
         arbiters = [n for n, one in enumerate(members) if parse_boolean(one.get("arbiterOnly", ""))]

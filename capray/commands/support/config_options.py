@@ -8,8 +8,10 @@ from typing import Any
 
 from capray.configs.cluster import ClusterConfig
 from capray.configs.reader import read_cluster, require_readable
-from capray.errors import warn_input
+from capray.errors import invalid_value, warn_input
 from capray.policies.common.render_config_files import format_value
+
+DURATIONS = ["0s", "20s", "60s", "120s"]  # These partitions are swept if no file gives a grid.
 
 
 def read_config_under(
@@ -35,3 +37,40 @@ def note_config(config: ClusterConfig) -> None:
         warn_input(f"these keys matter but are not modelled: {', '.join(config.not_modelled)}")
     for note in config.notes:
         warn_input(note)
+
+
+def sweep_from_config(files: Sequence[Path], raw: dict[str, Any]) -> dict[str, Any]:
+    """Return the sweep specification `raw`, with the files filling in what it leaves out.
+
+    A variant without a policy, or with the files' policy, gets the files' settings underneath its
+    own. A grid without `nodes` gets the files' number of nodes. Raises InputError.
+    """
+    grids, variants = raw.get("grids", [{"durations": DURATIONS}]), raw.get("variants", [{}])
+    if not all(
+        isinstance(part, list) and all(isinstance(one, dict) for one in part)
+        for part in (grids, variants)
+    ):
+        return raw  # The sweep's own validation reports this.
+    listed = [grid["nodes"] for grid in grids if isinstance(grid.get("nodes"), list)]
+    sizes = {size for nodes in listed for size in nodes if isinstance(size, int)}
+    only_size = min(sizes) if len(sizes) == 1 and len(listed) == len(grids) else None
+    config = read_config_under(files, {"nodes": only_size}, [])
+    if sizes - {config.nodes}:
+        require_any_size(config, "grids.nodes", sorted(sizes))
+    note_config(config)
+    own = {"label": config.policy, "policy": config.policy, "shape": "isolate-leader"}
+    applies = [variant.get("policy", config.policy) == config.policy for variant in variants]
+    if not any(applies):
+        raise invalid_value("config", str(files[0]), f"a sweep with a variant of {config.policy}")
+    merged = [
+        own | variant | {"settings": config.scenario(**variant)["settings"]} if is_own else variant
+        for variant, is_own in zip(variants, applies)
+    ]
+    return raw | {"variants": merged, "grids": [{"nodes": [config.nodes]} | one for one in grids]}
+
+
+def require_any_size(config: ClusterConfig, field: str, value: object) -> None:
+    """Raise InputError if the configuration gives roles to single nodes, so its size is fixed."""
+    if roles := [name for name, nodes in config.settings.items() if isinstance(nodes, list)]:
+        accepts = f"a single number of nodes, because the configuration sets {', '.join(roles)}"
+        raise invalid_value(field, value, accepts)

@@ -208,7 +208,7 @@ FILES: dict[str, Files] = {
             "cas_contention_timeout": _cassandra_duration("cas_contention_timeout"),
             "hints_flush_period": _cassandra_duration("hints_flush_period"),
             "internode_timeout": Line("internode_timeout: {}", ("cross_node_timeout",)),
-            "endpoint_snitch=simple": "endpoint_snitch: SimpleSnitch",
+            "endpoint_snitch=simple": Line("endpoint_snitch: SimpleSnitch", ("snitch",)),
             "endpoint_snitch=gossiping_property_file": "endpoint_snitch: GossipingPropertyFileSnitch",
             "dynamic_snitch": "dynamic_snitch: {}",
             "phi_convict_threshold": "phi_convict_threshold: {}",

@@ -63,7 +63,7 @@ def _who(faults: Sequence[FaultWindow], nodes: int) -> str:
         return f"some of {nodes} nodes"
     if min(struck) < 0:  # whoever leads then
         others = f" and {len(struck) - 1} more" * (len(struck) > 1)
-        return f"the leader{others} of {nodes} nodes"
+        return f"{'the leader' if -1 in struck else 'a follower'}{others} of {nodes} nodes"
     return f"all {nodes} nodes" if len(struck) == nodes else f"{len(struck)} of {nodes} nodes"
 
 
