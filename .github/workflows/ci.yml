@@ -15,8 +15,10 @@ jobs:
     timeout-minutes: 90
     container:
       # .ci/run installs Debian's packages, and Ray keeps its objects in shared memory.
+      # The step `real` creates user namespaces, mounts /proc in them and opens /dev/net/tun. Docker
+      # allows all three only in a privileged container.
       image: python:3.11-bookworm
-      options: --init --shm-size=4g
+      options: --init --shm-size=4g --privileged
     env:
       # The container runs as root and does not own the checkout, so git has to be told to trust it.
       GIT_CONFIG_COUNT: 1

@@ -156,7 +156,7 @@ def check(
             columns=parse_columns(columns),
             proof=proof,
         )
-        groups = [list(files)] if together else [[file] for file in files]
+        groups = [list(files)] if together else [[one] for file in files for one in _expand(file)]
         counts = _check_each(groups, request, json, figure, (out, err))
     except InputError as error:
         print(error, file=err)
@@ -211,7 +211,33 @@ def _check_each(
     return counts
 
 
+class _RealTrialName(str):
+    """The name of a trial on real servers, which knows where the trial's record is stored."""
+
+    directory: Path
+    digest: str
+
+
+def _expand(file: str | Path) -> Sequence[str | Path]:
+    """Return the trials of a directory that `--engine real` wrote, or else just `file`."""
+    directory = Path(file)
+    if not ((directory / "records").is_dir() and (directory / "manifest.json").is_file()):
+        return [file]
+    from capray.sweep.results import Results
+
+    names = []
+    for row in Results(directory).ordered():
+        names.append(name := _RealTrialName(f"{directory} {row['key']}"))
+        name.directory, name.digest = directory, row["record"]
+    return names or [file]
+
+
 def _read(files: Sequence[str | Path], request: CheckOptions) -> HistoryFile:
+    if isinstance(trial := files[0], _RealTrialName):
+        from capray.real.stored_records import load_record
+
+        history = load_record(trial.directory, trial.digest).history
+        return HistoryFile(history, lambda position: position + 1, {})
     if len(files) == 1:
         return read_file(files[0], request.columns)
     return read_merged_history(files, request.columns)

@@ -13,6 +13,7 @@ from pathlib import Path
 
 from capray import atomic_write
 from capray.errors import InputError, duration_us, invalid_value
+from capray.real.stored_records import is_real, load_record
 from capray.record.history_files import write_history
 from capray.record.record import Record
 from capray.record.shiviz import format_shiviz_log
@@ -71,6 +72,11 @@ def export_trial(
         runs = runs_of(manifest)
         run = next(one for one in runs if all(getattr(one, at) == place[at] for at in place))
         record = record_of(run, directory / FOLDER / run.history)
+    elif is_real(manifest):
+        if log is not None:
+            accepts = "a simulated trial, because capray does not decode real servers' messages"
+            raise invalid_value("shiviz", str(log), accepts)
+        record = load_record(directory, row["record"])
     else:
         traced = None if log is None else trace_window(window, scenario_of_row(manifest, row))
         record = replay(manifest, row, traced)

@@ -21,6 +21,7 @@ from capray.commands.terminal.stdout import print_table
 from capray.engines.engine import EngineConfig
 from capray.errors import InputError, invalid_value
 from capray.measures.measure import downgrade_row
+from capray.real.stored_records import is_real
 from capray.sweep.grid import sweep_of
 from capray.sweep.import_runs import remeasure_runs
 from capray.sweep.provenance import build_provenance, changed_sources, code_digest
@@ -36,6 +37,12 @@ def reproduce_directory(directory: Path, engine: str, address: str | None, as_js
     table of what differs) where not."""
     results = Results(directory)
     manifest = results.manifest()
+    if is_real(manifest):
+        raise InputError(
+            f"directory: {directory} holds trials on real servers, which are not deterministic, so "
+            "they are compared instead of reproduced; repeat the command in its manifest.json "
+            f"with another --out, and then run `capray compare {directory} OTHER`"
+        )
     if not manifest.get("digest"):
         accepts = (
             "a complete results directory; this one has no digest yet: run its command again first"

@@ -35,6 +35,8 @@ def sweep(
     ray_calls: options.RayCalls = False,
     dashboard: options.Dashboard = False,
     config: options.Config = [],
+    database: options.Databases = [],
+    server_path: options.ServerPath = [],
 ) -> None:
     """Run a sweep and draw its report. A killed sweep goes on where it stopped when it is started
     again."""
@@ -68,10 +70,14 @@ def sweep(
         on_actors,
         ray_calls,
         dashboard,
+        database,
+        server_path,
     )
     wanted = extend_sweep(wanted, measure, parse_over(grid))
     plain = seeds is None and until_interval is None and not (measure or grid or config)
     wanted, directory = resolve_name_and_directory(
         apply_until_interval(wanted, until_interval, max_seeds), plain, out
     )
+    if engine == "real" and out is None:  # Keep the simulated results of the same sweep.
+        directory = directory.with_name(f"{directory.name}-real")
     sweep_and_report(wanted, directory, where, json_, command_line(), open_, fresh, all_)

@@ -79,6 +79,24 @@ class Progress:
         show_progress_line("")
 
 
+class RealProgress(Progress):
+    """The progress of a sweep on real servers, whose trials finish in batches."""
+
+    counts = ""
+
+    def __call__(
+        self, done: int, total: int, messages: int, newest: Row | None, failed: int = 0
+    ) -> None:
+        """Show how many trials have finished or failed."""
+        self.counts = f"{done}/{total} trials" + (f", {failed} FAILED" if failed else "")
+        if not show_progress_line(self.counts):
+            print(self.counts, file=sys.stderr, flush=True)
+
+    def show_status(self, status: str) -> None:
+        """Show the state of the running batch, if standard error is a terminal."""
+        show_progress_line(f"{self.counts}, {status}")
+
+
 def _bar(share: float) -> str:
     return f"[{'#' * int(BAR * share):{BAR}}]"
 
@@ -119,6 +137,8 @@ def _run_with_page(
         sweep = restore_initial_seeds(sweep, page.directory)
         _take_fewer_seeds(sweep, page.directory, where)
     progress = Progress(page if _has_usual_rows(sweep) else None)
+    if where.engine == "real":  # Rendering the page meanwhile would take CPU time from the servers.
+        progress = RealProgress()
 
     def ended() -> None:
         """What follows the last trial is done at once: the page, the table, Ray's end."""
@@ -179,6 +199,12 @@ def sweep_and_report(
     page = live.path if live.is_whole else _draw(directory)
     if show and not live.is_whole:
         show_page(page)
+    if where.engine == "real" and (busy := sum(bool(row["machine_busy"]) for row in rows)):
+        print(
+            f"The machine was too busy in {busy} of {len(rows)} trials. Run the same command on an "
+            "idle machine, or with a smaller --fleets, to repeat those trials.",
+            file=sys.stderr,
+        )
     if as_json:
         for point in point_table(rows):
             print(json.dumps(point))

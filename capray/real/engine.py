@@ -159,9 +159,15 @@ def split_into_batches(jobs: Sequence[Job], cores: int, clusters: int = 0) -> li
 class RealEngine:
     """The engine `real` for a sweep. It stores each record, because no trial can be replayed."""
 
-    def __init__(self, where: EngineConfig, directory: Path, first_jobs: Sequence[Job]) -> None:
+    def __init__(
+        self,
+        where: EngineConfig,
+        directory: Path,
+        first_jobs: Sequence[Job],
+        show_progress: ShowProgress = lambda _: None,
+    ) -> None:
         """Check that real servers can run `first_jobs`, before the sweep writes anything."""
-        self.where, self.directory = where, directory
+        self.where, self.directory, self.show_progress = where, directory, show_progress
         self.plans: dict[tuple[str, int], TrialPlan] = {}
         for job in first_jobs:
             self._plan(job)
@@ -172,12 +178,17 @@ class RealEngine:
     def __exit__(self, *_: object) -> None:
         """Do nothing, because each batch has already closed its own sandbox."""
 
+    def choose_actor_jobs(self, jobs: list[Job], first_seed: int) -> list[Job]:
+        """Return no job, because a real trial cannot be checked by running it a second time."""
+        return []
+
     def run_with_sites(
         self, jobs: list[Job], then: Then | None = None, on_actors: Sequence[Job] = ()
     ) -> Iterator[tuple[Ending, Site]]:
         """Run the jobs in batches, and yield their results as `Engine.run_with_sites` does."""
         for batch in split_into_batches(jobs, len(os.sched_getaffinity(0)), self.where.fleets):
-            for index, outcome in run_side_by_side([self._plan(job) for job in batch]):
+            plans = [self._plan(job) for job in batch]
+            for index, outcome in run_side_by_side(plans, self.show_progress):
                 key, scenario, _ = batch[index]
                 if isinstance(outcome, TrialFailure):
                     yield (key, outcome, 0), REAL

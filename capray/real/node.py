@@ -119,10 +119,9 @@ class Node:
         problem = (
             "exited" if self.servers.has_exited() else f"was not ready in {BOOT_TIMEOUT_S:g} s"
         )
-        last_lines = " | ".join(self.servers.read_log().strip().splitlines()[-3:])[-500:]
         raise RuntimeError(
             f"{self.database.name} on node {self.number} {problem}{last_error}; "
-            f"the server's log ends with: {last_lines or 'nothing'}"
+            f"the server's log says: {self.servers.summarize_log()}"
         )
 
     async def prepare(self) -> None:

@@ -6,6 +6,7 @@ change the trial's network, and PostgreSQL, which refuses to run as root, accept
 
 from __future__ import annotations
 
+import re
 import signal
 import subprocess
 from collections.abc import Mapping, Sequence
@@ -18,6 +19,7 @@ from capray.real.requirements import server_environment
 
 AS_NOBODY = ("unshare", "--user", "--map-user=65534", "--map-group=65534")
 MAX_LOG_BYTES = 1_000_000
+MAX_SUMMARY_LENGTH = 500
 
 
 class ServerProcesses:
@@ -30,6 +32,7 @@ class ServerProcesses:
         directory.mkdir(parents=True)
         self.log_path.touch()
         for name, text in files.items():
+            (directory / name).parent.mkdir(parents=True, exist_ok=True)
             (directory / name).write_text(text + "\n")
 
     def start(self, commands: Sequence[Sequence[str]]) -> None:
@@ -74,6 +77,12 @@ class ServerProcesses:
         for process in self.processes:
             process.wait()
         self.processes = []
+
+    def summarize_log(self) -> str:
+        """Return the first lines of the log that report an error, or else its last lines."""
+        lines = [line.strip() for line in self.read_log().splitlines() if line.strip()]
+        errors = [line for line in lines if re.search("error|exception|fatal", line, re.IGNORECASE)]
+        return " | ".join(errors[:3] or lines[-3:])[:MAX_SUMMARY_LENGTH] or "nothing"
 
     def read_log(self) -> str:
         """Return the last megabyte of the servers' output."""

@@ -19,6 +19,7 @@ from capray.errors import invalid_value
 from capray.record.record import Record
 
 RECORDS = "records"
+REAL_COLUMNS = ("real_server", "max_lag_us", "machine_busy")
 
 
 def is_real(manifest: Mapping[str, Any]) -> bool:
@@ -56,7 +57,18 @@ def real_columns(record: Record) -> dict[str, Any]:
     real = record.real
     if real is None:
         return {}
-    return {"server": real.server, "max_lag_us": real.max_lag_us, "machine_busy": real.was_busy}
+    return dict(zip(REAL_COLUMNS, (real.server, real.max_lag_us, real.was_busy)))
+
+
+def describe_busy_machine(record: Record) -> str:
+    """Return a warning if the machine was too busy during a real trial, and otherwise nothing."""
+    real = record.real
+    if real is None or not real.was_busy:
+        return ""
+    return (
+        f"The machine was too busy: capray's timers fired up to {real.max_lag_us // 1000} ms late, "
+        f"and the limit is {real.lag_limit_us / 1000:g} ms. Repeat the trial on an idle machine."
+    )
 
 
 def _path_of(directory: Path, digest: str) -> Path:

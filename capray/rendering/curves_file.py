@@ -13,6 +13,7 @@ from capray.report.curves import (
     AVAILABILITY,
     TITLE,
     Curves,
+    add_real_trials,
     build_curves,
     curves_as_csv,
     require_metric,
@@ -25,6 +26,7 @@ from capray.report.plot_series import Row, normalize_rows, sort_rows
 from capray.sweep.results import LazyRows, Results
 from capray.theme import DARK, LIGHT, join_names
 
+REAL_TITLE = "A network partition in the simulation (lines) and on real servers (markers)"
 ResultsSource = str | Path | Results | Iterable[Row]
 
 
@@ -36,6 +38,7 @@ def plot_curves(
     labels: Sequence[str] = (),
     title: str = "",
     dark: bool = False,
+    real: ResultsSource | None = None,
 ) -> Path:
     """Plot a sweep's metrics against every axis that the sweep varies.
 
@@ -52,6 +55,8 @@ def plot_curves(
         labels: The configurations to plot. The default is all of them.
         title: The title of the figure.
         dark: Whether a picture is drawn for a dark background. A page follows its browser.
+        real: The results of the same sweep with `--engine real`. Each real trial is drawn as a
+            marker, and `results` as lines. This needs a picture format, not `.html`.
 
     Returns:
         The path of the figure.
@@ -66,7 +71,15 @@ def plot_curves(
     path = Path(path)
     kind = resolve_file_format(path, "path", drawn_here=True)
     require_writable(path=path)
-    curves = load_curves(results, metrics, labels, title)
+    if real is not None and kind == "html":
+        raise invalid_value("figure", str(path), "a .svg, .pdf or .png file for real trials")
+    curves = load_curves(results, metrics, labels, title or ("" if real is None else REAL_TITLE))
+    if real is not None:
+        curves = add_real_trials(curves, normalize_rows(_read(real)[0]))
+        panels = (panel for row in curves.panels for panel in row)
+        if not any(points for panel in panels for points in panel.real_points.values()):
+            accepts = "trials with a label, size and duration that the simulated result plots"
+            raise invalid_value("real", str(real)[:80], accepts)
     if kind == "html":
         write_file("path", path, curves_as_page(curves))
     else:

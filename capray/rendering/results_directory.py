@@ -18,6 +18,7 @@ from msgspec.structs import asdict
 
 from capray.atomic_write import replace_file
 from capray.errors import InputError, invalid_value, warn_input
+from capray.real.stored_records import is_real, load_record
 from capray.record.record import Record
 from capray.rendering.fault_caveats import extract_fault_details, fault_notes
 from capray.report.pages.html import LESSON
@@ -48,7 +49,10 @@ def replay_featured_trials(
 
 
 def _chosen(
-    manifest: dict[str, Any], rows: Collection[Row], known: dict[str, Record] | None
+    manifest: dict[str, Any],
+    rows: Collection[Row],
+    known: dict[str, Record] | None,
+    directory: Path | None = None,
 ) -> Iterator[tuple[Row, str, Record]]:
     known = {} if known is None else known
     opened = default_size_and_duration(manifest, rows)
@@ -63,7 +67,10 @@ def _chosen(
             chosen[row["label"]] = row
     for label, row in sorted(chosen.items()):
         try:
-            record = known.get(row["record"]) or _traced(manifest, row)
+            if directory is not None and is_real(manifest):
+                record = load_record(directory, row["record"])
+            else:
+                record = known.get(row["record"]) or _traced(manifest, row)
         except InputError as error:  # the rows still stand, but this trial can no longer be shown
             print(f"not drawn: {error}", file=sys.stderr)
             continue
@@ -245,7 +252,8 @@ def draw(
     if manifest["kind"] == "pbs":
         return pbs.draw(directory)
     keep_lesson(directory)
-    shown = list(_chosen(manifest, rows, known)) if manifest["kind"] in ("run", "sweep") else []
+    has_trials = manifest["kind"] in ("run", "sweep")
+    shown = list(_chosen(manifest, rows, known, directory)) if has_trials else []
     trials = [(title, record) for _, title, record in shown]
     scenarios = [scenario_of_row(manifest, row) for row, _, _ in shown]
     asked = [

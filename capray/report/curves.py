@@ -22,7 +22,7 @@ from capray.report.configuration_styles import (
 from capray.report.curve_axes import CurveAxis, Tick, find_curve_axes, line_label
 from capray.report.figures.interactive.style import LineStyle
 from capray.report.plot_series import Estimate, Row, best_estimate, merge_names_across_sizes
-from capray.report.prose.curves_caption import describe_curves
+from capray.report.prose.curves_caption import describe_curves, describe_real_servers
 from capray.report.summary_by_database import default_size_and_duration
 from capray.text_files import format_csv
 
@@ -81,6 +81,8 @@ class Panel(NamedTuple):
     axis: CurveAxis
     metric: Metric
     points: Mapping[str, Sequence[CurvePoint]]
+    # Single trials on real servers. If a panel has these, its lines are drawn without markers.
+    real_points: Mapping[str, Sequence[CurvePoint]] = {}
 
 
 class Curves(NamedTuple):
@@ -193,6 +195,33 @@ def build_panel(axis: CurveAxis, metric: Metric) -> Panel:
     return Panel(axis, metric, {label: line for label, line in points.items() if line})
 
 
+def add_real_trials(curves: Curves, rows: Sequence[Row]) -> Curves:
+    """Add each real trial as a point to the panels of a simulated result.
+
+    A real trial is shown where the simulated result has the same label, size and duration.
+    """
+
+    def place_of(row: Row) -> tuple[Any, ...]:
+        return row["label"], row["nodes"], row["duration"]
+
+    def real_points(panel: Panel, simulated: Sequence[CurvePoint]) -> list[CurvePoint]:
+        return [
+            CurvePoint(point.tick, estimate, [row])
+            for point in simulated
+            for row in rows
+            if place_of(row) == place_of(point.trials[0])
+            and (estimate := best_estimate([row], panel.metric.column)) is not None
+        ]
+
+    def with_real_points(panel: Panel) -> Panel:
+        points = {label: real_points(panel, line) for label, line in panel.points.items()}
+        return panel._replace(real_points=points)
+
+    caption = f"Lines: {curves.caption} Markers: Each is one trial. {describe_real_servers(rows)}"
+    panels = [[with_real_points(panel) for panel in row] for row in curves.panels]
+    return curves._replace(panels=panels, caption=caption)
+
+
 def value_ticks_for(metric: Metric, estimates: Sequence[Estimate]) -> list[Tick]:
     """Return round ticks for a vertical axis that includes 0 and every confidence interval."""
     if metric.how == "share":
@@ -245,5 +274,8 @@ def curves_as_csv(curves: Curves) -> str:
         for line in curves.lines:
             for point in panel.points.get(line.label, ()):
                 place = (panel.axis.title, point.tick.text, fixed, line.name, line.label)
+                table.append((*place, panel.metric.column, *point.estimate))
+            for point in panel.real_points.get(line.label, ()):
+                place = (panel.axis.title, point.tick.text, fixed, f"{line.name}, real", line.label)
                 table.append((*place, panel.metric.column, *point.estimate))
     return format_csv(table)

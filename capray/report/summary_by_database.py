@@ -124,6 +124,7 @@ class PartitionSummary(NamedTuple):
     forced: bool
     stores: tuple[DatabaseSummary, ...]
     other_sizes: tuple[int, ...] = ()  # The other cluster sizes that the sweep has.
+    is_real: bool = False  # Whether the trials ran on real servers, with `--engine real`.
 
     @property
     def workload(self) -> str:
@@ -173,6 +174,7 @@ def summarize_partition(
         lasted > deadline_us,
         tuple(sorted(stores, key=_place)),
         tuple(sorted({row["nodes"] for row in rows} - {nodes})),
+        any(row.get("real_server") for row in own),
     )
 
 

@@ -18,6 +18,7 @@ from typing import TYPE_CHECKING, Any
 import msgspec
 
 from capray.atomic_write import replace_file, temporary_folder
+from capray.real.stored_records import is_real
 from capray.sweep.provenance import code_digest
 from capray.sweep.ran_on import RAN_ON_FILE
 
@@ -49,7 +50,7 @@ def restore_initial_seeds(sweep: Sweep, directory: Path) -> Sweep:
 def reuse_trials_of_fewer_seeds(manifest: Mapping[str, Any], directory: Path) -> Path | None:
     """Begin a new directory with the trials of one beside it that was asked the same of fewer seeds,
     by the same code. Returns that one; None where there is none, or the new directory is there."""
-    if directory.exists() or manifest["spec"].get("until"):
+    if directory.exists() or manifest["spec"].get("until") or is_real(manifest):
         return None
     begun: dict[int, Path] = {}
     for file in directory.parent.glob("*/manifest.json"):
@@ -80,7 +81,7 @@ def _same(there: Mapping[str, Any], wanted: Mapping[str, Any]) -> bool:
     has digests of the user's own sources, the new one their texts."""
     sources = {name: code_digest(text) for name, text in wanted.get("sources", {}).items()}
     now = json.loads(json.dumps({**wanted, "sources": sources}))
-    return _question({"sources": {}, **there}) == _question(now)
+    return not is_real(there) and _question({"sources": {}, **there}) == _question(now)
 
 
 def _question(manifest: Mapping[str, Any]) -> dict[str, Any]:

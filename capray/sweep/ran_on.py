@@ -25,6 +25,7 @@ from capray.engines.trial_jobs import SITE_KINDS, Site
 
 RAN_ON_FILE = "ran_on.jsonl"
 PHRASES = {"actors": "on Ray node actors", "tasks": "in Ray tasks", "local": "locally without Ray"}
+PHRASES["real"] = "on real servers"
 
 
 class _Entry(msgspec.Struct, frozen=True, omit_defaults=True):
@@ -59,7 +60,7 @@ class RanOnLog:
         Such rows come from a release that did not write this file. In those releases, the engine
         `mixed` kept the results of its Ray tasks.
         """
-        kind = engine if engine in SITE_KINDS else "tasks"
+        kind = engine if engine in PHRASES else "tasks"
         self._append([_Entry(key, kind) for key in keys if key not in self.entries])
 
     def add(
@@ -83,7 +84,7 @@ class RanOnLog:
         entries = [self.entries[key] for key in keys]
         counts = Counter(entry.ran_on for entry in entries)
         return {
-            "ran_on": {kind: counts[kind] for kind in SITE_KINDS},
+            "ran_on": {kind: counts[kind] for kind in (*SITE_KINDS, *counts)},
             "machines": max((entry.machines for entry in entries), default=1),
             "cross_checked": sum(entry.cross_checked for entry in entries),
         }
@@ -108,7 +109,7 @@ def describe_where_trials_ran(manifest: Mapping[str, Any]) -> str:
     ran_on = manifest.get("ran_on")
     if not isinstance(ran_on, Mapping):
         return ""
-    counts = [(ran_on[kind], PHRASES[kind]) for kind in SITE_KINDS if ran_on.get(kind)]
+    counts = [(ran_on[kind], phrase) for kind, phrase in PHRASES.items() if ran_on.get(kind)]
     if not counts:
         return ""
     (first_count, first_phrase), *others = counts

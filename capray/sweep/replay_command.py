@@ -17,6 +17,7 @@ import msgspec
 import tomli_w
 
 from capray.errors import InputError, invalid_value
+from capray.real.stored_records import is_real
 from capray.record.record import Record
 from capray.scenario.scenario import Scenario
 from capray.sweep.grid import (
@@ -104,6 +105,8 @@ def replay(manifest: dict[str, Any], row: Row, trace_us: tuple[int, int] | None 
     digest is not the row's."""
     from capray.simulation.trial import simulate
 
+    if is_real(manifest):
+        raise InputError(f"trial {row['key']}: a trial on real servers cannot be replayed")
     scenario = scenario_of_row(manifest, row)
     if trace_us is not None:
         scenario = msgspec.structs.replace(scenario, trace_us=trace_us)

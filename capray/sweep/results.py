@@ -41,6 +41,7 @@ from capray._compat.manifests import as_of_today
 from capray.atomic_write import TEMPORARY, remove_temporary_files, replace_file
 from capray.errors import UNWRITABLE, InputError, invalid_value
 from capray.measures.measure import current_name, downgrade_row, upgrade_column_names
+from capray.real.stored_records import is_real
 from capray.scenario.links import inline_sample_files
 from capray.sweep.comparable_spec import deciding
 from capray.sweep.export_tables import TABLES, schema_of, write_tables
@@ -80,7 +81,7 @@ SOURCES = "sources"
 WRITTEN = (
     *("trials.jsonl", "failures.jsonl", "table.csv", "table.parquet", "report.html", "lesson.html"),
     *("ran_on.jsonl", "history.jsonl.gz", "histories/*", f"{SOURCES}/**/*.py"),
-    *("figures/*.figure.json", "figures/*.png"),
+    *("figures/*.figure.json", "figures/*.png", "records/*.json.xz", "logs/node*.log"),
 )
 ANEW = "another directory, or --fresh, which begins this one anew"
 Row = dict[str, Any]
@@ -363,6 +364,9 @@ class Results:
                 raise self._refused(
                     ANEW, f"{name} there is {there.get(name)!r}, not {wanted.get(name)!r}"
                 )
+        if is_real(there) != is_real(wanted):
+            kind = "ran on real servers" if is_real(there) else "are simulated"
+            raise self._refused(ANEW, f"its trials {kind}")
         spec = with_more_seeds(spec, wanted["spec"])
         difference = first_difference(deciding(spec), deciding(wanted["spec"]), "spec")
         if difference:

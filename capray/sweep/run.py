@@ -13,11 +13,11 @@ from collections.abc import Callable, Iterable
 from contextlib import ExitStack
 from functools import partial
 from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 import msgspec
 
-from capray.engines.engine import Engine, EngineConfig, make_engine_config
+from capray.engines.engine import REAL, Engine, EngineConfig, make_engine_config
 from capray.engines.trial_jobs import (
     Job,
     Outcome,
@@ -26,8 +26,9 @@ from capray.engines.trial_jobs import (
     reconcile_outcomes,
     run_local,
 )
-from capray.errors import TrialFailure, TrialsFailed
+from capray.errors import TrialFailure, TrialsFailed, invalid_value
 from capray.measures.measure import current_name, measure
+from capray.real.stored_records import is_real, load_record, real_columns, remove_record
 from capray.record.record import Record
 from capray.scenario.faults import FIELD_DURATIONS
 from capray.scenario.scenario import Scenario
@@ -55,6 +56,9 @@ from capray.sweep.user_measures import (
     register_user_measures,
 )
 
+if TYPE_CHECKING:
+    from capray.real.engine import RealEngine
+
 TRACED_US = (300_000, 900_000)  # of a trial that is shown: before and after its first fault begins
 
 
@@ -70,7 +74,7 @@ def build_default_row(scenario: Scenario, record: Record) -> Row:
     """The measures of a trial, and what ring and cut allow where the policy says how many replicas
     it needs."""
     needs = scenario.policy_class.needs(scenario.nodes, scenario.policy_settings)
-    return {"record": record.digest(), **measure(record, needs=needs)}
+    return {"record": record.digest(), **measure(record, needs=needs), **real_columns(record)}
 
 
 def traced_window(scenario: Scenario) -> tuple[int, int]:
@@ -152,8 +156,10 @@ def run_sweep(
     results = Results(directory)
     manifest = manifest_of(sweep, where.engine, command)
     with ExitStack() as until_ended:
-        opened = until_ended.enter_context(Engine(where, dashboard_title(sweep)))
-        with results.opened(manifest, partial(rerun_row, sweep), fresh) as index:
+        opened = until_ended.enter_context(_open_engine(sweep, where, stage, results, progress))
+        again = partial(_measure_again, sweep, results) if is_real(manifest) else None
+        with results.opened(manifest, again or partial(rerun_row, sweep), fresh) as index:
+            _remove_busy_trials(results, manifest, index)
             run_ = _Run(results, manifest, sweep, index, progress)
             run_.stages(stage, opened)
             if run_.failed:
@@ -169,6 +175,39 @@ def run_sweep(
                 results.write_manifest(manifest)  # The report, which `ended` starts, reads it.
             ended()
             return digest or results.finish(manifest), LazyRows(results.trials_path, index)
+
+
+def _open_engine(
+    sweep: Sweep, where: EngineConfig, stage: Stage, results: Results, progress: Progress | None
+) -> Engine | RealEngine:
+    """Create the sweep's engine. The engine `real` first checks that it can run every trial."""
+    if where.engine != REAL:
+        return Engine(where, dashboard_title(sweep))
+    from capray.real.engine import RealEngine
+
+    if sweep.study:
+        raise invalid_value("study", sweep.study, "a simulated engine")
+    show_status = getattr(progress, "show_status", lambda _: None)
+    return RealEngine(where, results.path, stage.jobs, show_status)
+
+
+def _measure_again(sweep: Sweep, results: Results, row: Row) -> Row:
+    """Return the row that the current code computes from the stored record of a real trial."""
+    point = next(point for point in points(sweep) if key_of(point, row["seed"]) == row["key"])
+    scenario = scenario_of(sweep, point, row["seed"])
+    measured = make_row_builder(sweep)(scenario, load_record(results.path, row["record"]))
+    return {**coordinates(sweep, point, scenario, row["seed"]), **measured}
+
+
+def _remove_busy_trials(results: Results, manifest: dict[str, Any], index: dict[str, int]) -> None:
+    """Remove the trials of a complete real sweep that a busy machine disturbed, to repeat them."""
+    if not (is_real(manifest) and results.complete()):
+        return
+    if busy := [row for row in LazyRows(results.trials_path, index) if row.get("machine_busy")]:
+        results.write_manifest(manifest)  # The sweep is incomplete again.
+        results.remove_rows(index, [row["key"] for row in busy])
+        for row in busy:
+            remove_record(results.path, row["record"])
 
 
 def rerun_row(sweep: Sweep, row: Row) -> Row:
@@ -233,7 +272,7 @@ class _Run:
         for row in LazyRows(results.trials_path, index) if sweep.until else ():
             self.note(row)
 
-    def stages(self, stage: Stage, engine: Engine) -> None:
+    def stages(self, stage: Stage, engine: Engine | RealEngine) -> None:
         """Run what is not there of a sweep: this stage, then more seeds of points whose interval is
         not narrow enough."""
         until, first = self.sweep.until, stage.first
@@ -245,7 +284,7 @@ class _Run:
                 break
             stage = Stage(self.sweep, left, stage.first + stage.seeds, until.more(seeds))
 
-    def stage(self, stage: Stage, engine: Engine) -> None:
+    def stage(self, stage: Stage, engine: Engine | RealEngine) -> None:
         """Run the trials of `stage` that the directory lacks, and append their rows."""
         self.total += sum(map(len, stage.places))
         is_mixed = engine.where.engine == "mixed"
@@ -267,7 +306,7 @@ class _Run:
             if newest:
                 newest |= {"wall_rounds": rounds, "wall_append_s": time.perf_counter() - began}
                 newest["wall_awaiting_actors"] = len(self.first_runs)
-            self.messages += newest.get("messages", 0)
+            self.messages += newest.get("messages") or 0
             self.progress(len(self.index), self.total, self.messages, newest, self.failed)
         # If Ray did not start, a trial that failed in the preview has had no second run.
         for number, first in list(self.first_runs.items()):

@@ -20,6 +20,7 @@ import numpy as np
 from capray.engines.pickle_by_value import make_portable
 from capray.errors import InputError, invalid_value
 from capray.measures.measure import definition_of
+from capray.real.stored_records import REAL_COLUMNS
 from capray.record.record import Record
 from capray.replica.user_modules import import_user_module, name_functions
 from capray.scenario.scenario import Scenario
@@ -105,7 +106,7 @@ def is_user_measure(column: str) -> bool:
     """Whether a column of a sweep's table is a measure of the user's own: neither capray's, nor one
     that says where a trial stands."""
     return (
-        column not in PLACES
+        column not in (*PLACES, *REAL_COLUMNS)
         and not column.startswith(("wall_", GRID))
         and not definition_of(column)
     )

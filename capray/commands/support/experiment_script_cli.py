@@ -30,7 +30,8 @@ from capray.sweep.results import LazyRows
 
 SCALES = ("ci", "default", "full")
 CHOICES = {"engine": ENGINES, "scale": SCALES}
-OF_A_FILE = ("spec", "grid", "measure", "open_", "all_", "config")  # what a script does not take
+# These options of `capray sweep` are not offered by the scripts.
+OF_A_FILE = ("spec", "grid", "measure", "open_", "all_", "config", "database", "server_path")
 PLACE = EngineConfig.__struct_fields__
 # options that say how, where or how large; all others say what is asked
 MEANS = {*PLACE, "scale", "out", "fresh", "json"}

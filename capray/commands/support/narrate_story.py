@@ -138,7 +138,9 @@ def operations_of(story: Story, record: Record) -> list[tuple[Step, Operation]]:
     """Pair each request step of a story with its operation in the trial's history."""
     by_request: dict[tuple[Any, ...], list[Operation]] = {}
     for op in record.history:
-        by_request.setdefault((op.invoke, *original_request(op), op.session), []).append(op)
+        # A real client sends each request slightly after the time of its step.
+        at_us = op.invoke if record.real is None else op.intended
+        by_request.setdefault((at_us, *original_request(op), op.session), []).append(op)
     people = story.people()
     pairs = []
     for step in story.steps:

@@ -29,7 +29,23 @@ Engine = Annotated[
     str,
     Option(
         help="Where trials run: actors (each node is a Ray actor), tasks (each trial is a Ray "
-        "task), mixed (some trials on actors, the others in tasks) or local (without Ray)."
+        "task), mixed (some trials on actors, the others in tasks) or local (without Ray). "
+        "With run and sweep, real uses real database servers instead of the simulation."
+    ),
+]
+Databases = Annotated[
+    list[str],
+    Option(
+        help="With --engine real: a database of your own, as module:Class. Repeatable.",
+        metavar="CLASS",
+    ),
+]
+ServerPath = Annotated[
+    list[str],
+    Option(
+        help="With --engine real: a directory with server programs, searched before PATH. "
+        "Repeatable.",
+        metavar="DIR",
     ),
 ]
 Address = Annotated[

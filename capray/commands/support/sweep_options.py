@@ -6,6 +6,7 @@
 from __future__ import annotations
 
 import hashlib
+from collections.abc import Sequence
 from pathlib import Path
 from typing import Any
 
@@ -26,6 +27,8 @@ def engine_config_from_options(
     on_actors: str = "first-seed",
     ray_calls: bool = False,
     dashboard: bool = False,
+    databases: Sequence[str] = (),
+    server_path: Sequence[str] = (),
 ) -> EngineConfig:
     """Where the options of a sweep say that trials are run.  Raises InputError."""
     return EngineConfig(
@@ -38,6 +41,8 @@ def engine_config_from_options(
         on_actors=on_actors,
         ray_calls=ray_calls,
         dashboard=dashboard,
+        databases=tuple(databases),
+        server_path=tuple(server_path),
     )
 
 

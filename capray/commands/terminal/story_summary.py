@@ -101,6 +101,8 @@ def print_story_summary(
     if is_changed:
         print("", *_compare_with_original(incident, told, seen), sep="\n")
         return
+    if seen.record.real is not None:
+        return  # The table of mitigations is simulated, and would be mistaken for real results.
     is_variant = "variants" not in incident.was and read_toml(incident.file).get("variants")
     if not is_variant and (table := build_mitigation_table(incident.file, incident.was)):
         print(*_describe_mitigations(incident, table, columns()), sep="\n")

@@ -74,7 +74,7 @@ class Redis(Database):
         return {"redis.conf": "\n".join(server), "sentinel.conf": "\n".join(sentinel)}
 
     def commands(self) -> list[list[str]]:
-        program = self.paths["redis-server"]
+        program = self.paths[self.programs[0]]
         return [[program, "./redis.conf"], [program, "./sentinel.conf", "--sentinel"]]
 
     async def is_ready(self) -> bool:

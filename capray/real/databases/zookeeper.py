@@ -67,12 +67,12 @@ class ZooKeeper(Database):
             f"initLimit={self.settings.init_limit}",
             f"syncLimit={self.settings.sync_limit}",
             f"clientPort={CLIENT_PORT}",
-            "dataDir=./",
+            "dataDir=./data",
             "admin.enableServer=false",
             "standaloneEnabled=false",
             *(f"server.{node + 1}={self.address(node)}:2888:3888" for node in range(self.nodes)),
         ]
-        return {"zoo.cfg": "\n".join(options), "myid": str(self.node + 1)}
+        return {"zoo.cfg": "\n".join(options), "data/myid": str(self.node + 1)}
 
     def commands(self) -> list[list[str]]:
         return [self._java("org.apache.zookeeper.server.quorum.QuorumPeerMain", "./zoo.cfg")]

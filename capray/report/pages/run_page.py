@@ -54,6 +54,9 @@ def write_run(
         describe_trial_outcome(summarize_trial(record, asked), name, record)
     )
     title, heading, first = f"One trial, seed {row['seed']}", said, ""
+    if record.real is not None:
+        busy = ", on a machine that was too busy" if record.real.was_busy else ""
+        title = f"One trial on real {record.real.server} servers{busy}"
     if story is not None:
         title, heading = story.title or title, story.line
         first = f"<section id=story><p>{escape(said)}</p>{story.steps}</section>"

@@ -17,6 +17,7 @@ from capray.report.pages.figure_html import adapt_for_phone, figure_as_html
 from capray.report.pages.html import collapsible_section, embed_plot
 from capray.report.pages.labels_and_captions import CAPTIONS, DEFINITIONS, definition_of
 from capray.report.plot_series import Row, normalize_rows
+from capray.report.prose.curves_caption import describe_real_servers
 
 CAPTION = """
 <p class=caption>{text}</p>
@@ -31,6 +32,9 @@ COMMAND = "<div class=copied><pre>{command}</pre><button data-copy>Copy</button>
 REPLAY = """
 <p>Every trial is deterministic. Click a trial in <a href='#trials'>the table</a> to see the command
 that replays it.</p>"""
+REAL = """
+<p>{servers} Real trials are not deterministic, so the command gives similar but not identical
+results. The command of each trial in the table runs the same scenario in the simulation.</p>"""
 
 MEANINGS = """
 <p>A column name begins with the name of a metric. It can go on with a phase of the fault
@@ -102,10 +106,17 @@ def run_section(rows: Sequence[Row], manifest: Mapping[str, Any]) -> str:
     command = html.escape(str(manifest.get("command") or ""))
     return RUN.format(
         command=COMMAND.format(command=command) if command else "",
-        replay=REPLAY if len(rows) > 1 else "",
+        replay=_describe_repetition(rows, manifest),
         items=items,
         spec=html.escape(spec),
     )
+
+
+def _describe_repetition(rows: Sequence[Row], manifest: Mapping[str, Any]) -> str:
+    """Return a paragraph that says whether running the command again gives the same results."""
+    if manifest.get("engine") == "real":
+        return REAL.format(servers=html.escape(describe_real_servers(rows)))
+    return REPLAY if len(rows) > 1 else ""
 
 
 def definitions_section() -> str:

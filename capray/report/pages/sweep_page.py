@@ -71,6 +71,7 @@ from capray.theme import database_name
 
 DRAWN_FROM = (  # what figures, sentences and tables read of a row, beside who was served
     *("key", "policy", "record", "duration_us", "fault_touched_nothing", "linearizable"),
+    *("real_server", "machine_busy"),
     *COORDINATES,
     *FIRST,
     *LARGEST,
@@ -249,6 +250,8 @@ def _kicker(rows: Sequence[Row], manifest: Mapping[str, Any]) -> str:
     one, other, runs = (f"{count:,} {what}{'s' * (count != 1)}" for count, what in counted)
     note = f". Note: {manifest['read as']}" if manifest.get("read as") else ""
     source = {"sweep": ", simulated", "recorded": ", recorded"}.get(manifest.get("kind", ""), "")
+    if manifest.get("engine") == "real":
+        source = " on real servers"
     return html.escape(f"{one} of {other}, {runs}{source}{note}")
 
 

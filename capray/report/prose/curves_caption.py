@@ -42,11 +42,26 @@ def _fixed_values(axis: CurveAxis) -> str:
     )
 
 
+def describe_real_servers(rows: Sequence[Row]) -> str:
+    """Name the real servers that produced the rows, and warn if the machine was too busy.
+
+    The text is empty for simulated or imported rows.
+    """
+    servers = list(dict.fromkeys(str(row["real_server"]) for row in rows if row.get("real_server")))
+    if not servers:
+        return ""
+    sentence = f"The real trials ran on {join_names(servers)}."
+    if busy := sum(bool(row.get("machine_busy")) for row in rows):
+        sentence += f" The machine was too busy in {busy} of {len(rows)}, so do not trust them."
+    return sentence
+
+
 def _describe_source(
     manifest: Mapping[str, Any], columns: Sequence[str], rows: Sequence[Row]
 ) -> str:
     sources = {"sweep": "The trials are simulated.", "recorded": "The histories were recorded."}
     source = sources.get(manifest.get("kind", ""), "")
+    source = describe_real_servers(rows) or source
     partitioned = [bool(row["duration_us"]) for row in rows]
     whole_trial = [column for column in columns if "_during" not in column]
     is_default = len(columns) == 3 and whole_trial == ["lost_write_time_us"]

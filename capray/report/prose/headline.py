@@ -47,9 +47,10 @@ def describe_conditions(cut: PartitionSummary) -> str:
 
 def describe_setup(cut: PartitionSummary) -> str:
     """Return the caption: the cluster, the sides of the partition, and the workload."""
-    # Only simulated trials have a known workload. Imported histories come from real servers.
-    simulated = any(store.workload for store in cut.stores)
-    cluster = format_count(cut.nodes, "simulated node" if simulated else "node")
+    # The workload of an imported history is not known.
+    has_workload = any(store.workload for store in cut.stores)
+    kind = "real node" if cut.is_real else "simulated node" if has_workload else "node"
+    cluster = format_count(cut.nodes, kind)
     if len(cut.sides) > 1:
         cluster += f", split {'|'.join(map(str, cut.sides))}"
     sentences = [f"{cluster}."]
@@ -57,7 +58,7 @@ def describe_setup(cut: PartitionSummary) -> str:
         sentences.append("If there is a leader, it is in the minority.")
     if cut.workload:
         sentences.append(f"Workload: {cut.workload}.")
-    elif simulated:
+    elif has_workload:
         sentences.append("The configurations have different workloads.")
     return " ".join(sentences)
 

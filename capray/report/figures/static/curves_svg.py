@@ -104,7 +104,9 @@ def draw_curves_svg(
 
 def shared_value_ticks(panels: Sequence[Panel], lines: Sequence[CurveLine]) -> list[Tick]:
     """Return vertical ticks that fit these lines in all panels, which show the same metric."""
-    points = (point for panel in panels for line in lines for point in _points(panel, line))
+    points = [point for panel in panels for line in lines for point in _points(panel, line)]
+    for panel in panels:
+        points += [point for line in lines for point in panel.real_points.get(line.label, ())]
     return value_ticks_for(panels[0].metric, [point.estimate for point in points])
 
 
@@ -181,8 +183,10 @@ def draw_curve_panel(
                 bar = f"M{x - 3:g} {top:g}h6m-3 0V{base:g}m-3 0h6"
                 marks += f'<path d="{bar}" fill="none" stroke="{style.colour}"/>'
             hint = f"{line.name}: {format_estimate_briefly(point.estimate, panel.metric.how)}"
-            marker = _marker(style, x, y_of(mean / divisor))
+            marker = "" if panel.real_points else _marker(style, x, y_of(mean / divisor))
             marks += f"<g><title>{escape(hint)}</title>{marker}</g>" if figure.in_page else marker
+        for point in panel.real_points.get(line.label, ()):
+            marks += _marker(style, x_of(point.tick), y_of(point.estimate.mean / divisor))
         if corners:
             stroke = _stroke("M" + "L".join(corners), style)
             figure.parts.append(f'<g class="curve">{stroke}{marks}</g>')

@@ -1,0 +1,151 @@
+"""The parts of `capray run` that are specific to `--engine real`.
+
+They run the trial with a progress line, and print its metrics beside the range of simulated seeds.
+`capray.commands.run` imports this module only for that engine.
+"""
+
+from __future__ import annotations
+
+import math
+import sys
+from collections.abc import Iterator, Mapping, Sequence
+from pathlib import Path
+from typing import Any
+
+import msgspec
+
+from capray.atomic_write import replace_file
+from capray.commands.terminal.stdout import print_table
+from capray.commands.terminal.wrap_and_progress import show_progress_line
+from capray.engines.engine import EngineConfig
+from capray.errors import InputError, invalid_value
+from capray.measures.inputs.leadership_spans import leaders_at
+from capray.measures.measure import definition_of
+from capray.real.comparison import (
+    SIMULATED_SEEDS,
+    TITLES,
+    ComparedMetric,
+    compare_with_simulation,
+    simulate_rows,
+)
+from capray.real.engine import RealTrial, run_plan
+from capray.real.plan import plan_trial
+from capray.real.stored_records import describe_busy_machine, store_record
+from capray.record.record import Record
+from capray.scenario.scenario import Scenario
+from capray.scenario.stories.story import Story
+
+VERDICTS = {"valid": "linearizable", "invalid": "not linearizable"}
+NETWORKS = {
+    "bridge": "a bridge that adds no latency",
+    "relay": "a relay that adds the scenario's latency",
+}
+
+
+def refuse_unsupported_options(
+    story: Story | None, shiviz: Path | None, used_directory: Path | None
+) -> None:
+    """Raise InputError for the parts of a request that need a deterministic simulation."""
+    if shiviz is not None:
+        accepts = "a simulated engine, because capray does not decode the messages of real servers"
+        raise invalid_value("shiviz", str(shiviz), accepts)
+    if story is not None and story.claim:
+        raise InputError("engine: a story's `claim` can be checked only with a simulated engine")
+    if used_directory is not None:
+        accepts = "a new directory or --fresh, because each real trial has different results"
+        raise invalid_value("out", str(used_directory), accepts)
+
+
+def run_with_progress(scenario: Scenario, seed: int, where: EngineConfig) -> RealTrial:
+    """Check and run one trial on real servers, and show its progress on standard error."""
+    where.validate()
+    plan = plan_trial(scenario, seed, where.databases, where.server_path)
+    print(
+        f"Starting {plan.database.name} {plan.version} in a private network. Once the cluster is "
+        f"healthy, the trial takes {math.ceil(scenario.end_us / 1e6)} s.",
+        file=sys.stderr,
+        flush=True,
+    )
+    trial = run_plan(plan, show_progress_line)
+    show_progress_line("")
+    first_fault_us = min((fault.at for fault in trial.record.faults), default=None)
+    leaders = [] if first_fault_us is None else leaders_at(trial.record, first_fault_us - 1)
+    if leaders and plan.first_leader not in (None, *leaders):
+        print(
+            f"Before the first fault, the leader was node {leaders[0]}, and in the simulation "
+            f"with this seed it is node {plan.first_leader}.",
+            file=sys.stderr,
+        )
+    return trial
+
+
+def store_trial(directory: Path, record: Record, server_logs: Sequence[str]) -> None:
+    """Write a real trial's record and its servers' output into a results directory."""
+    store_record(directory, record)
+    (directory / "logs").mkdir(exist_ok=True)
+    for node, text in enumerate(server_logs):
+        if text:
+            replace_file(directory / "logs" / f"node{node}.log", text)
+
+
+def compare_trial(
+    scenario: Scenario, seed: int, measurement: Mapping[str, Any]
+) -> list[ComparedMetric]:
+    """Simulate the scenario under several seeds, and compare the real metrics with their range."""
+    show_progress_line(f"Simulating {SIMULATED_SEEDS} seeds for comparison")
+    return compare_with_simulation(measurement, simulate_rows(scenario, seed))
+
+
+def real_json_fields(record: Record, table: Sequence[ComparedMetric]) -> dict[str, Any]:
+    """Return the fields `real` and `comparison` that `--json` adds for a real trial."""
+    assert record.real is not None
+    real = {**msgspec.structs.asdict(record.real), "machine_busy": record.real.was_busy}
+    return {"real": real, "comparison": [metric._asdict() for metric in table]}
+
+
+def print_comparison(record: Record, table: Sequence[ComparedMetric]) -> None:
+    """Print the real metrics beside the simulated range, and the conditions of the real trial."""
+    assert record.real is not None
+    if table:
+        print()
+        header = ["Metric", record.real.server, f"Simulated, {SIMULATED_SEEDS} seeds", ""]
+        print_table([header, *map(_cells, table)])
+    print()
+    for sentence in _describe_conditions(record, table):
+        print(sentence)
+
+
+def _describe_conditions(record: Record, table: Sequence[ComparedMetric]) -> Iterator[str]:
+    real = record.real
+    assert real is not None
+    yield (
+        f"This trial ran on real {real.server} servers, with their files in memory and "
+        f"{NETWORKS[real.network]}. Real trials are not deterministic."
+    )
+    if any(metric.is_outside for metric in table):
+        yield (
+            "Even if the model is exact, about 1 value in 8 lies outside the simulated range. "
+            "Latency also depends on this machine."
+        )
+    yield describe_busy_machine(record) or (
+        f"The machine kept the schedule to within {math.ceil(real.max_lag_us / 1000)} ms."
+    )
+
+
+def _cells(metric: ComparedMetric) -> list[str]:
+    real, lowest, highest = (_format(metric.column, value) for value in metric[1:4])
+    joint = " or " if isinstance(metric.lowest, str) else " to "
+    simulated = joint.join(dict.fromkeys((lowest, highest)))
+    return [TITLES[metric.column], real, simulated, "outside" if metric.is_outside else ""]
+
+
+def _format(column: str, value: Any) -> str:
+    if value is None:
+        return "no value"
+    if isinstance(value, str):
+        return VERDICTS.get(value, value)
+    if column.endswith("_us"):
+        return f"{value / 1e6:.2f} s" if value >= 100_000 else f"{value / 1e3:.2f} ms"
+    definition = definition_of(column)
+    is_fraction = definition is not None and definition.how == "share"
+    return f"{value:.1%}" if is_fraction else f"{value:,}"

@@ -1,0 +1,183 @@
+"""What `--engine real` refuses, and what it decides before any server starts."""
+
+import re
+import subprocess
+
+import pytest
+from support.command_line import call
+from support.doc_pages import ROOT
+
+from capray.errors import InputError
+from capray.real import requirements
+from capray.real.databases import DATABASES, Etcd, Postgres, find_database
+from capray.real.engine import split_into_batches
+from capray.real.plan import needs_relay, require_supported, simulate_first_leader
+from capray.scenario.scenario import from_dict
+from capray.simulation.trial import simulate
+
+
+def etcd(**fields):
+    return from_dict({"policy": "etcd", "nodes": 3, **fields})
+
+
+def fault(kind, **fields):
+    return {"faults": [{"kind": kind, "at": "2s", "for": "3s", **fields}]}
+
+
+@pytest.mark.parametrize(
+    ("fields", "name"),
+    [
+        (fault("skew", nodes=[1], offset="2s"), "the fault skew"),
+        (fault("slow", nodes=[1]), "the fault slow"),
+        (fault("disk-full", nodes=[2]), "the fault disk-full"),
+        (fault("wipe", nodes=[2]), "the fault wipe"),
+        (fault("pause", on="role:leader"), "waits for the event role:leader"),
+        ({"settings": {"check_quorum": False}}, "the setting check_quorum"),
+        ({"settings": {"election_timeout": "900500us"}}, "election_timeout: .* whole milliseconds"),
+        ({"clients": [{"count": 2}]}, "named clients"),
+        ({"disk": "disk"}, "disk"),
+        ({"link": "lnkd-disk"}, "link.by_class"),
+        ({"cut_mode": "hold", "clock_drift_ppm": [0, 9, 0]}, "clock_drift_ppm, cut_mode hold"),
+        ({"policy": "kafka"}, "policy: 'kafka' .* redis, etcd, zookeeper, rdbms"),
+    ],
+)
+def test_an_unsupported_part_is_refused_by_name(fields, name):
+    with pytest.raises(InputError, match=name):
+        require_supported(etcd(**fields))
+
+
+@pytest.mark.parametrize(
+    ("fields", "expected"),
+    [
+        (fault("partition", shape="flapping"), False),
+        (fault("crash-host", nodes=[0]), False),
+        (fault("link", loss=0.1), True),
+        ({"link": "wan-3dc"}, True),
+    ],
+)
+def test_only_latency_and_packet_loss_need_the_relay(fields, expected):
+    assert require_supported(etcd(**fields)) is Etcd
+    assert needs_relay(etcd(**fields)) is expected
+
+
+@pytest.mark.parametrize("database", DATABASES, ids=lambda database: database.policy)
+def test_the_supported_settings_exist_and_the_manual_lists_them(database):
+    scenario = from_dict({"policy": database.policy})
+    assert require_supported(scenario) is database
+    assert set(database.supported_settings) <= set(scenario.policy_settings.__struct_fields__)
+    names = ", ".join(f"`{name.removesuffix('_us')}`" for name in database.supported_settings)
+    assert f"| `{database.policy}` | {names} |" in (ROOT / "docs/real-servers.md").read_text()
+
+
+def test_the_first_leader_is_the_one_that_the_simulated_fault_hits():
+    scenario = etcd(duration="6s", workload={"rate": 0}, **fault("crash-process"))
+    leaders = [simulate_first_leader(scenario, seed) for seed in range(5)]
+    assert leaders == [simulate(scenario, seed).faults[0].nodes[0] for seed in range(5)]
+    assert len(set(leaders)) > 1
+
+
+def write_program(directory, name):
+    directory.mkdir(parents=True, exist_ok=True)
+    (directory / name).write_text("#!/bin/sh\n")
+    (directory / name).chmod(0o755)
+    return str(directory / name)
+
+
+def test_a_missing_server_gets_the_command_that_installs_it(tmp_path, monkeypatch):
+    monkeypatch.setenv("PATH", str(tmp_path))
+    with pytest.raises(InputError, match="apt-get install etcd-server.*conda.*--server-path"):
+        requirements.find_programs(Etcd, [])
+
+
+def test_a_named_directory_comes_before_path_and_the_newest_version_wins(tmp_path, monkeypatch):
+    monkeypatch.setenv("PATH", str(tmp_path / "path"))
+    monkeypatch.setattr(Postgres, "program_directories", (f"{tmp_path}/pg/*/bin",))
+    write_program(tmp_path / "path", "postgres")
+    write_program(tmp_path / "pg/9/bin", "initdb")
+    expected = {
+        "postgres": write_program(tmp_path / "named", "postgres"),
+        "initdb": write_program(tmp_path / "pg/17/bin", "initdb"),
+    }
+    assert requirements.find_programs(Postgres, [str(tmp_path / "named")]) == expected
+
+
+def answer_commands_with(monkeypatch, exit_code, output):
+    answer = subprocess.CompletedProcess([], exit_code, output)
+    monkeypatch.setattr(requirements, "_run_isolated", lambda _: answer)
+
+
+@pytest.mark.parametrize(
+    ("output", "version"),
+    [
+        ("Redis server v=7.2.4 sha=00000000:0 malloc=jemalloc-5.3.0", "7.2.4"),
+        ("etcd Version: 3.5.16\nGo Version: go1.22.7", "3.5.16"),
+        ("postgres (PostgreSQL) 16.2 (Debian 16.2-1)", "16.2"),
+    ],
+)
+def test_the_version_is_the_first_dotted_number(monkeypatch, output, version):
+    answer_commands_with(monkeypatch, 0, output)
+    assert requirements.read_version(Etcd(0, 1, None, {"etcd": "etcd"})) == version
+
+
+def test_an_etcd_of_another_release_than_the_setting_is_refused():
+    scenario = etcd(settings={"version": "3.6"})
+    member = Etcd(0, 3, scenario.policy_settings, {})
+    member.check_version("3.6.1", scenario.given_settings)
+    with pytest.raises(InputError, match="installed etcd, which is 3.5.16"):
+        member.check_version("3.5.16", scenario.given_settings)
+
+
+def test_disabled_namespaces_and_other_systems_are_explained(monkeypatch):
+    answer_commands_with(monkeypatch, 1, "unshare failed: Operation not permitted\n")
+    monkeypatch.setattr(requirements.shutil, "which", lambda program, path: program)
+    with pytest.raises(InputError, match=r"disabled here \(unshare failed.*sysctl.*Docker"):
+        requirements.require_namespaces()
+    monkeypatch.setattr(requirements.sys, "platform", "darwin")
+    with pytest.raises(InputError, match="Linux virtual machine"):
+        requirements.require_linux()
+
+
+def test_a_server_does_not_inherit_the_location_of_the_users_own_data(monkeypatch):
+    monkeypatch.setenv("PGDATA", "/srv/production")
+    assert "PGDATA" not in requirements.server_environment()
+
+
+def test_a_custom_database_replaces_a_built_in_one_and_must_be_complete(tmp_path, monkeypatch):
+    (tmp_path / "forks.py").write_text(
+        "from capray.real import Database\nfrom capray.real.databases import Redis\n"
+        "class Valkey(Redis):\n    programs = ('valkey-server',)\n"
+        "class Draft(Database):\n    name = 'draft'\n"
+    )
+    monkeypatch.syspath_prepend(str(tmp_path))
+    assert find_database("redis", ["forks:Valkey"]).programs == ("valkey-server",)
+    with pytest.raises(InputError, match="also defines policy, programs, commands, is_ready"):
+        find_database("redis", ["forks:Draft"])
+
+
+@pytest.mark.parametrize(
+    ("arguments", "message"),
+    [
+        ("run --engine real --shiviz out.log", "shiviz: .* simulated engine"),
+        ("run --engine real --address auto", "address: .* private Ray"),
+        ("run --server-path /opt", "server-path: .* --engine real"),
+        ("sweep --scale ci --engine real", "policy: |engine: "),
+    ],
+)
+def test_a_refused_command_prints_one_line_and_writes_nothing(
+    arguments, message, tmp_path, monkeypatch, capsys
+):
+    monkeypatch.chdir(tmp_path)
+    code, out, err = call(monkeypatch, capsys, *arguments.split())
+    assert (code, out, err.count("\n")) == (2, "", 1) and re.search(message, err)
+    assert not list(tmp_path.iterdir())
+
+
+def test_batches_fill_the_cores_with_trials_of_similar_length():
+    lengths = ["9s", "40s", "8s", "41s", "7s"]
+    jobs = [(key, etcd(nodes=5, duration=length), 0) for key, length in enumerate(lengths)]
+
+    def keys(*limits):
+        return [[job[0] for job in batch] for batch in split_into_batches(jobs, *limits)]
+
+    assert keys(1) == [[4], [0, 2], [3, 1]]
+    assert keys(1, 3) == [[2, 4], [3, 1, 0]]

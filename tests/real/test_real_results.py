@@ -1,0 +1,137 @@
+"""The commands on results of `--engine real`. A simulated record stands in for each real trial."""
+
+import json
+from pathlib import Path
+from types import SimpleNamespace
+
+import msgspec
+import pytest
+from support.command_line import call
+
+import capray
+from capray.errors import InputError
+from capray.real import engine
+from capray.real.comparison import compare_with_simulation
+from capray.real.stored_records import load_record, store_record
+from capray.record.history_files import read_history
+from capray.record.record import RealRun
+from capray.sweep.grid import sweep_of
+from capray.sweep.results import Results
+
+SWEEP = """
+seeds = 1
+at = "1s"
+after = "1s"
+base = { workload = { rate = 4, keys = 2 }, quiet = "0s" }
+variants = [{ label = "single", policy = "rdbms", shape = "halves" }]
+grids = [{ nodes = [2], durations = ["1s", "2s"] }]
+"""
+
+
+def as_real(scenario, seed, lag_us=3000):
+    real = RealRun(server="Mock 1.2", network="bridge", max_lag_us=lag_us, lag_limit_us=200_000)
+    return msgspec.structs.replace(capray.simulate(scenario, seed), counters={}, real=real)
+
+
+@pytest.fixture
+def servers(tmp_path, monkeypatch):
+    """Replace the sandbox. `lags` holds the lag of the next trials, and None interrupts a sweep."""
+    state = SimpleNamespace(lags=[], trials=0)
+
+    def plan_trial(scenario, seed, *_):
+        mock = {"database": SimpleNamespace(name="Mock"), "version": "1.2", "first_leader": 0}
+        return SimpleNamespace(scenario=scenario, seed=seed, **mock)
+
+    def run_side_by_side(plans, _):
+        for index, plan in enumerate(plans):
+            if (lag_us := state.lags.pop(0) if state.lags else 3000) is None:
+                raise KeyboardInterrupt
+            state.trials += 1
+            yield index, engine.RealTrial(as_real(plan.scenario, plan.seed, lag_us), ["started"])
+
+    monkeypatch.setattr(engine, "plan_trial", plan_trial)
+    monkeypatch.setattr("capray.commands.support.real_trial.plan_trial", plan_trial)
+    monkeypatch.setattr(engine, "run_side_by_side", run_side_by_side)
+    monkeypatch.setattr("capray.rendering.results_directory.keep_lesson", lambda _: None)
+    monkeypatch.chdir(tmp_path)
+    (tmp_path / "small.toml").write_text(SWEEP)
+    return state
+
+
+@pytest.fixture
+def capray_command(monkeypatch, capsys):
+    return lambda arguments: call(monkeypatch, capsys, *arguments.split())
+
+
+def test_a_value_is_outside_only_if_both_sides_know_it():
+    simulated = [
+        {"availability": 0.5, "lost_writes": 3, "leader_changes": 1, "linearizable": "valid"},
+        {"availability": 0.7, "lost_writes": 4, "leader_changes": 1, "linearizable": "valid"},
+    ]
+    real = {
+        "availability": 0.7,
+        "lost_writes": None,
+        "leader_changes": 0,
+        "linearizable": "invalid",
+    }
+    assert compare_with_simulation(real, simulated) == [
+        ("availability", 0.7, 0.5, 0.7, False),
+        ("leader_changes", 0, 1, 1, True),
+        ("lost_writes", None, 3, 4, None),
+        ("linearizable", "invalid", "valid", "valid", True),
+    ]
+
+
+def test_a_stored_record_comes_back_equal_and_a_damaged_one_is_refused(tmp_path):
+    scenario = {"policy": "rdbms", "nodes": 2, "duration": "1s"}
+    record = as_real(scenario, 5)
+    store_record(tmp_path, record)
+    assert load_record(tmp_path, record.digest()) == record
+    assert record.digest() == msgspec.structs.replace(record, real=None).digest()
+    row = capray.measure(record)
+    assert (row["conflicts"], row["messages"], row["lost_writes"]) == (None, None, 0)
+    [file] = (tmp_path / "records").iterdir()
+    file.write_bytes(file.read_bytes()[:-9])
+    with pytest.raises(InputError, match="the record of a real trial"):
+        load_record(tmp_path, record.digest())
+
+
+def test_run_prints_the_comparison_and_flags_a_busy_machine(servers, capray_command):
+    servers.lags = [450_000]
+    Path("short.toml").write_text('duration = "2s"')
+    command = "run short.toml --policy rdbms --nodes 2 --rate 3 --engine real"
+    code, out, _ = capray_command(f"{command} --out trial")
+    assert code == 0 and "Mock 1.2" in out and "Simulated, 16 seeds" in out
+    assert "too busy: capray's timers fired up to 450 ms late" in out
+    assert "real Mock 1.2 servers, on a machine that" in Path("trial/report.html").read_text()
+    assert "a new directory or --fresh" in capray_command(f"{command} --out trial")[2]
+    answer = json.loads(capray_command(f"{command} --json")[1])
+    assert answer["real"]["machine_busy"] is False
+    assert not any(metric["is_outside"] for metric in answer["comparison"])
+
+
+def test_a_real_sweep_resumes_and_its_directory_works_with_every_command(servers, capray_command):
+    sweep, real = "sweep small.toml --engine real", "results/small-real"
+    servers.lags = [900_000, None]
+    assert capray_command(sweep)[0] == 130
+    code, out, err = capray_command(sweep)
+    assert (code, servers.trials) == (0, 2) and "2 trials ran on real servers" in out
+    assert "too busy in 1 of 2 trials" in err and "2 real nodes" in out
+    assert "too busy" not in capray_command(sweep)[2] and servers.trials == 3
+    rows = Results(real).ordered()
+    assert [(row["real_server"], row["machine_busy"]) for row in rows] == [("Mock 1.2", False)] * 2
+    assert "The real trials ran on Mock 1.2." in Path(real, "report.html").read_text()
+
+    code, out, _ = capray_command(f"check {real} --json")
+    assert [json.loads(line)["verdict"] for line in out.splitlines()] == ["valid"] * 2
+    assert capray_command(f"export {real} --trial {rows[0]['key']} --history h.jsonl")[0] == 0
+    assert read_history("h.jsonl") == load_record(Results(real).path, rows[0]["record"]).history
+    code, _, err = capray_command(f"reproduce {real}")
+    assert code == 2 and "compared instead of reproduced" in err
+
+    simulated = "sweep small.toml --engine local --out"
+    assert "its trials ran on real servers" in capray_command(f"{simulated} {real}")[2]
+    spec = sweep_of(Results(real).manifest())
+    capray.run_sweep(msgspec.structs.replace(spec, seeds=2), "simulated", engine="local")
+    assert capray_command(f"compare {real} simulated --figure both.svg")[0] in (0, 1)
+    assert Path("both.csv").read_text().count('single, real",single,availability_during') == 2
