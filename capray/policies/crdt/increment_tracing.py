@@ -1,29 +1,31 @@
-"""The single increments of counters, which the record of versions wants to know.
+"""Track the single increments of a counter, so that the trial's record can list them.
 
-Decides: which of them are news here.
-May not know: the protocol. None of its rules reads them: a counter's state is totals. So a trace of
-the increments travels beside the state, and its bytes are not counted.
+A CRDT counter stores only one total per node, but the metrics need to know when each increment
+reached each replica. A trace of the increments therefore travels beside the state. The protocol
+never reads the trace, and the trace does not count toward a message's size.
 """
 
 from __future__ import annotations
 
-# node, the place of its first, (stamp, value) of its increments
+# For each node: (node, index of the first increment, the increments as (timestamp, value)).
 Trace = tuple[tuple[int, int, tuple[tuple[int, int], ...]], ...]
 
 
 class Increments:
-    """By key and node all increments that one replica has heard of, in order."""
+    """All increments that one replica has received, by key and by originating node, in order."""
 
     def __init__(self) -> None:
         self.known: dict[str, dict[int, list[tuple[int, int]]]] = {}
 
     def next(self, key: str, node: int, stamp: int, value: int) -> Trace:
-        """The node's next one."""
+        """Return a trace that contains only the next increment of `node`."""
         return ((node, len(self.known.get(key, {}).get(node, ())), ((stamp, value),)),)
 
     def news(self, key: str, trace: Trace) -> Trace:
-        """The part of the trace that is not known here. Only that is passed on, so that in a buffer
-        each node's increments follow one another."""
+        """Return the part of `trace` that this replica does not know yet.
+
+        Only that part is forwarded, so each node's increments stay consecutive in a delta buffer.
+        """
         known = self.known.get(key, {})
         beyond = []
         for node, first, items in trace:
@@ -32,7 +34,9 @@ class Increments:
         return tuple(part for part in beyond if part[2])
 
     def take(self, key: str, news: Trace) -> Trace:
-        """Keep the news, but increments that lack their forerunners. Returns what was kept."""
+        """Store the increments that directly follow the known increments, and return the stored
+        ones.
+        """
         known = self.known.setdefault(key, {})
         fits = tuple(part for part in news if part[1] == len(known.setdefault(part[0], [])))
         for node, _, items in fits:
@@ -40,12 +44,12 @@ class Increments:
         return fits
 
     def all(self, key: str) -> Trace:
-        """Every one that is known."""
+        """Return a trace of all known increments of `key`."""
         return tuple((node, 0, tuple(line)) for node, line in self.known.get(key, {}).items())
 
 
 def merge_traces(one: Trace, other: Trace) -> Trace:
-    """Both traces as one, each increment once; what does not follow on is left out."""
+    """Merge two traces without duplicates, leaving out increments that would follow a gap."""
     lines = {node: (first, items) for node, first, items in one}
     for node, first, items in other:
         start, known = lines.get(node, (first, ()))

@@ -1,31 +1,33 @@
-"""Shapiro, Preguica, Baquero and Zawirski, "Conflict-free replicated data types" (SSS 2011);
-Almeida, Shoker and Baquero, "Delta state replicated data types" (JPDC 2018; arXiv:1603.01529),
-algorithm 2: the `crdt` policy.
+"""Conflict-free replicated data types (CRDTs), after Shapiro, Preguica, Baquero and Zawirski (SSS
+2011), with the delta gossip of Almeida, Shoker and Baquero (JPDC 2018, algorithm 2).
 
-Decides: what is written to disk, sent and acknowledged.
-May not know: which peers are reachable.
+There is no leader, no quorum and no failure detector. Every node stores every key, responds at once
+from its own state, and periodically sends its changes to random peers. Both sides of a network
+partition stay available, and the replicas converge after the partition heals.
 
-    types.py              the types themselves: states, joins, deltas
-    type_adapters.py      how this file uses them, and the messages
-    increment_tracing.py  what the record wants to know of counters
+A node responds, acknowledges and gossips only after it has synced its state to disk. A power loss
+therefore never undoes a value that a client has read, and never makes a node reuse a sequence
+number. The buffer of deltas and the peers' acknowledgements are kept only in memory, as in
+algorithm 2.
 
-- There is no failure detector, no quorum, no leader. Every node holds every key, answers at once
-  from what it holds, and tells random peers now and then.
-- A node answers, acknowledges and tells others only what it has synced. So it never gives a number
-  twice, and what a client has read is not lost with its power.
-- The state is durable. The buffer of deltas, and what peers acknowledged, are not (as in algorithm
-  2).
+The setting `type` decides what a client's read and write mean:
 
-What a register's `read` and `write` mean, by `type`:
-- `lww-register` and `mv-register` are driven directly. A read of the latter that finds concurrent
-  values answers their list.
-- A counter's write adds the value (below 0 in a pn-counter: takes it away); its read answers the
-  total. A write of no whole number, or of one that a grow-only counter cannot add, is answered
-  `fail`.
-- A set's write adds the element, `remove` removes one, and its read answers all elements in a list.
+- For `lww-register` and `mv-register`, they read and write the register. A read of a multi-value
+  register returns a list if there are concurrent values.
+- For a counter, a write adds the value and a read returns the total. A write fails if the value is
+  not an integer, or if the value is negative and the counter is grow-only.
+- For a set, a write adds the element, `remove` removes it, and a read returns a list of the
+  elements.
 
-So for counters and sets the checkers of registers mean nothing: look at availability, lost_writes,
-divergence and convergence. In the record, a version of a counter or a set is a `merge`.
+The checkers for registers do not apply to counters and sets. For those types, look at availability,
+lost writes, divergence and convergence time. The trial's record lists their changes as versions of
+the kind `merge`.
+
+Simplifications:
+
+- All keys of a trial have the same data type.
+- The set of nodes is fixed.
+- The log on disk is never compacted.
 """
 
 from __future__ import annotations
@@ -42,11 +44,11 @@ from capray.policies.crdt.settings import CrdtSettings
 from capray.policies.crdt.type_adapters import LATTICES, MESSAGES, Acknowledge
 from capray.replica import Doing, Replica, Request, Stream
 
-Items = dict[str, tuple[Any, Trace]]  # by key a state or a delta, and its trace
+Items = dict[str, tuple[Any, Trace]]  # key -> (a state or a delta, its trace of increments)
 
 
 class Crdt(Replica):
-    """One replica of every object."""
+    """A replica that stores a CRDT for every key and gossips its changes."""
 
     name = "crdt"
     claims = (
@@ -63,10 +65,11 @@ class Crdt(Replica):
         self.peers = [peer for peer in range(nodes) if peer != node]
         self.states: dict[str, Any] = {}
         self.increments = Increments()
-        self.stamps: dict[str, int] = {}  # by key the newest that the record was told
+        self.stamps: dict[str, int] = {}  # key -> the newest timestamp reported to the record
         self.boot = 0
         self.deltas: deque[tuple[str, Any, Trace]] = deque()
-        self.sequence = 1  # number of the next delta; the buffer holds those just before it
+        # The number of the next delta. The buffer holds the deltas just before that number.
+        self.sequence = 1
         self.acked = [0] * nodes
 
     @classmethod
@@ -85,12 +88,12 @@ class Crdt(Replica):
         says = "answers alone, and tells the others by and by"
         return Doing(says, tuple(p for p in self.peers if self.acked[p] < self.sequence))
 
-    # ---- life ------------------------------------------------------------------------------------
+    # ---- Start and restart -----------------------------------------------------------------------
     def on_start(self) -> None:
         self._begin(1)
 
     def on_restart(self, journal: list[Any]) -> None:
-        """The state is the join of all deltas that the disk kept."""
+        """Rebuild the state by joining all deltas on the disk."""
         boot = 0
         for record in journal:
             if record[0] == "delta":
@@ -106,8 +109,8 @@ class Crdt(Replica):
 
     def _begin(self, boot: int) -> None:
         self.boot = boot
-        # no delta stands for what an earlier life wrote: a peer that has acknowledged nothing of
-        # this life gets the whole state
+        # The buffer has no deltas from before the restart. Skipping a number makes sure that a peer
+        # receives the whole state until it acknowledges something new.
         if self.states:
             self.sequence += 1
         self.persist(("boot", boot), sync=True)
@@ -115,7 +118,7 @@ class Crdt(Replica):
 
     # ---- clients ---------------------------------------------------------------------------------
     def on_request(self, request: Request) -> None:
-        """Answered from the own state, once that is on the own disk."""
+        """Respond from the local state, as soon as that state is synced to disk."""
         if request.f == "read":
             self.when_synced(self.reply, request.id, "ok", self.peek(request.key))
             return
@@ -142,7 +145,7 @@ class Crdt(Replica):
         )
 
     def _mutate(self, f: str, key: str, value: Any) -> tuple[Any, Trace]:
-        """The delta of what the client asks, made from the state here, and its trace."""
+        """Return the delta for a client's operation on the local state, and the delta's trace."""
         state = self._state(key)
         if f == "remove":
             return types.or_remove(state, value), ()
@@ -157,7 +160,7 @@ class Crdt(Replica):
         return self.states.get(key, self.lattice.empty)
 
     def _take(self, key: str, delta: Any, trace: Trace) -> bool:
-        """Join a delta (or a state) into the key's state.  Returns whether it told anything new."""
+        """Join a delta or a state into the key's state, and return whether the state changed."""
         old = self._state(key)
         new = self.lattice.join(old, delta)
         if new == old and (key in self.states or delta == old):
@@ -166,9 +169,11 @@ class Crdt(Replica):
         self._announce(key, old, new, self.increments.take(key, trace))
         return True
 
-    # ---- what the record is told -----------------------------------------------------------------
+    # ---- Reporting versions to the trial's record ------------------------------------------------
     def _announce(self, key: str, old: Any, new: Any, added: Trace) -> None:
-        """The state has changed; of a counter, by these increments."""
+        """Report a change of a key's state to the record. `added` lists a counter's new
+        increments.
+        """
         if self.lattice.counts:
             self._announce_merged(
                 key, [(stamp, node, value) for node, _, items in added for stamp, value in items]
@@ -185,7 +190,7 @@ class Crdt(Replica):
                     self.applied(key, version[1], vector_clock.version_sort_key(version), replaced)
 
     def _announce_merged(self, key: str, added: list[tuple[int, int, Any]]) -> None:
-        """By stamp and node: increments, or elements."""
+        """Report new increments or set elements to the record, ordered by timestamp and node."""
         added.sort(key=lambda one: one[:2])
         for stamp, node, value in added:
             self.merged(key, value, (stamp, node))
@@ -204,7 +209,9 @@ class Crdt(Replica):
 
     # ---- anti-entropy ----------------------------------------------------------------------------
     def _remember(self, key: str, delta: Any, trace: Trace) -> None:
-        """One more delta for the peers."""
+        """Append a delta to the buffer for gossip, and drop the oldest delta if the buffer is
+        full.
+        """
         if self.settings.replication == "delta" and self.peers:
             self.deltas.append((key, delta, trace))
             self.sequence += 1
@@ -212,7 +219,7 @@ class Crdt(Replica):
                 self.deltas.popleft()
 
     def _gossip(self) -> None:
-        """Tell some random peers."""
+        """Send updates to `fanout` random peers, and schedule the next round of gossip."""
         self.later(self.settings.gossip_interval_us, self._gossip)
         others = list(self.peers)
         chosen = [
@@ -223,8 +230,11 @@ class Crdt(Replica):
             self._tell(peer)
 
     def _tell(self, peer: int) -> None:
-        """By delta: what the peer has not acknowledged, if that is still in the buffer; else, and
-        by state: everything."""
+        """Send `peer` the deltas that it has not acknowledged.
+
+        The whole state is sent instead if replication is by state, or if the buffer no longer holds
+        those deltas.
+        """
         if self.settings.replication == "state":
             if self.states:
                 self._send_items(peer, self._everything(), 0)
@@ -247,7 +257,7 @@ class Crdt(Replica):
         return {key: (state, self.increments.all(key)) for key, state in self.states.items()}
 
     def _interval(self, skip: int) -> Items:
-        """The join of the buffered deltas, by key, without the first `skip`: a delta-interval."""
+        """Return the join of the buffered deltas for each key, without the first `skip` deltas."""
         joins: Items = {}
         for key, delta, trace in islice(self.deltas, skip, None):
             if key in joins:
@@ -263,24 +273,28 @@ class Crdt(Replica):
             self._on_update(src, message)
 
     def _on_update(self, src: int, message: Any) -> None:
-        """Join; what was news is stored, passed on in turn, and acknowledged."""
+        """Join a peer's update into the state. Persist and buffer the new parts, then
+        acknowledge.
+        """
         taken = []
         for key, state, trace in message.items:
             news = self.increments.news(key, trace)
             if self._take(key, state, news):
                 self._remember(key, state, news)
                 taken.append(("delta", key, state, news))
-        # once all are taken: what is told after a sync waits for it, and the record would learn
-        # late what is here already
+        # Persist only after all items are joined. Effects that follow a sync wait for that sync, so
+        # the record would otherwise see the later items too late.
         for record in taken:
             self.persist(record, sync=True)
         if message.upto:
             self.when_synced(self.send, src, Acknowledge(message.boot, message.upto))
 
     def _on_acknowledge(self, src: int, message: Acknowledge) -> None:
-        """Algorithm 2: A(j) becomes max(A(j), n), which "handles possible old duplicates and
-        messages arriving out of order"; and it "periodically removes the deltas that have been
-        acked by all neighbors"."""
+        """Record a peer's acknowledgement, and drop the deltas that all peers have acknowledged.
+
+        As in algorithm 2, only the highest acknowledged number counts, so duplicate and reordered
+        messages are harmless.
+        """
         if message.boot == self.boot and message.upto > self.acked[src]:
             self.acked[src] = message.upto
             least = min(self.acked[peer] for peer in self.peers)

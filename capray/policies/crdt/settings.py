@@ -1,5 +1,8 @@
-"""Settings of the `crdt` policy, with their defaults' sources: INRIA RR-7506 (2011), SSS 2011, JPDC
-2018 (Almeida, Shoker and Baquero), Akka Distributed Data 2.6."""
+"""The settings of the `crdt` policy.
+
+The defaults come from INRIA RR-7506 (2011), Shapiro et al. (SSS 2011), Almeida, Shoker and Baquero
+(JPDC 2018), and Akka Distributed Data 2.6.
+"""
 
 from __future__ import annotations
 
@@ -13,17 +16,22 @@ Type = Literal["lww-register", "mv-register", "g-counter", "pn-counter", "or-set
 
 
 class CrdtSettings(Settings, frozen=True):
-    """The type, and how it spreads.
+    """The data type of the keys, and the gossip that replicates the keys.
 
-    type: what every key is; the register that INRIA RR-7506 gives first (3.2.1): lww-register
-    replication: what is sent: what a peer has not acknowledged (JPDC 2018, algorithm 2), or each
-        time the whole state (SSS 2011)
-    gossip_interval: between two rounds of gossip; us; the papers name none; Akka Distributed Data
-        2.6: deltas go five times in its gossip-interval of 2 s
-    fanout: random peers told each round; algorithm 2: 1; 2 as Akka Distributed Data 2.6 in up to 9
-        nodes (DeltaPropagationSelector.nodesSliceSize)
-    delta_buffer: deltas kept for peers that have not acknowledged them; beyond, such a peer gets
-        the whole state, as algorithm 2 provides; capray's own choice: 1000
+    type: The data type of every key. The default is lww-register, the last-write-wins register of
+        INRIA RR-7506, section 3.2.1.
+    replication: What a node sends in a round of gossip. With delta, the default, a node sends the
+        changes that the peer has not acknowledged (JPDC 2018, algorithm 2). With state, a node
+        sends its whole state (SSS 2011).
+    gossip_interval: The time between two rounds of gossip. The papers give no value. The default is
+        400 ms, because Akka Distributed Data 2.6 sends deltas five times in its gossip-interval of
+        2 s.
+    fanout: The number of random peers that a node contacts in each round. Algorithm 2 uses 1. The
+        default is 2, as in Akka Distributed Data 2.6 for up to 9 nodes
+        (DeltaPropagationSelector.nodesSliceSize).
+    delta_buffer: The number of unacknowledged deltas that a node keeps. A peer that is further
+        behind receives the whole state, as in algorithm 2. The default of 1000 is chosen for
+        capray.
     """
 
     type: Type = "lww-register"

@@ -1,6 +1,6 @@
-"""The five types as a replica of the `crdt` policy uses them, and the messages that carry them.
+"""Give the five CRDT types one interface for the replica, and define the messages that carry them.
 
-Decides: nothing; types.py has the joins and the writes.
+The joins and the write operations themselves are in `types.py`.
 """
 
 from __future__ import annotations
@@ -14,8 +14,11 @@ from capray.replica import ACK, WRITE, Message, messages_in
 
 
 class Update(Message, frozen=True):
-    """States (or deltas) of some keys. `upto`: the sender's deltas before this number are in it; 0:
-    no acknowledgement is wanted."""
+    """A gossip message with the states or deltas of some keys.
+
+    The message contains all of the sender's deltas with a number below `upto`. If `upto` is 0, the
+    sender wants no acknowledgement.
+    """
 
     kind = WRITE
     boot: int
@@ -28,37 +31,40 @@ class Update(Message, frozen=True):
 
 
 class CounterUpdate(Update, frozen=True):
-    """Of grow-only counters."""
+    """A gossip message for grow-only counters."""
 
     items: tuple[tuple[str, types.Counter, Trace], ...]
 
 
 class PnUpdate(Update, frozen=True):
-    """Of counters that also decrease."""
+    """A gossip message for counters that can also decrease."""
 
     items: tuple[tuple[str, types.PnCounter, Trace], ...]
 
 
 class LwwUpdate(Update, frozen=True):
-    """Of last-write-wins registers."""
+    """A gossip message for last-write-wins registers."""
 
     items: tuple[tuple[str, types.LwwRegister, Trace], ...]
 
 
 class MvUpdate(Update, frozen=True):
-    """Of multi-value registers."""
+    """A gossip message for multi-value registers."""
 
     items: tuple[tuple[str, types.MvRegister, Trace], ...]
 
 
 class OrUpdate(Update, frozen=True):
-    """Of observed-remove sets."""
+    """A gossip message for observed-remove sets."""
 
     items: tuple[tuple[str, types.OrSet, Trace], ...]
 
 
 class Acknowledge(Message, frozen=True):
-    """All deltas before `upto` of the sender's life `boot` are in this replica's durable state."""
+    """The acknowledgement that all of a peer's deltas below `upto` are on this replica's disk.
+
+    `boot` counts the peer's restarts, because delta numbers start again after a restart.
+    """
 
     kind = ACK
     size = 40
@@ -70,16 +76,16 @@ MESSAGES = messages_in(__name__)
 
 
 class Lattice(NamedTuple):
-    """One type: write(state, node, stamp, value) gives a delta."""
+    """The operations of one CRDT type. `write(state, node, timestamp, value)` returns a delta."""
 
     update: type[Update]
     empty: Any
     join: Callable[[Any, Any], Any]
     write: Callable[[Any, int, int, Any], Any]
     read: Callable[[Any], Any]
-    entries: Callable[[Any], int]  # of which the nominal size counts 24 bytes each
-    counts: bool = False  # it is a counter: of whole numbers, whose increments are traced
-    least: int | None = None  # the least amount that a counter takes; None: any
+    entries: Callable[[Any], int]  # counts a state's entries, which take 24 bytes each
+    counts: bool = False  # true for a counter, whose integer increments are traced
+    least: int | None = None  # the smallest increment that a counter accepts, or None for any
 
 
 def _one_or_all(state: types.MvRegister) -> Any:

@@ -1,15 +1,14 @@
-"""Shapiro et al., "A comprehensive study of convergent and commutative replicated data types"
-(INRIA RR-7506, 2011), specifications 6 to 10 and 15; as deltas after Almeida, Shoker and Baquero,
-"Delta state replicated data types" (JPDC 2018; numbers as in arXiv:1603.01529), sections 4 and 7.
+"""The states, joins and delta mutators of five CRDT types, as pure functions.
 
-Decides: the states, joins and delta-mutators of five types. All are pure functions.
-May not know: replicas, messages, time.
+The types follow specifications 6 to 10 and 15 of Shapiro et al., "A comprehensive study of
+convergent and commutative replicated data types" (INRIA RR-7506, 2011). Their delta forms follow
+sections 4 and 7 of Almeida, Shoker and Baquero, "Delta state replicated data types" (JPDC 2018,
+numbered as in arXiv:1603.01529).
 
-- A state is a nested tuple with one form for each value, so that equal states have equal bytes.
-- `join` is the least upper bound: commutative, associative, idempotent.
-- A mutator gives a delta, itself a state (often a small one). The new state is join(state, delta)
-  by definition ("m(X) = X join m_delta(X)"). So by state or by delta is a matter of what is sent,
-  not of the type.
+- A state is a nested tuple in a canonical form, so equal states have equal bytes.
+- A join is the least upper bound of two states. It is commutative, associative and idempotent.
+- A mutator returns a delta, which is a small state. The new state is the join of the old state and
+  the delta. The same types therefore serve for replication by state and by delta.
 """
 
 from __future__ import annotations
@@ -20,12 +19,12 @@ from capray.policies.common import vector_clock
 from capray.policies.common.lww_cells import value_bytes
 from capray.policies.common.vector_clock import Version
 
-# ---- grow-only counter (specification 6): each node's own total ----------------------------------
+# ---- Grow-only counter (specification 6), with one total per node --------------------------------
 Counter = tuple[tuple[int, int], ...]  # (node, total), ascending by node
 
 
 def counter_join(a: Counter, b: Counter) -> Counter:
-    """Entry by entry the larger."""
+    """Join two grow-only counters by taking the larger total for each node."""
     if a == b or not b:
         return a
     totals = dict(a)
@@ -36,50 +35,54 @@ def counter_join(a: Counter, b: Counter) -> Counter:
 
 
 def counter_increment(state: Counter, node: int, amount: int) -> Counter:
-    """The delta of adding `amount`, 0 or more: only this node's entry."""
+    """Return the delta that adds a non-negative `amount` to the total of `node`."""
     return ((node, dict(state).get(node, 0) + amount),)
 
 
 def counter_value(state: Counter) -> int:
-    """The sum of all entries."""
+    """Return a grow-only counter's value, which is the sum of the nodes' totals."""
     return sum(total for _, total in state)
 
 
-# ---- counter that also decreases (specification 7): two grow-only ones ---------------------------
+# ---- PN counter (specification 7), a pair of grow-only counters ----------------------------------
 PnCounter = tuple[Counter, Counter]
 PN_ZERO: PnCounter = ((), ())
 
 
 def pn_join(a: PnCounter, b: PnCounter) -> PnCounter:
-    """Half by half."""
+    """Join two PN counters by joining their increments and their decrements separately."""
     return counter_join(a[0], b[0]), counter_join(a[1], b[1])
 
 
 def pn_add(state: PnCounter, node: int, amount: int) -> PnCounter:
-    """The delta of adding `amount`, which may be negative."""
+    """Return the delta that adds `amount`, which may be negative, to a PN counter."""
     if amount >= 0:
         return counter_increment(state[0], node, amount), ()
     return (), counter_increment(state[1], node, -amount)
 
 
 def pn_value(state: PnCounter) -> int:
-    """Increments less decrements."""
+    """Return a PN counter's value, which is its increments minus its decrements."""
     return counter_value(state[0]) - counter_value(state[1])
 
 
 # ---- last-write-wins register (specification 8) --------------------------------------------------
-LwwRegister = tuple[int, int, Any]  # stamp, node, value; a stamp below 0: never written
+# (timestamp, node, value). A negative timestamp means that the register was never written.
+LwwRegister = tuple[int, int, Any]
 LWW_EMPTY: LwwRegister = (-1, -1, None)
 
 
 def lww_join(a: LwwRegister, b: LwwRegister) -> LwwRegister:
-    """The later stamp; of equal stamps the higher node's; one node never gives a stamp twice."""
+    """Return the register with the later timestamp. The higher node number breaks a tie."""
     return a if a[:2] >= b[:2] else b
 
 
 def lww_assign(state: LwwRegister, node: int, stamp: int, value: Any) -> LwwRegister:
-    """The delta of a write: "Timestamps are assumed unique, totally ordered, and consistent with
-    causal order", so the stamp is above what was seen, whatever the clock says."""
+    """Return the delta of a write to a last-write-wins register.
+
+    The timestamp is raised above the register's current timestamp even if the clock is behind,
+    because the specification requires timestamps that agree with the causal order.
+    """
     return max(stamp, state[0] + 1), node, value
 
 
@@ -88,14 +91,14 @@ MvRegister = tuple[Version, ...]
 
 
 def mv_join(a: MvRegister, b: MvRegister) -> MvRegister:
-    """The versions of both from which no other descends."""
+    """Join two multi-value registers by keeping the versions that no other version supersedes."""
     for version in b:
         a = vector_clock.add(a, version)[0]
     return a
 
 
 def mv_assign(state: MvRegister, node: int, stamp: int, value: Any) -> MvRegister:
-    """The delta of a write, which supersedes all that stands here: the one new version."""
+    """Return the delta of a write, which is one new version that supersedes all local versions."""
     seen = vector_clock.merge(version[0] for version in state)
     stamp = max(stamp, max((version[2] for version in state), default=-1) + 1)
     return (
@@ -108,22 +111,25 @@ def mv_assign(state: MvRegister, node: int, stamp: int, value: Any) -> MvRegiste
 
 
 def mv_values(state: MvRegister) -> list[Any]:
-    """All concurrent values, in the order of their clocks."""
+    """Return all concurrent values of a multi-value register, in the order of their vector
+    clocks.
+    """
     return [version[1] for version in state]
 
 
 # ---- observed-remove set (specification 15; without tombstones: Almeida 2018, 7.4) ---------------
-Dot = tuple[int, int]  # node, its number
-# node, number, stamp (told to the record; no join looks at it), element
+Dot = tuple[int, int]  # (node, sequence number), which identifies one add
+# (node, sequence number, timestamp, element). Only the trial's record uses the timestamp.
 Entry = tuple[int, int, int, Any]
-# the dots seen: (node, all up to this number), and single ones above
+# The dots that a replica has seen: for each node the end of its gapless prefix, and then the single
+# dots above those prefixes.
 Context = tuple[tuple[Dot, ...], tuple[Dot, ...]]
 OrSet = tuple[tuple[Entry, ...], Context]
 OR_EMPTY: OrSet = ((), ((), ()))
 
 
 def context_join(a: Context, b: Context) -> Context:
-    """All dots of both, in the one shortest form."""
+    """Return the union of two sets of seen dots, in its shortest form."""
     if a == b:
         return a
     upto = dict(counter_join(a[0], b[0]))
@@ -142,8 +148,11 @@ def _known_dots(context: Context, dots: set[Dot]) -> set[Dot]:
 
 
 def or_join(a: OrSet, b: OrSet) -> OrSet:
-    """Entries that both have, and those of one that the other has not seen; what the other has seen
-    and dropped is removed."""
+    """Join two observed-remove sets.
+
+    An entry survives if both sets have it, or if the other set has never seen it. An entry that the
+    other set has seen but no longer has was removed.
+    """
     mine = {(entry[0], entry[1]): entry for entry in a[0]}
     theirs = {(entry[0], entry[1]): entry for entry in b[0]}
     for dot in _known_dots(b[1], set(mine) - set(theirs)):
@@ -160,8 +169,11 @@ def _adds(state: OrSet, element: Any) -> list[Dot]:
 
 
 def or_add(state: OrSet, node: int, stamp: int, element: Any) -> OrSet:
-    """The delta of an add: the node's next dot, one above the greatest of its own that was seen
-    (7.4, next_i); earlier adds of the element seen here are dropped in its favour."""
+    """Return the delta that adds an element to an observed-remove set.
+
+    The add gets the node's next dot (next_i in section 7.4), and replaces the earlier adds of the
+    element that this replica has seen.
+    """
     upto, cloud = state[1]
     number = 1 + max(dict(upto).get(node, 0), *(dot[1] for dot in cloud if dot[0] == node), 0)
     dots = _adds(state, element)
@@ -171,12 +183,11 @@ def or_add(state: OrSet, node: int, stamp: int, element: Any) -> OrSet:
 
 
 def or_remove(state: OrSet, element: Any) -> OrSet:
-    """The delta of a remove: the adds of the element that were observed here count as seen, and
-    stand no more; a concurrent add wins."""
+    """Return the delta that removes the observed adds of an element. A concurrent add survives."""
     return (), context_join(((), ()), ((), tuple(_adds(state, element))))
 
 
 def or_elements(state: OrSet) -> list[Any]:
-    """The elements, each once, in the order of their bytes."""
+    """Return the distinct elements of an observed-remove set, sorted by their encoded bytes."""
     elements = {value_bytes(entry[3]): entry[3] for entry in state[0]}
     return [elements[key] for key in sorted(elements)]

@@ -1,15 +1,13 @@
-"""Ballot leader election: Ng, Haridi and Carbone, "Omni-Paxos", EuroSys 2023, section 5.
+"""Ballot leader election (Ng, Haridi and Carbone, "Omni-Paxos", EuroSys 2023, section 5).
 
-Decides: whether this server is to lead, and with which ballot.
-May not know: logs, clients, who else hears whom.
-In each round a server asks all others for their ballots.
-Who hears a majority, itself counted, is quorum-connected; only such a one raises its ballot.
-The highest ballot leads.  It needs no votes and no log that is up to date.
-A server does not pass on whom it follows: its leader is one that it hears itself.
-Two forms differ in when a server raises its ballot.
-`Election` is the library's since 0.2.2 (ballot_leader_election.rs), `PaperElection` the paper's.
-Of the paper its artifact (haraldng/omnipaxos-artifacts, ble.rs) and accounts of it were at hand.
-Simplified: majorities only (no flexible quorums), all servers of one priority.
+In each round, a server asks all other servers for their ballots. A server that hears from a
+majority, counting itself, is quorum-connected, and only such a server raises its ballot. The
+highest ballot leads. The leader needs neither votes nor an up-to-date log. A server follows only a
+leader that it hears directly.
+
+The two classes differ in when a server raises its ballot. `Election` follows the library since
+version 0.2.2 (ballot_leader_election.rs). `PaperElection` follows the paper's artifact
+(haraldng/omnipaxos-artifacts, ble.rs) and published accounts of the paper.
 """
 
 from __future__ import annotations
@@ -21,16 +19,18 @@ from capray.replica import majority
 
 
 class Election:
-    """One server's part in electing a leader.
+    """One server's state in Omni-Paxos' leader election.
 
-    `recovered`: the promise that a restarted server has found on its disk."""
+    `recovered` is the promised ballot that a restarted server found on its disk.
+    """
 
-    trusts_promises: ClassVar[bool] = True  # who has just promised a leader is content with it
+    # whether a server is content with a leader that it just promised
+    trusts_promises: ClassVar[bool] = True
 
     def __init__(self, node: int, nodes: int, recovered: Ballot = NO_BALLOT) -> None:
         self.majority = majority(nodes)
         restarted = recovered != NO_BALLOT
-        number = 0 if restarted else 1  # a restarted leader does not lead on with its old ballot
+        number = 0 if restarted else 1  # A restarted leader must not reuse its old ballot.
         self.ballot: Ballot = (number, node)
         self.leader: Ballot = recovered if restarted else self.ballot
         self.happy = True
@@ -42,32 +42,33 @@ class Election:
         return HeartbeatReply(round, self.ballot, self.leader, self.happy)
 
     def hear(self, reply: HeartbeatReply) -> None:
-        """An answer has come; one to an earlier round is too late."""
+        """Collect a heartbeat reply, unless the reply belongs to an earlier round."""
         if reply.round == self.round:
             self.replies.append(reply)
 
     def end_round(self, promise: Ballot) -> Ballot | None:
-        """The round's time is up, and the next begins.
+        """Evaluate the finished round of heartbeats, and begin the next round.
 
-        `promise` is the highest ballot that this server has promised.
-        Returns the ballot with which this server leads, None where another does."""
-        if self.round == 0:  # nobody has been asked yet
+        `promise` is the highest ballot that this server has promised. Return this server's ballot
+        if this server leads, and None otherwise.
+        """
+        if self.round == 0:  # No heartbeat has been sent yet.
             self.begin_round()
             return None
         self.judge()
-        if promise > self.leader:  # that leader's Prepare was quicker than its heartbeat
+        if promise > self.leader:  # That leader's Prepare arrived before its heartbeat.
             self.leader = promise
             self.happy = self.happy or self.trusts_promises
         self.begin_round()
         return self.ballot if self.leader == self.ballot else None
 
     def begin_round(self) -> None:
-        """Forget the last round's answers."""
+        """Begin a new round of heartbeats, and discard the replies of the previous round."""
         self.round += 1
         self.replies = []
 
     def judge(self) -> None:
-        """Say who leads, whether this server is content with it, and else perhaps stand."""
+        """Choose the leader from this round's replies, and raise this server's ballot if needed."""
         self.leader = max([self.leader, *(reply.ballot for reply in self.replies)])
         self.happy = self.is_content()
         if not self.happy and self.may_stand():
@@ -75,10 +76,11 @@ class Election:
             self.happy = True
 
     def is_content(self) -> bool:
-        """Whether this server sees no need of another leader.
+        """Return whether this server sees no need for a new leader.
 
-        A leader does not where a majority may follow it, or others are content with a higher one.
-        A follower does not while it hears its leader, and that one is content."""
+        A follower is content if it hears its leader and that leader is content. A leader is content
+        if a majority can follow it, or if another server is content with a higher ballot.
+        """
         if self.leader != self.ballot:
             return any(reply.ballot == self.leader and reply.happy for reply in self.replies)
         followers = sum(reply.leader <= self.ballot for reply in self.replies)
@@ -87,13 +89,13 @@ class Election:
         return any(reply.leader > self.ballot and reply.happy for reply in self.replies)
 
     def may_stand(self) -> bool:
-        """Whether it is quorum-connected, and nobody whom it hears is content."""
+        """Return whether this server is quorum-connected and hears no server that is content."""
         quorum = len(self.replies) + 1 >= self.majority
         return quorum and not any(reply.happy for reply in self.replies)
 
 
 class PaperElection(Election):
-    """The paper's form: only ballots of servers that reached a quorum in their last round count."""
+    """The paper's election, which counts only the ballots of quorum-connected servers."""
 
     trusts_promises = False
 
@@ -104,5 +106,5 @@ class PaperElection(Election):
         top = max([self.ballot, *(reply.ballot for reply in self.replies if reply.happy)])
         if top >= self.leader:
             self.leader = top
-        else:  # the leader is gone, or has no quorum: this ballot may lead from the next round on
+        else:  # The leader is gone or has no quorum, so this ballot may win the next round.
             self.ballot = (self.leader[0] + 1, self.ballot[1])

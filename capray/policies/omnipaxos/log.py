@@ -1,10 +1,8 @@
-"""An Omni-Paxos server's disk: its promise and its log.
+"""The durable state of an Omni-Paxos server: its promised ballot and its log.
 
-Decides: what is written down for each change.
-May not know: messages, quorums, when the disk is done.
-Source: haraldng/omnipaxos 0.2.2, storage/mod.rs and internal_storage.rs.
-Lengths say how far a log goes; entry i is `entries[i]`.
-Simplified: nothing is compacted, as in the library where its user does not ask for it.
+Each change appends a record to `unsaved`, which the replica later writes to disk. Positions in the
+log are given as lengths. The source is haraldng/omnipaxos 0.2.2 (storage/mod.rs and
+internal_storage.rs). As in the library's default, the log is never compacted.
 """
 
 from __future__ import annotations
@@ -22,7 +20,7 @@ from capray.policies.omnipaxos.messages import (
 
 
 class Log:
-    """A server's durable state; `unsaved` is what its disk has yet to be told."""
+    """A server's promise and log. `unsaved` holds the records that are not on disk yet."""
 
     __slots__ = ("accepted_in", "decided", "entries", "promise", "unsaved")
 
@@ -34,34 +32,34 @@ class Log:
         self.unsaved: list[Any] = []
 
     def make_promise(self, ballot: Ballot) -> None:
-        """Accept no lower ballot from now on."""
+        """Promise not to accept entries with a ballot lower than `ballot`."""
         self.promise = ballot
         self.unsaved.append(Promised(ballot))
 
     def go_on(self, ballot: Ballot, start: int, entries: tuple[Entry, ...]) -> None:
-        """Put `entries`, accepted in `ballot`, in the place of whatever stands from `start` on."""
+        """Replace the log from index `start` on with `entries`, which were accepted in `ballot`."""
         self.accepted_in = ballot
         del self.entries[start:]
         self.entries.extend(entries)
         self.unsaved.append(Continued(ballot, start, entries))
 
     def append(self, entries: tuple[Entry, ...]) -> None:
-        """Accept `entries` at the end, in the present ballot."""
+        """Append `entries` to the log in the current ballot."""
         self.go_on(self.accepted_in, len(self.entries), entries)
 
     def decide(self, length: int) -> None:
-        """The first `length` entries stay for good, also where a new leader knows of fewer."""
+        """Mark the first `length` entries as decided. The decided length never decreases."""
         length = min(length, len(self.entries))
         if length > self.decided:
             self.decided = length
             self.unsaved.append(Decided(length))
 
     def suffix(self, start: int) -> tuple[Entry, ...]:
-        """The entries from `start` on."""
+        """Return the log's entries from index `start` on."""
         return tuple(self.entries[start:])
 
     def replay(self, journal: list[Any]) -> None:
-        """Read what a disk holds, oldest first."""
+        """Rebuild the promise and the log from the records on disk, oldest first."""
         for record in journal:
             if isinstance(record, Continued):
                 self.go_on(record.ballot, record.start, record.entries)

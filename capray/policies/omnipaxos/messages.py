@@ -1,8 +1,7 @@
-"""Omni-Paxos's messages and journal records (haraldng/omnipaxos 0.2.2, messages.rs).
+"""The messages and disk records of Omni-Paxos (haraldng/omnipaxos 0.2.2, messages.rs).
 
-Decides: nothing.
-Sizes are nominal: a message's head, and 64 bytes for each entry, as for etcd.
-A ballot is a number and the node whose it is: no two nodes have the same, and all compare.
+A ballot is a number and the node that owns it, so ballots are unique and totally ordered. A
+message's size is nominal: a header plus 64 bytes per log entry, as in the etcd policy.
 """
 
 from __future__ import annotations
@@ -20,7 +19,7 @@ ENTRY_BYTES = 64
 
 
 class Entry(msgspec.Struct, frozen=True, array_like=True, gc=False):
-    """A command in the log: a read of `key`, or `key` = `value`, asked as `request` at `node`."""
+    """A read or a write in the replicated log, with the node and the id of the client's request."""
 
     node: int
     request: int
@@ -30,15 +29,17 @@ class Entry(msgspec.Struct, frozen=True, array_like=True, gc=False):
 
 
 class HeartbeatRequest(Message, frozen=True):
-    """The question who is there, in a round of the sender's."""
+    """A server's request for another server's ballot in one round of the leader election."""
 
     round: int
 
 
 class HeartbeatReply(Message, frozen=True):
-    """The answerer's ballot, the one it follows, and whether it is content with that.
+    """A server's own ballot, the ballot that it follows, and whether it is content with that
+    leader.
 
-    In the paper's form `happy` says that it reached a quorum in its last round."""
+    In the paper's election, `happy` means that the server reached a quorum in its last round.
+    """
 
     kind = ACK
     round: int
@@ -48,15 +49,18 @@ class HeartbeatReply(Message, frozen=True):
 
 
 class PrepareRequest(Message, frozen=True):
-    """PrepareReq: the sender may have missed something, and has promised `ballot`."""
+    """A follower's request to be prepared again, because it may have missed messages
+    (PrepareReq).
+    """
 
     ballot: Ballot
 
 
 class Prepare(Message, frozen=True):
-    """A leader asks for a promise, and says how far its own log goes.
+    """A new leader's request for a promise, with the state of the leader's own log.
 
-    `accepted_in`: the ballot in which the log was last accepted; `length`; `decided`: up to where.
+    `accepted_in` is the ballot in which the leader last accepted entries. `length` and `decided`
+    are the lengths of its whole log and of the decided prefix.
     """
 
     ballot: Ballot
@@ -66,7 +70,7 @@ class Prepare(Message, frozen=True):
 
 
 class WithEntries(Message, frozen=True):
-    """A message that carries a piece of a log."""
+    """The base class of messages that carry log entries."""
 
     entries: tuple[Entry, ...]
 
@@ -76,9 +80,10 @@ class WithEntries(Message, frozen=True):
 
 
 class Promise(WithEntries, frozen=True):
-    """The sender accepts no lower ballot any more, and says how far its log goes.
+    """A follower's promise to accept no lower ballot, with the state of the follower's log.
 
-    `entries`: its log from `start` on, where the leader lacks that."""
+    `entries` holds the follower's log from index `start` on, which the leader may lack.
+    """
 
     kind = ACK
     ballot: Ballot
@@ -89,9 +94,10 @@ class Promise(WithEntries, frozen=True):
 
 
 class AcceptSync(WithEntries, frozen=True):
-    """From `start` on the follower's log is to hold `entries`.
+    """The leader's order to replace the follower's log from index `start` on with `entries`.
 
-    `session` counts these messages to one follower."""
+    `session` counts the AcceptSync messages that the leader has sent to this follower.
+    """
 
     kind = WRITE
     ballot: Ballot
@@ -101,9 +107,11 @@ class AcceptSync(WithEntries, frozen=True):
 
 
 class AcceptDecide(WithEntries, frozen=True):
-    """Append `entries` (none: a Decide); the log is decided up to `decided`.
+    """The leader's order to append `entries`, together with the decided length of the log.
 
-    `count` numbers the messages of a session; its AcceptSync is 1."""
+    Without entries, this is the paper's Decide message. `count` numbers the messages of a session,
+    and the session's AcceptSync has the number 1.
+    """
 
     kind = WRITE
     ballot: Ballot
@@ -113,7 +121,7 @@ class AcceptDecide(WithEntries, frozen=True):
 
 
 class Accepted(Message, frozen=True):
-    """The sender has the log up to `length` on its disk."""
+    """A follower's acknowledgement that the first `length` log entries are on its disk."""
 
     kind = ACK
     ballot: Ballot
@@ -121,29 +129,29 @@ class Accepted(Message, frozen=True):
 
 
 class NotAccepted(Message, frozen=True):
-    """The sender has promised `ballot`, which is higher."""
+    """A follower's rejection of a leader, because the follower has promised the higher `ballot`."""
 
     kind = ACK
     ballot: Ballot
 
 
 class Forward(WithEntries, frozen=True):
-    """ProposalForward: commands for the leader."""
+    """Client commands that a follower forwards to the leader (ProposalForward)."""
 
     kind = WRITE
 
 
-MESSAGES = messages_in(__name__)  # what follows is written down, and not sent
+MESSAGES = messages_in(__name__)  # The classes below are written to disk but never sent.
 
 
 class Promised(Message, frozen=True):
-    """Journal: no lower ballot is accepted any more."""
+    """The disk record of a promise to accept no ballot lower than `ballot`."""
 
     ballot: Ballot
 
 
 class Continued(Message, frozen=True):
-    """Journal: from `start` on the log holds `entries` and nothing else, accepted in `ballot`."""
+    """The disk record that `entries`, accepted in `ballot`, replace the log from `start` on."""
 
     ballot: Ballot
     start: int
@@ -151,6 +159,6 @@ class Continued(Message, frozen=True):
 
 
 class Decided(Message, frozen=True):
-    """Journal, not worth a sync: the log is decided up to `length`."""
+    """The disk record of the log's decided length. This record is written without a sync."""
 
     length: int

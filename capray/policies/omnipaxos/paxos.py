@@ -1,18 +1,16 @@
-"""Sequence Paxos: Ng, Haridi and Carbone, "Omni-Paxos", EuroSys 2023, section 4.
+"""Sequence Paxos, the log replication of Omni-Paxos (EuroSys 2023, section 4).
 
-Decides: what is accepted and decided, and how a follower is brought in step with its leader.
-May not know: who ought to lead, clients, connections, the disk.
-The leader of a new ballot asks a majority for promises.
-It goes on with the log that was accepted in the highest ballot, the longest of these; its own may
-have been behind.
-Each follower gets what its log lacks (AcceptSync), then every entry in order (AcceptDecide).
-What a majority has accepted is decided, and all before it.
-A follower that may have missed something, a session or a number in the sequence, asks to be
-prepared anew (PrepareReq), and accepts nothing until then.
-Messages are taken out after each batch of events: of one batch a follower gets one AcceptDecide.
-A server without others, which the library refuses, decides alone.
-Sources: haraldng/omnipaxos 0.2.2, sequence_paxos/{mod,leader,follower}.rs, and the authors' TLA+
-specification (haraldng/omnipaxos-tla), which "follows the pseudo-code from the paper".
+The leader of a new ballot asks a majority for promises. It adopts the log that was accepted in the
+highest ballot, and the longest such log, so its own log may be behind. Each follower first receives
+the entries that it lacks (AcceptSync), and then every new entry in order (AcceptDecide). An entry
+is decided, together with all earlier entries, once a majority has accepted it.
+
+A follower that may have missed a message asks to be prepared again (PrepareReq), and accepts
+nothing until then. The server collects the outgoing messages after each batch of events, so a
+follower gets one AcceptDecide per batch.
+
+The sources are haraldng/omnipaxos 0.2.2 (sequence_paxos/{mod,leader,follower}.rs) and the authors'
+TLA+ specification (haraldng/omnipaxos-tla), which follows the paper's pseudocode.
 """
 
 from __future__ import annotations
@@ -39,11 +37,12 @@ from capray.replica import Message, majority
 
 LEADER, FOLLOWER = "leader", "follower"
 NONE, PREPARE, ACCEPT, RECOVER = "none", "prepare", "accept", "recover"
-ASKED, PROMISED, HIGHER = range(3)  # a peer has not promised; has; has promised a higher ballot
+# A peer has not promised yet, has promised this leader, or has promised a higher ballot.
+ASKED, PROMISED, HIGHER = range(3)
 
 
 class Peer(msgspec.Struct, eq=False):
-    """A follower as its leader knows it."""
+    """The leader's view of one follower."""
 
     state: int = ASKED
     promise: Promise | None = None
@@ -55,7 +54,7 @@ class Peer(msgspec.Struct, eq=False):
 
 
 class SequencePaxos:
-    """One server's part in agreeing on the log."""
+    """One server's state in the Sequence Paxos protocol, as leader or as follower."""
 
     def __init__(self, node: int, nodes: int, log: Log) -> None:
         self.node = node
@@ -64,13 +63,13 @@ class SequencePaxos:
         self.log = log
         self.role = FOLLOWER
         self.phase = NONE
-        self.ballot: Ballot = log.promise  # in which this server last led
+        self.ballot: Ballot = log.promise  # the ballot in which this server last led
         self.peers: dict[int, Peer] = {}
-        self.best: Promise | None = None  # whose log this leader goes on with
+        self.best: Promise | None = None  # the promise whose log this leader adopts
         self.waiting: list[Entry] = []  # commands that wait for a leader
-        self.place = (0, 0)  # a follower's in its leader's sequence: session, count
-        self.promised: Promise | None = None  # a follower's last, while it is unanswered
-        self.owes_answer = False  # a follower has accepted something in this batch
+        self.place = (0, 0)  # (session, count) of the last message from the leader
+        self.promised: Promise | None = None  # the last promise, until the leader responds
+        self.owes_answer = False  # whether this follower accepted entries in this batch
         self.outgoing: list[tuple[int, Message]] = []
         self.handlers: dict[type[Message], Callable[[int, Any], None]] = {
             PrepareRequest: self.on_prepare_request,
@@ -83,14 +82,16 @@ class SequencePaxos:
             Forward: self.on_forward,
         }
 
-    # ---- what the server around it asks ----------------------------------------------------------
+    # ---- Calls from the server -------------------------------------------------------------------
     def recover(self) -> None:
-        """The server has restarted: it accepts nothing until a leader has prepared it."""
+        """After a restart, ask to be prepared, and accept nothing until a leader has done so."""
         self.phase = RECOVER
         self.ask_all()
 
     def propose(self, entries: tuple[Entry, ...]) -> None:
-        """Have commands decided: here where this server leads, else by whom it has promised to."""
+        """Append commands to the log if this server leads. Otherwise forward or queue the
+        commands.
+        """
         leader = self.log.promise[1]
         if self.role == LEADER and self.phase == ACCEPT:
             self.log.append(entries)
@@ -100,13 +101,13 @@ class SequencePaxos:
             self.say(leader, Forward(entries))
 
     def reconnected(self, peer: int) -> None:
-        """A session with `peer` begins anew: what was sent on the last one may be lost."""
+        """Ask `peer` for a new Prepare, because messages of the previous session may be lost."""
         if peer == self.log.promise[1]:
             self.role, self.phase = FOLLOWER, RECOVER
         self.say(peer, PrepareRequest(self.log.promise))
 
     def resend(self) -> None:
-        """Say again what has had no answer for long."""
+        """Resend the Prepare, Promise or PrepareReq messages that are still unanswered."""
         if self.role == LEADER:
             for peer, known in self.peers.items():
                 if known.state == ASKED:
@@ -117,7 +118,7 @@ class SequencePaxos:
             self.ask_all()
 
     def take_outgoing(self) -> list[tuple[int, Message]]:
-        """All that is to be sent since the last time, to whom and what."""
+        """Return and clear the (peer, message) pairs that the current batch has to send."""
         if self.role == LEADER and self.phase == ACCEPT:
             if not self.others:
                 self.log.decide(len(self.log.entries))
@@ -129,17 +130,17 @@ class SequencePaxos:
         return outgoing
 
     def say(self, peer: int, message: Message) -> None:
-        """Have it sent when the batch is done."""
+        """Queue a message for `peer`, to be sent at the end of the current batch."""
         self.outgoing.append((peer, message))
 
     def ask_all(self) -> None:
-        """Ask whoever leads to be prepared."""
+        """Send a PrepareReq to all peers, so that the current leader prepares this server."""
         for peer in self.others:
             self.say(peer, PrepareRequest(self.log.promise))
 
-    # ---- a leader prepares -----------------------------------------------------------------------
+    # ---- The leader's prepare phase --------------------------------------------------------------
     def lead(self, ballot: Ballot) -> None:
-        """This server has been elected with `ballot`."""
+        """Start the prepare phase as the leader of `ballot`, unless that ballot is outdated."""
         log = self.log
         if ballot <= self.ballot or ballot <= log.promise:
             return
@@ -155,7 +156,7 @@ class SequencePaxos:
             self.begin_accepting(self.best)
 
     def prepare(self, peer: int) -> None:
-        """Ask a peer for its promise."""
+        """Send `peer` a Prepare message, which asks for its promise."""
         log = self.log
         self.say(peer, Prepare(self.ballot, log.accepted_in, len(log.entries), log.decided))
 
@@ -180,11 +181,11 @@ class SequencePaxos:
             self.begin_accepting(best)
 
     def followers(self) -> list[tuple[int, Peer]]:
-        """The servers that have promised this leader, and nobody else since."""
+        """Return the peers that have promised this leader and no higher ballot since."""
         return [each for each in self.peers.items() if each[1].state == PROMISED]
 
     def begin_accepting(self, best: Promise) -> None:
-        """A majority has promised: go on with the newest log, and bring everybody in step."""
+        """Adopt the newest log after a majority has promised, and synchronize the followers."""
         log = self.log
         log.go_on(self.ballot, best.start, best.entries)
         for _, peer in self.followers():
@@ -197,11 +198,13 @@ class SequencePaxos:
         for src, peer in self.followers():
             self.bring_in_step(src, peer)
 
-    # ---- a leader has entries accepted -----------------------------------------------------------
+    # ---- The leader's accept phase ---------------------------------------------------------------
     def bring_in_step(self, src: int, peer: Peer) -> None:
-        """Send a follower that has promised all that follows the place up to which it agrees.
+        """Send a follower the log from the last position at which the two logs certainly agree.
 
-        Logs accepted in one ballot agree as far as the shorter goes, others as far as decided."""
+        Two logs that were accepted in the same ballot agree up to the end of the shorter log. Other
+        logs agree only up to the follower's decided length.
+        """
         log, promise, best = self.log, peer.promise, self.best
         assert promise is not None and best is not None
         if promise.accepted_in == self.ballot:
@@ -217,7 +220,7 @@ class SequencePaxos:
         self.say(src, AcceptSync(entries, self.ballot, peer.session, log.decided, start))
 
     def spread(self) -> None:
-        """Tell each follower what it has not been told yet: entries, and how far all is decided."""
+        """Send each follower the new log entries and the new decided length, if there are any."""
         log = self.log
         length, decided = len(log.entries), log.decided
         for src, peer in self.followers():
@@ -281,7 +284,7 @@ class SequencePaxos:
         place, (session, count) = (message.session, message.count), self.place
         if place <= self.place:
             return
-        if place != (session, count + 1):  # something before it was lost
+        if place != (session, count + 1):  # An earlier message of this session was lost.
             self.reconnected(src)
             return
         self.place = place
@@ -291,7 +294,9 @@ class SequencePaxos:
         self.log.decide(message.decided)
 
     def follows(self, src: int, ballot: Ballot) -> bool:
-        """Whether this server has promised `ballot`.  The leader of a lower one is told so."""
+        """Return whether this server follows `ballot`, and notify the sender if the ballots
+        differ.
+        """
         promise = self.log.promise
         if promise > ballot:
             self.say(src, NotAccepted(promise))

@@ -1,22 +1,28 @@
-"""Omni-Paxos: Ng, Haridi and Carbone, "Omni-Paxos: Breaking the Barriers of Partial
-Connectivity", EuroSys 2023; haraldng/omnipaxos 0.2.2.
+"""Omni-Paxos, after Ng, Haridi and Carbone, "Omni-Paxos: Breaking the Barriers of Partial
+Connectivity" (EuroSys 2023), and the library haraldng/omnipaxos 0.2.2.
 
-A replicated log under a key-value store.
-This file is the server around the library: its clients, its one thread, its disk.
+The policy is a key-value store on a replicated log. Unlike in Raft, a server can become leader
+without an up-to-date log, because the new leader fetches the missing entries from its followers.
+The cluster therefore makes progress in a partial network partition as long as one server reaches a
+majority. A node that cannot reach the leader serves no requests.
 
-    election.py   who leads: any server that reaches a majority, whatever its log
-    paxos.py      what is decided
-    log.py        what is durable
-    sessions.py   connections
+Every command is appended to the log, including reads. The client's node forwards the command to the
+leader, and responds after it has applied the decided command. Reads and writes are therefore
+linearizable. The library never proposes a command twice, so a command that was forwarded to a
+failed leader is lost and the client times out.
 
-Every command, reads too, is appended to the log: the node that was asked hands it to the leader,
-and answers when it has been decided and applied there.  So both are linearizable.
-The library never proposes a command twice: one handed to a leader in vain is lost.
-Nor does the server give up before its client does.
-A storage call returns when the disk is done, and until then the library does nothing else.
-What has come in meanwhile is handled in one go and written with one sync; only then are its
-messages and answers sent (docs, "Communication": they are taken out from time to time).
-Simplified: no reconfiguration, snapshots, flexible quorums, priorities or UniCache.
+The server has one thread, which blocks while it writes to disk. Events that arrive meanwhile are
+handled as one batch with one sync, and the batch's messages and responses are sent after that sync
+(the library's documentation, "Communication").
+
+Simplifications:
+
+- Reconfiguration, snapshots, log compaction and UniCache are not modelled.
+- Quorums are always majorities, and all servers have the same priority.
+- The library leaves connections to the application, so their timeouts are chosen for capray.
+- A single server decides alone, although the library rejects such a cluster.
+- The paper's election follows its artifact and published accounts, because the paper's text was not
+  available.
 """
 
 from __future__ import annotations
@@ -38,12 +44,12 @@ from capray.policies.omnipaxos.settings import OmniPaxosSettings
 from capray.replica import Doing, Request
 from capray.replica.status_text import node_placeholder
 
-ROUND, RESEND, RECONNECTED = "round", "resend", "reconnected"  # what comes in beside messages
+ROUND, RESEND, RECONNECTED = "round", "resend", "reconnected"  # events other than messages
 ELECTIONS: dict[str, type[Election]] = {"0.2.2": Election, "paper": PaperElection}
 
 
 class OmniPaxos(Sessions):
-    """One Omni-Paxos server with its clients."""
+    """An Omni-Paxos server, which also serves the clients on its node."""
 
     name = "omnipaxos"
     claims = (
@@ -51,23 +57,23 @@ class OmniPaxos(Sessions):
         "others reach each other; nodes that do not reach it answer nothing (EuroSys 2023)"
     )
     has_leader = True
-    datagrams = False  # the library asks for sessions that keep their order
+    datagrams = False  # The library requires sessions that keep messages in order.
     Settings = OmniPaxosSettings
     MESSAGES = MESSAGES
-    PAXOS: type[SequencePaxos] = SequencePaxos  # the part that a variant may replace
+    PAXOS: type[SequencePaxos] = SequencePaxos  # A subclass may replace the replication protocol.
 
     def __init__(self, node: int, nodes: int, settings: Any, stream: Any) -> None:
         super().__init__(node, nodes, settings, stream)
-        self.store: dict[str, tuple[Any, int]] = {}  # key -> value, place of its entry in the log
+        self.store: dict[str, tuple[Any, int]] = {}  # key -> (value, position in the log)
         self.applied_to = 0
-        self.own: set[int] = set()  # this node's clients' requests under way
-        self.writing = False  # the thread waits for the disk
-        self.inbox: list[tuple[int, Any]] = []  # what has come in meanwhile: from whom, what
+        self.own: set[int] = set()  # the ids of this node's unfinished client requests
+        self.writing = False  # whether the server's thread is waiting for the disk
+        self.inbox: list[tuple[int, Any]] = []  # (sender, event) pairs that arrived during a write
         self.announced = FOLLOWER
         self.take_over(Log())
 
     def take_over(self, log: Log) -> None:
-        """Begin with what is on the disk."""
+        """Initialize the replication and the election from the state in `log`."""
         self.log = log
         self.paxos = self.PAXOS(self.node, self.nodes, log)
         election = ELECTIONS[self.settings.election]
@@ -105,7 +111,7 @@ class OmniPaxos(Sessions):
         )
         return Doing(says, (leader,))
 
-    # ---- a server's life -------------------------------------------------------------------------
+    # ---- Start and restart -----------------------------------------------------------------------
     def on_start(self) -> None:
         self.start_sessions(connected=True)
         self.start_timers()
@@ -126,11 +132,11 @@ class OmniPaxos(Sessions):
         self.finish()
 
     def start_timers(self) -> None:
-        """The first round of heartbeats begins somewhere in a round of the others'."""
+        """Start the timers. The first round of heartbeats begins at a random offset."""
         self.later(1 + self.stream.below(self.settings.election_timeout_us), self.on_round)
         self.later(self.settings.resend_timeout_us, self.on_silence)
 
-    # ---- what comes in ---------------------------------------------------------------------------
+    # ---- Incoming events -------------------------------------------------------------------------
     def on_request(self, request: Request) -> None:
         self.take(self.node, request)
 
@@ -139,13 +145,15 @@ class OmniPaxos(Sessions):
         self.take(src, message)
 
     def on_round(self) -> None:
-        """A round of heartbeats is over."""
+        """End the current round of heartbeats, check the connections and schedule the next
+        round.
+        """
         self.later(self.settings.election_timeout_us, self.on_round)
         self.look_after_sessions()
         self.take(self.node, ROUND)
 
     def on_silence(self) -> None:
-        """Send again the messages that have had no answer for long."""
+        """Resend unanswered messages, and schedule the next resend."""
         self.later(self.settings.resend_timeout_us, self.on_silence)
         self.take(self.node, RESEND)
 
@@ -156,9 +164,9 @@ class OmniPaxos(Sessions):
     def on_disconnected(self, peer: int) -> None:
         self.session_ends(peer)
 
-    # ---- one thread ------------------------------------------------------------------------------
+    # ---- The server's single thread --------------------------------------------------------------
     def take(self, src: int, event: Any) -> None:
-        """Handle what has come in; it waits while the thread does."""
+        """Handle an event now, or queue the event if the thread is waiting for the disk."""
         if self.writing:
             self.inbox.append((src, event))
         else:
@@ -166,7 +174,7 @@ class OmniPaxos(Sessions):
             self.finish()
 
     def go_on(self) -> None:
-        """The disk is done: handle all that has come in meanwhile."""
+        """Handle the events that were queued during the disk write that has just finished."""
         self.writing = False
         inbox, self.inbox = self.inbox, []
         for src, event in inbox:
@@ -174,7 +182,7 @@ class OmniPaxos(Sessions):
         self.finish()
 
     def handle(self, src: int, event: Any) -> None:
-        """Hand an event to the part that it concerns."""
+        """Dispatch an event to the leader election or to the log replication."""
         kind = type(event)
         if kind is HeartbeatRequest:
             self.paxos.say(src, self.election.answer(event.round))
@@ -194,7 +202,7 @@ class OmniPaxos(Sessions):
             self.paxos.handlers[kind](src, event)
 
     def end_round(self) -> None:
-        """The next round of heartbeats begins; the server that the last one elected leads."""
+        """Start to lead if this round elected this server, and send the next round's heartbeats."""
         ballot = self.election.end_round(self.log.promise)
         if ballot is not None:
             self.paxos.lead(ballot)
@@ -203,7 +211,9 @@ class OmniPaxos(Sessions):
             self.paxos.say(peer, request)
 
     def finish(self) -> None:
-        """All that had come in is handled: write, and when that is on disk send and answer."""
+        """End a batch of events: write its changes to disk, then send its messages and
+        responses.
+        """
         outgoing = self.paxos.take_outgoing()
         records, self.log.unsaved = self.log.unsaved, []
         self.announce()
@@ -219,16 +229,16 @@ class OmniPaxos(Sessions):
             self.when_synced(self.go_on)
 
     def announce(self) -> None:
-        """Tell who leads: who has the promises of a majority, and has promised nobody since."""
+        """Report a change of role to the record. A server leads once a majority has promised it."""
         leads = self.paxos.role == LEADER and self.paxos.phase == ACCEPT
         role = LEADER if leads else FOLLOWER
         if role != self.announced:
             self.announced = role
             self.role(role)
 
-    # ---- the store -------------------------------------------------------------------------------
+    # ---- The key-value store ---------------------------------------------------------------------
     def catch_up(self) -> None:
-        """Apply what has been decided, in order, and answer this node's clients."""
+        """Apply the newly decided log entries in order, and respond to this node's clients."""
         while self.applied_to < self.log.decided:
             entry = self.log.entries[self.applied_to]
             self.applied_to += 1

@@ -1,10 +1,9 @@
-"""An Omni-Paxos server's connections, which the library leaves to its user (docs, "Communication").
+"""Manage the connections between Omni-Paxos servers.
 
-Decides: when a silent connection is given up and dialled anew, and what is not even sent.
-May not know: ballots, logs.
-The library asks for sessions that keep their order, and to be told when one begins anew.
-Heartbeats go both ways on each, so that silence tells of a cut.
-What the kernel still held for a connection that is given up is lost.
+The library leaves connections to the application (its documentation, "Communication"). It requires
+ordered sessions and a notification when a session restarts. Heartbeats flow both ways on every
+connection, so a silent connection indicates a network partition. The server then closes the
+connection, which discards unsent data, and reconnects.
 """
 
 from __future__ import annotations
@@ -14,30 +13,33 @@ from capray.replica import Message, Replica
 
 
 class Sessions(Replica):
-    """The part of a server that talks to its peers."""
+    """The base class of an Omni-Paxos server, which keeps a connection to each peer."""
 
     settings: OmniPaxosSettings
 
     def start_sessions(self, connected: bool) -> None:
-        """All connections stand at the first start, none after a restart."""
+        """Initialize the connections. They are open at the first start and closed after a
+        restart.
+        """
         self.peers = tuple(peer for peer in range(self.nodes) if peer != self.node)
         self.connected = [connected] * self.nodes
-        self.since = [self.elapsed] * self.nodes  # last heard of, or dialled
+        # the time of the last message or connection attempt
+        self.since = [self.elapsed] * self.nodes
         if not connected:
             for peer in self.peers:
                 self.connect(peer)
 
     def post(self, peer: int, message: Message) -> None:
-        """Send on an open session; without one it is lost."""
+        """Send a message to `peer`, or drop the message if no connection is open."""
         if self.connected[peer]:
             self.send(peer, message)
 
     def heard(self, peer: int) -> None:
-        """The peer lives, and reaches this server."""
+        """Note that a message from `peer` has just arrived."""
         self.since[peer] = self.elapsed
 
     def look_after_sessions(self) -> None:
-        """Hang up on who has been silent for too long, and dial again who has not answered."""
+        """Reconnect to each peer whose connection or connection attempt has timed out."""
         settings = self.settings
         for peer in self.peers:
             patience = settings.silence_us if self.connected[peer] else settings.dial_timeout_us
@@ -48,11 +50,11 @@ class Sessions(Replica):
                 self.connect(peer)
 
     def session_begins(self, peer: int) -> None:
-        """A dial of either side has been answered."""
+        """Mark the connection to `peer` as open, whichever side initiated it."""
         self.connected[peer] = True
         self.since[peer] = self.elapsed
 
     def session_ends(self, peer: int) -> None:
-        """The peer's process is gone, hung up or refused; it is dialled again after a while."""
+        """Mark the connection to `peer` as closed. The server reconnects after `dial_timeout`."""
         self.connected[peer] = False
         self.since[peer] = self.elapsed

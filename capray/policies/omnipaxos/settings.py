@@ -1,8 +1,7 @@
-"""Omni-Paxos's settings: the library's own, and what it leaves to the server around it.
+"""The settings of the Omni-Paxos library and of the server around the library.
 
-Decides: defaults and what is refused.
-Sources: haraldng/omnipaxos 0.2.2 (omni_paxos.rs, ClusterConfig and ServerConfig; examples/kv_store)
-and the paper's artifact (haraldng/omnipaxos-artifacts, branch pc).
+The sources are haraldng/omnipaxos 0.2.2 (ClusterConfig and ServerConfig in omni_paxos.rs, and
+examples/kv_store) and the paper's artifact (haraldng/omnipaxos-artifacts, branch pc).
 """
 
 from __future__ import annotations
@@ -18,20 +17,23 @@ Time = Annotated[int, Meta(ge=1)]  # microseconds
 
 
 class OmniPaxosSettings(Settings, frozen=True):
-    """The options that an Omni-Paxos server is started with.
+    """The settings of an Omni-Paxos server.
 
-    election: when a server stands. 0.2.2, as the library since that release: when neither it nor
-        any server that it hears is content with a leader; paper (artifact, ble.rs): when it hears
-        no ballot as high as its leader's from a server with a quorum, so that one who alone has
-        lost the leader stands too
-    election_timeout: a round of heartbeats; microseconds; 500 ms, the middle one of the paper's 50
-        ms, 500 ms and 5 s (artifact, Benchmarks.scala)
-    resend_timeout: how often a Prepare, Promise or PrepareReq without an answer is sent again;
-        microseconds; 1 s: 100 ticks (util.rs, RESEND_MESSAGE_TIMEOUT) of 10 ms (examples/kv_store)
-    session_timeout: a peer silent for so long is hung up on and dialled; microseconds; 0: ten
-        rounds of heartbeats, by choice (the library leaves connections to its user)
-    dial_timeout: a dial without an answer is begun anew; microseconds; 2 s, by choice: what etcd's
-        defaults make
+    election: The rule for when a server tries to become leader. With 0.2.2, the default and the
+        library's rule since that release, a server tries only if neither it nor any server that it
+        hears is content with a leader. With paper (ble.rs in the artifact), a server tries as soon
+        as no quorum-connected server reports a ballot as high as its leader's, even if only this
+        server has lost the leader.
+    election_timeout: The length of one round of heartbeats. The default is 500 ms, the middle one
+        of the paper's values 50 ms, 500 ms and 5 s (Benchmarks.scala in the artifact).
+    resend_timeout: How often an unanswered Prepare, Promise or PrepareReq message is resent. The
+        default is 1 s, which is the library's 100 ticks (RESEND_MESSAGE_TIMEOUT in util.rs) of 10
+        ms each (examples/kv_store).
+    session_timeout: How long a peer may be silent before the server reconnects to it. The default
+        of 0 means ten rounds of heartbeats. It is chosen for capray, because the library leaves
+        connections to the application.
+    dial_timeout: How long a connection attempt may take before the server starts a new attempt. The
+        default of 2 s is chosen for capray to match etcd's defaults.
     """
 
     election: Literal["0.2.2", "paper"] = "0.2.2"
@@ -42,11 +44,13 @@ class OmniPaxosSettings(Settings, frozen=True):
 
     @property
     def silence_us(self) -> int:
-        """session_timeout, or what stands for it."""
+        """The effective session timeout in microseconds."""
         return self.session_timeout_us or 10 * self.election_timeout_us
 
     def problems(self, nodes: int) -> list[str]:
-        """A complaint about a session that heartbeats cannot keep."""
+        """Return an error message if the session timeout is shorter than two rounds of
+        heartbeats.
+        """
         least = 2 * self.election_timeout_us
         if self.silence_us >= least:
             return []
