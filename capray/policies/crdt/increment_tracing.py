@@ -27,11 +27,11 @@ class Increments:
         Only that part is forwarded, so each node's increments stay consecutive in a delta buffer.
         """
         known = self.known.get(key, {})
-        beyond = []
+        unknown = []
         for node, first, items in trace:
-            have = len(known.get(node, ()))
-            beyond.append((node, max(first, have), items[max(0, have - first) :]))
-        return tuple(part for part in beyond if part[2])
+            known_count = len(known.get(node, ()))
+            unknown.append((node, max(first, known_count), items[max(0, known_count - first) :]))
+        return tuple(part for part in unknown if part[2])
 
     def take(self, key: str, news: Trace) -> Trace:
         """Store the increments that directly follow the known increments, and return the stored

@@ -191,7 +191,7 @@ class Crdt(Replica):
 
     def _announce_merged(self, key: str, added: list[tuple[int, int, Any]]) -> None:
         """Report new increments or set elements to the record, ordered by timestamp and node."""
-        added.sort(key=lambda one: one[:2])
+        added.sort(key=lambda item: item[:2])
         for stamp, node, value in added:
             self.merged(key, value, (stamp, node))
             self.stamps[key] = max(stamp, self.stamps.get(key, 0))
@@ -261,8 +261,8 @@ class Crdt(Replica):
         joins: Items = {}
         for key, delta, trace in islice(self.deltas, skip, None):
             if key in joins:
-                before, its = joins[key]
-                delta, trace = self.lattice.join(before, delta), merge_traces(its, trace)
+                before, earlier_trace = joins[key]
+                delta, trace = self.lattice.join(before, delta), merge_traces(earlier_trace, trace)
             joins[key] = (delta, trace)
         return joins
 
