@@ -254,7 +254,7 @@ def _accepted_values(
             accepted.append(value)
         except InputError as error:
             refused.append(error)
-            if asked.moves.get(names):  # the user typed this value
+            if asked.moves.get(names):  # The user typed this value.
                 raise
     return tuple(accepted)
 

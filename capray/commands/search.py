@@ -69,8 +69,8 @@ def search_and_print(
     search finds a violation.
     """
     policy = raw.get("policy", Scenario().policy)
-    story = story_from_dict(raw)
     with ignore_unused_setting_notes():
+        story = story_from_dict(raw)
         fixed_fields = search_base_from_story(story)
     asked |= {name: value for name, value in fixed_fields.items() if name != "policy"}
     claims = claims or ([story.claim] if story.claim else [])

@@ -81,7 +81,7 @@ def test_the_three_clicks_end_as_the_page_says(variant: str) -> None:
     story = read_story(front_demo.FILE, variant)
     record = simulate(story.scenario(), story.seed)
     told = narrate_story(story, record, measure(record))
-    assert not told.failed() and told.lines[0].said == "A leads"
+    assert not told.failed() and told.lines[0].said.startswith("A leads")
 
 
 @pytest.mark.skipif(CHROMIUM is None, reason="no Chromium on this machine")

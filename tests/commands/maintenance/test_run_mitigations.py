@@ -61,8 +61,8 @@ def test_runs_are_kept_beside_the_file_and_a_change_is_noticed(
 
 def test_an_incident_ends_with_what_helps(monkeypatch: pytest.MonkeyPatch, capsys: Capture) -> None:
     status, out, _ = call(monkeypatch, capsys, "run", "kafka-leader-alone-confirms")
-    after = out.partition("One truth told? No: 1 write was lost\n\nWhat helps: ")[2]
-    assert status == 0 and "producer.properties:\n    acks=all" in after and "ok, and lost" in after
+    after = out.partition(": 1 acknowledged write was lost.\n\nMitigation: ")[2]
+    assert status == 0 and "producer.properties:\n    acks=all" in after and "later lost" in after
 
 
 @pytest.mark.parametrize(
@@ -72,19 +72,20 @@ def test_an_incident_ends_with_what_helps(monkeypatch: pytest.MonkeyPatch, capsy
             "postgres-failover-in-43s --set synchronous=true",
             0,
             (
-                "With synchronous true: no write is lost. (As it happened: 1 write was lost.)\n"
-                "In return the write at 12 s gets no answer.\n"
+                "With synchronous=true, no write was lost. "
+                "In the original incident, 1 acknowledged write was lost.\n"
+                "In return, the write at 12 s times out.\n"
             ),
         ),
         (
             "cassandra-one-copy --set replication_factor=2",
             0,
-            "With replication_factor 2, the write of a: ok. (As it happened: refused.)\n",
+            ": ok. In the original incident: rejected.\n",
         ),
         (
             "zookeeper-stale-read --variant sync --set read_mode=local",
             1,
-            "With read_mode local: 1 read was out of date. (As it happened: nothing was wrong.)\n",
+            "=local, 1 read was stale. In the original incident, there was no violation.\n",
         ),
     ],
 )

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 import tomllib
 from pathlib import Path
 from typing import Any
@@ -290,10 +291,10 @@ def test_a_story_is_told_with_what_each_node_holds(bicycle: tuple[Story, Record]
     told = narrate_story(story, record, measure(record))
     assert [(line.said, line.answer, format_node_values(line.held)) for line in told.lines] == [
         ("write bicycle = free at London", "ok", "free on London,Paris"),
-        ("cut London | Paris", "", ""),
+        ("partition London | Paris", "", ""),
         ("write bicycle = ann at London", "ok", "ann on London; free on Paris"),
         ("write bicycle = bob at Paris", "ok", "ann on London; bob on Paris"),
-        ("healed", "", ""),
+        ("the partition heals", "", ""),
         ("read bicycle at London", "bob", "bob on London,Paris"),
     ]
     assert not told.failed()
@@ -365,7 +366,7 @@ def test_sentences_about_who_leads(
 ) -> None:
     story, seen = elections
     told = narrate_story(story, seen.record, seen.measurement)
-    assert not told.failed() and "C leads" in [line.said for line in told.lines]
+    assert not told.failed() and "C leads (becomes leader)" in [line.said for line in told.lines]
     assert judge(sentence, seen, at_us).holds is holds
 
 
@@ -392,7 +393,7 @@ def test_a_cut_is_told_by_its_sides_or_its_links(cut: str, words: str) -> None:
     story = story_from_dict({"policy": "abd", "nodes": 3, "link": "wan-3dc", "steps": steps})
     record = run(story)
     told = narrate_story(story, record, measure(record))
-    assert f"cut {words}" in [line.said for line in told.lines]
+    assert f"partition {words}" in [line.said for line in told.lines]
 
 
 def test_a_sentence_about_an_instant_is_of_that_instant(bicycle: tuple[Story, Record]) -> None:
@@ -438,12 +439,12 @@ def test_a_told_story_ends_with_status_0_where_all_comes_as_expected(
     status, out, err = call(monkeypatch, capsys, "run", tmp_path / "a.toml", "--figure", picture)
     assert (status, err) == (0, "")
     assert (
-        "   4s  write bicycle = bob at Paris    ok " in out
+        re.search(r"4s  write bicycle = bob at Paris +ok", out)
         and "expect conflicts = 1: as expected (1)" in out
     )
-    [truth] = [line for line in out.splitlines() if line.startswith("One truth told? ")]
-    assert truth == "One truth told? No: 1 write was lost"  # the page says the same
-    assert "London" in picture.read_text() and truth.partition("? ")[2] in picture.read_text()
+    # Last-write-wins discarded a write, but the history is still linearizable.
+    assert out.endswith("Consistency violation: 1 acknowledged write was lost.\n")
+    assert "London" in picture.read_text() and "No: 1 write was lost" in picture.read_text()
 
 
 def test_the_manuals_first_story_is_read_and_written_in_python(
@@ -471,10 +472,10 @@ def test_what_did_not_come_is_status_1_and_the_line_is_named(
         "write_consistency=QUORUM",
     )
     status, out, err = call(monkeypatch, capsys, *given)
-    assert status == 1 and "EXPECTED ok, but got no answer" in out
+    assert status == 1 and "EXPECTED ok, but the result was: timed out" in out
     assert (
         err
-        == "capray: not as expected: 3s write bicycle = ann at London, expect ok: no answer; and 2 more\n"
+        == "capray: not as expected: 3s write bicycle = ann at London, expect ok (result: timed out). 2 other expectations failed too.\n"
     )
     status, out, _ = call(monkeypatch, capsys, *given, "--json")
     answer = json.loads(out)
@@ -524,9 +525,9 @@ def test_a_story_leaves_the_same_bytes_on_actors(one_ray: None) -> None:
 @pytest.mark.parametrize(
     ("steps", "expect", "said"),
     [
-        ("1s read x at A, expect 1", [], "1s read x at A, expect 1: nothing"),
-        ("1s expect A holds x = 1", [], "1s expect A holds x = 1: nothing"),
-        ("1s read x at A", ["the last read is 1"], "expect the last read is 1: nothing"),
+        ("1s read x at A, expect 1", [], "1s read x at A, expect 1 (result: nothing)"),
+        ("1s expect A holds x = 1", [], "1s expect A holds x = 1 (result: nothing)"),
+        ("1s read x at A", ["the last read is 1"], "expect the last read is 1 (result: nothing)"),
     ],
 )
 def test_a_complaint_says_once_what_was_expected(steps: str, expect: list[str], said: str) -> None:

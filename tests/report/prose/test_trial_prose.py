@@ -220,4 +220,4 @@ def test_a_story_says_what_became_of_an_answer(
     told_story = narrate_story(story, found, measure(found))
     print_story("", told_story, "")
     printed = capsys.readouterr().out
-    assert "ok, but lost" in printed and re.search(r"1 in [\d.]+ms, out of date", printed)
+    assert "ok, later LOST" in printed and re.search(r"1 in [\d.]+ms, STALE", printed)

@@ -1,0 +1,39 @@
+"""The terminal distinguishes the ways in which a story's request can fail."""
+
+from __future__ import annotations
+
+import pytest
+
+from capray.commands.support.narrate_story import narrate_story
+from capray.measures.measure import measure
+from capray.scenario.stories.story import story_from_dict
+from capray.simulation.trial import simulate
+
+ISOLATED_WRITE = ["2s cut A|B,C", "5s write pin = 4 at A"]
+
+
+@pytest.mark.parametrize(
+    ("policy", "settings", "result", "summary"),
+    [
+        ("abd", {}, "timed out", "1 timed out."),
+        (
+            "redis",
+            {"min_replicas_to_write": 1, "min_replicas_max_lag": "1s"},
+            "rejected (",
+            "1 was rejected.",
+        ),
+        (
+            "mongodb",
+            {"w": "majority", "wtimeout": "200ms"},
+            "outcome unknown (WriteConcernFailed",
+            "1 had an unknown outcome.",
+        ),
+    ],
+)
+def test_a_failed_write_is_described_by_its_kind_of_failure(policy, settings, result, summary):
+    raw = {"policy": policy, "nodes": 3, "settings": settings, "steps": ISOLATED_WRITE}
+    story = story_from_dict(raw)
+    record = simulate(story.scenario(), story.seed)
+    narrated = narrate_story(story, record, measure(record))
+    [write] = [line for line in narrated.lines if line.kind == "request"]
+    assert write.result.startswith(result) and narrated.summary.endswith(summary)
