@@ -129,7 +129,7 @@ def _column_widths(table: Sequence[SweepColumn]) -> list[int]:
     for column in table:
         width = max(SIDE, 1 + max(map(len, column.cells.values())))
         if widths:
-            width = max(width, len(column.below) + 1, len(column.above) + 2 - spanned)
+            width = max(width, len(column.below) + 1, len(column.above) + 1 - spanned)
         spanned = 0 if column.above else spanned + width
         widths.append(width)
     return widths
