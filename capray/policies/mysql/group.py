@@ -34,9 +34,10 @@ JOIN_ATTEMPT_US = 60_000_000  # VIEW_MODIFICATION_TIMEOUT: how long a joining se
 REJOIN_PAUSE_US = 300_000_000  # manual 20.7.7.3
 # Measured on 8.4.2, because the model does not have the mechanisms behind these times:
 SILENT_MEMBER_US = 300_000  # a commit's wait for the Paxos slots of a silent member
-CATCH_UP_US = (2_000_000, 12_000_000)  # a partitioned member's way through the messages it missed
 LEAVE_US = 30_000_000  # the attempt to leave a group whose majority is unreachable
-# From joining to ONLINE. The median of the measured times divides their range into two halves.
+# The least, the median and the greatest measured time. A partitioned member catches up with the
+# messages that it missed before it learns of its expulsion, and recovers from joining until ONLINE.
+CATCH_UP_US = (2_000_000, 3_000_000, 12_000_000)
 RECOVERY_US = (2_000_000, 11_000_000, 35_000_000)
 RECOVERY_AFTER_RESTART_US = (13_000_000, 16_000_000, 22_000_000)
 
@@ -197,7 +198,7 @@ class GroupMember(Server):
 
     def on_expelled(self) -> None:
         """Schedule the ERROR state, because a view without this member has arrived."""
-        was_partitioned = self.owner.elapsed - self.partitioned_at < CATCH_UP_US[1]
+        was_partitioned = self.owner.elapsed - self.partitioned_at < CATCH_UP_US[-1]
         delay_us = self._sample_us(CATCH_UP_US) if was_partitioned else 0
         self.owner.later(delay_us + TERMINATE_US, self._enter_error, 0)
 

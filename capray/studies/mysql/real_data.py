@@ -21,6 +21,9 @@ from capray.studies.transactions.setups import BUSY, LOCAL
 
 FAULT_AT_S = 4.2
 KILL_AFTER_S = 5  # in `source_cut_killed`, from the start of the partition to the kill
+# Eight real clients ran about 2,870 transfers in 12 s, so a transfer took 33 ms. Its pauses account
+# for 30 ms, which leaves 0.6 ms for the round trip of each of its five statements.
+BUSY_LINK = {**LOCAL["link"], "latency": {"shape": "exponential", "mean_us": 250}}
 FAULTS = {
     "none": "no fault",
     "holder_cut": "lock holder partitioned",
@@ -98,7 +101,7 @@ class RealRun(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=T
         else:
             load = {"workload": BUSY, "transactions": {"style": self.work}}
         if self.work:
-            return {**LOCAL, **load, "clients": [{"count": 8}]}
+            return {**LOCAL, **load, "link": BUSY_LINK, "clients": [{"count": 8}]}
         if self.is_single_server:
             return {**LOCAL, **self._lock_holder()}
         # In a partition, the real runs sent one more write, to a key of its own, after 0.2 s.
