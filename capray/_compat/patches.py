@@ -62,7 +62,25 @@ def accept_both_definition_orders(module: ModuleType) -> None:
     module.Definition.__new__ = staticmethod(new)
 
 
+def restore_duration_section(module: ModuleType) -> None:
+    """Give `SweepOverview` its method `longer`, whose section the report no longer shows."""
+
+    def longer(overview: Any) -> str:
+        nodes, _ = overview.shown
+        partitions = [summary for (size, _), summary in overview.cuts.items() if size == nodes]
+        if len(partitions) < 2:
+            return ""
+        draw = import_module("capray.report.figures.static.by_duration").draw_duration_panels
+        return (
+            "<section id=longer><h2>Results by partition duration</h2>"
+            f"<div class=panels id=panels>{''.join(draw(partitions))}</div></section>"
+        )
+
+    module.SweepOverview.longer = longer
+
+
 PATCHES = {
+    "capray.report.pages.first_screen": restore_duration_section,
     "capray.measures.definition": accept_both_definition_orders,
     "capray.report.figures.interactive.sweep_figures": draw_removed_figures_on_demand,
 }

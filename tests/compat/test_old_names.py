@@ -17,6 +17,7 @@ from capray._compat.moved_modules import MOVED, SPLIT
 from capray._compat.removed_constants import VALUES
 from capray._compat.renamed import RENAMED
 from capray.measures.definition import Definition
+from capray.report.pages.first_screen import build_sweep_overview
 
 
 def run_python(*arguments):
@@ -163,3 +164,9 @@ def test_the_repository_itself_imports_no_old_name():
         or alias.name in RENAMED.get(node.module, ())
     ]
     assert not old
+
+
+def test_a_sweep_overview_still_has_its_section_on_partition_durations():
+    results = capray.Results(ROOT / "results/ci-partition-sweep")
+    overview = build_sweep_overview(list(results.ordered()), results.manifest())
+    assert "<svg" in overview.longer()
