@@ -6,7 +6,6 @@ pictures from it. With `--no-sweep`, it uses the stored results as they are.
 
 from __future__ import annotations
 
-import html
 import re
 import shlex
 import subprocess
@@ -14,7 +13,7 @@ import sys
 from functools import cache
 from pathlib import Path
 
-from support.doc_pages import ROOT, blocks
+from support.doc_pages import ROOT, blocks, rows
 
 from capray.rendering.curves_file import load_curves
 from capray.report.curves import Curves
@@ -22,17 +21,17 @@ from capray.report.figures.static.canvas import render_svg_versions
 from capray.report.figures.static.curves_svg import NARROW, WIDE, draw_curves_svg
 from capray.report.figures.static.headline_dots import draw_headline_dots
 from capray.report.pages.sweep_page import summarize_default_partition
-from capray.report.prose.headline import headline
 from capray.report.summary_by_database import BOTH, NONE_DID, PartitionSummary
 from capray.studies.partition_sweep import ENOUGH, build_partition_sweep
 from capray.sweep.grid import points, scenario_of
 from capray.sweep.results import Results
+from capray.theme import percent
 
 README, RESULTS = ROOT / "README.md", "results/ci-partition-sweep"
 ANEW = "run: python tests/test_readme.py"
 FEW = ("redis", "cassandra ONE, RF n", "etcd", "cassandra QUORUM, RF n")  # rows of its picture
 LOSS = r"lost ([\d,]+) \(\S+\) of the ([\d,]+) writes"  # in the output of `capray run`
-NUMBER = "### Redis Sentinel lost {} of the {} writes that it acknowledged during a 60 s partition."
+NUMBER = "The simulated Redis loses {} of the {} writes that it acknowledged during the partition."
 
 
 def capray(*words: str) -> str:
@@ -42,11 +41,33 @@ def capray(*words: str) -> str:
 
 
 @cache
-def shown() -> PartitionSummary:
-    """A few rows of the main figure, from the committed results."""
+def summary() -> PartitionSummary:
+    """Return the stored results of the partition that the main table shows."""
     results = Results(ROOT / RESULTS)
-    cut = summarize_default_partition(results.ordered(), results.manifest())
-    return cut._replace(stores=tuple(one for one in cut.stores if one.label in FEW))
+    return summarize_default_partition(results.ordered(), results.manifest())
+
+
+def shown() -> PartitionSummary:
+    """Return the rows of the dot figure in the manual."""
+    return summary()._replace(stores=tuple(row for row in summary().stores if row.label in FEW))
+
+
+def results_table() -> str:
+    heading = (
+        *("Configuration", "Availability, minority side", "Availability, majority side"),
+        *("Stale reads", "Acknowledged writes lost", "Seconds of writes lost"),
+    )
+    body = [
+        (
+            row.name,
+            *(percent(side.answered) for side in row.sides),
+            percent(row.stale),
+            f"{row.lost_writes:.0f}",
+            f"{(row.lost_time_us or 0) / 1e6:.0f}",
+        )
+        for row in summary().stores
+    ]
+    return rows(heading, body).replace("|---" * len(heading), "|---" + "|---:" * (len(heading) - 1))
 
 
 @cache
@@ -64,20 +85,20 @@ def pictures() -> dict[str, str]:
 
 
 def with_numbers(text: str) -> str:
-    """Return the README with the numbers of its `capray run` and the alt text of the dot figure."""
-    if "<!-- number -->" in text:
-        lines = (line for block in blocks(README) for line in block.text.splitlines())
-        command = next(line for line in lines if line.startswith("capray run"))
-        output = " ".join(capray(*shlex.split(command)[1:]).split())
-        [(lost, acknowledged)] = re.findall(LOSS, output)
-        text = re.sub(r"(?<=<!-- number -->\n).*", NUMBER.format(lost, acknowledged), text)
-    alt = html.escape(" ".join(" ".join(headline(shown())).split()))
-    return re.sub(r'(src="docs/headline.svg"[^>]* alt=)"[^"]*"', rf'\1"{alt}"', text)
+    """Return the README with its results table and the numbers that its `capray run` prints."""
+    lines = (line for block in blocks(README) for line in block.text.splitlines())
+    command = next(line for line in lines if line.startswith("capray run"))
+    output = " ".join(capray(*shlex.split(command)[1:]).split())
+    [(lost, acknowledged)] = re.findall(LOSS, output)
+    text = re.sub(r"(?<=<!-- number -->\n).*", NUMBER.format(lost, acknowledged), text)
+    return re.sub(r"(?s)(?<=<!-- results -->\n).*?(?=<!-- end -->)", results_table(), text)
 
 
 def test_its_numbers_are_those_that_its_commands_print() -> None:
     text = README.read_text()
+    assert "<!-- number -->" in text and "<!-- results -->" in text
     assert with_numbers(text) == text, ANEW
+    assert summary().shows_theorem
 
 
 def test_its_picture_is_what_capray_draws_and_ends_with_the_theorem() -> None:
@@ -88,11 +109,11 @@ def test_its_picture_is_what_capray_draws_and_ends_with_the_theorem() -> None:
 
 
 def test_the_main_job_runs_the_very_trials_of_the_picture() -> None:
-    job, rows = build_partition_sweep("default"), Results(ROOT / RESULTS).rows()
+    job, trials = build_partition_sweep("default"), Results(ROOT / RESULTS).rows()
     for point in points(job):
         place = point.variant.label, point.nodes, point.duration
         if place[0] in FEW and place[1:] == (shown().nodes, shown().length):
-            own = [row for row in rows if (row["label"], row["nodes"], row["duration"]) == place]
+            own = [row for row in trials if (row["label"], row["nodes"], row["duration"]) == place]
             assert [row["scenario"] for row in own] == [
                 scenario_of(job, point, 0).digest()
             ] * job.seeds
