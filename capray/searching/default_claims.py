@@ -217,25 +217,22 @@ def _mongodb(line: PromiseEntry, settings: Any, nodes: int) -> PromiseEntry:
 def _mysql(line: PromiseEntry, settings: Any, nodes: int) -> PromiseEntry:
     """Return MySQL's promises (manual 8.4, 19.4.10 and 20.5.3).
 
-    A group can lose its majority for good, and replicas can stop reconnecting. Convergence and
-    responses in the end are therefore promised only if replicas retry quickly and without limit."""
-    mode, reads_primary = settings.replication, settings.routing == "primary"
-    stalls = ("converges", "answers", "eventual")
+    A group can lose its majority for good, and replicas can stop reconnecting, so convergence is
+    promised only if replicas retry quickly and without limit. Only a single server promises to
+    answer, because a client on a slow link can time out while it looks for the primary."""
+    mode, stalls = settings.replication, ("converges", "answers", "eventual")
+    if mode == "none":
+        return PromiseEntry("mysql", {"": STRICTEST})
     if mode == "group":
         is_before = settings.group_replication_consistency in ("BEFORE", "BEFORE_AND_AFTER")
-        return LINES["mysql group BEFORE" if is_before else "mysql group"]._replace(
-            unclaimed=stalls
-        )
-    if mode != "none" and settings.promote_after_us:
+        name = "mysql group BEFORE" if is_before else "mysql group"
+        return LINES[name]._replace(unclaimed=stalls)
+    if settings.promote_after_us:
         return LINES["mysql semisync, failover"]._replace(unclaimed=stalls)
-    claim = STRICTEST if reads_primary else Claim("none", "reads at a replica")
+    claim = STRICTEST if settings.routing == "primary" else Claim("none", "reads at a replica")
     retry_us = 2 * settings.replica_net_timeout_us + settings.source_connect_retry_us
-    recovers = mode == "none" or (
-        nodes > 1 and not settings.source_retry_count and retry_us < SETTLED_US
-    )
-    return PromiseEntry(
-        "mysql", {"": claim}, unclaimed=() if recovers else (*stalls, "fresh-in-the-end")
-    )
+    recovers = not settings.source_retry_count and retry_us < SETTLED_US
+    return PromiseEntry("mysql", {"": claim}, unclaimed=("answers",) if recovers else stalls)
 
 
 # For each policy, a function that adjusts the closest rung to the settings and the cluster size.

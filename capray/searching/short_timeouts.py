@@ -27,13 +27,6 @@ SHORT: dict[str, dict[str, Any]] = {
         "start_jitter": "500ms",
     },
     "postgres": {"reconnect_attempts": 2, "reconnect_interval": "1s", "monitor_interval": "1s"},
-    "mysql": {
-        "rpl_semi_sync_source_timeout": "2s",
-        "replica_net_timeout": "4s",
-        "source_connect_retry": "1s",
-        "source_retry_count": 0,
-        "group_replication_member_expel_timeout": "0s",
-    },
     "mongodb": {
         "election_timeout": "2s",
         "heartbeat_timeout": "2s",
@@ -45,13 +38,26 @@ SHORT: dict[str, dict[str, Any]] = {
     "patroni": {"ttl": "20s", "loop_wait": "2s", "retry_timeout": "3s", "use_pg_rewind": True},
 }
 # When the leader is isolated, and the longest wait for a failover.
+_MYSQL_REPLICAS = {
+    "replica_net_timeout": "4s",
+    "source_connect_retry": "1s",
+    "source_retry_count": 0,
+}
+SHORT_FOR_MYSQL: dict[str, dict[str, Any]] = {  # by the value of `replication`
+    "async": _MYSQL_REPLICAS,
+    "semisync": {**_MYSQL_REPLICAS, "rpl_semi_sync_source_timeout": "2s"},
+    "group": {"group_replication_member_expel_timeout": "0s"},
+}
 CUT_US, LONGEST_US = 6 * SECOND, 90 * SECOND
 
 
 def short_timeout_settings(policy: str, given: Mapping[str, Any]) -> dict[str, Any]:
     """Return a policy's shortened timeouts, except for the settings in `given`."""
     user_names = {name.removesuffix("_us") for name in given}
-    return {name: value for name, value in SHORT.get(policy, {}).items() if name not in user_names}
+    short = SHORT.get(policy, {})
+    if policy == "mysql":
+        short = SHORT_FOR_MYSQL.get(str(given.get("replication", "async")), {})
+    return {name: value for name, value in short.items() if name not in user_names}
 
 
 def takeover_us(calm: Scenario) -> int:

@@ -96,6 +96,7 @@ def test_who_cannot_delete_says_so(policy: str) -> None:
         "cassandra",
         "omnipaxos",
         "mongodb",
+        "mysql",
     ):
         assert from_dict({**DELETE, "policy": policy}).policy_class.deletes(None) == "delete"
         return
@@ -114,6 +115,7 @@ def test_who_cannot_delete_says_so(policy: str) -> None:
         ("redis", {}),
         ("etcd", {}),
         ("omnipaxos", {}),
+        ("mysql", {"replication": "semisync"}),
         ("mongodb", {"read_concern": "linearizable"}),
         ("cassandra", {"read_consistency": "QUORUM", "write_consistency": "QUORUM"}),
         ("cassandra", {"read_consistency": "SERIAL", "write_consistency": "SERIAL"}),

@@ -40,6 +40,10 @@ dynamo anti_entropy_interval=0 | cut | no-lost-writes !converges
 mongodb | crash | keeps-acknowledged !linearizable
 mongodb version=4 | crash | !keeps-acknowledged
 mongodb read_concern=linearizable | cut | linearizable
+mysql replication=semisync | power | linearizable !converges
+mysql replication=semisync promote_after=5s | cut | !keeps-acknowledged
+mysql replication=group | cut | keeps-acknowledged !linearizable
+mysql replication=group group_replication_consistency=BEFORE | power | linearizable
 """
 
 

@@ -272,6 +272,10 @@ FILES: dict[str, Files] = {
             "source_connect_retry": "SOURCE_CONNECT_RETRY = {s}",
             "source_retry_count": "SOURCE_RETRY_COUNT = {}",
         },
+        "your failover tool": {
+            "promote_after=0s": "",
+            "promote_after": "# promote a replica after {s} s without the source",
+        },
         "sysctl.conf": {
             "tcp_keepalive_time": "net.ipv4.tcp_keepalive_time = {s}",
             "tcp_keepalive_intvl": "net.ipv4.tcp_keepalive_intvl = {s}",
