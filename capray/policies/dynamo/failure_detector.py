@@ -1,18 +1,13 @@
-"""DeCandia et al., "Dynamo" (SOSP 2007), sections 4.8.1 (gossiped membership) and 4.8.3 (failure
-detection): which peers a node takes for reachable.
+"""Dynamo's membership gossip and failure detector (DeCandia et al. 2007, sections 4.8.1 and 4.8.3).
 
-Decides: which peers are suspected, and until when.
-May not know: links, faults, keys.
+Failure detection is purely local. A node suspects a peer if the peer leaves a message unanswered
+for `response_timeout`, or if the connection closes. The node retries a suspected peer every
+`retry_interval`. Only a response clears the suspicion, and a message that the peer sends by itself
+does not.
 
-- "A purely local notion of failure detection is entirely sufficient": a node suspects a peer that
-  leaves a message unanswered for `response_timeout`, or whose connection ends, whatever others
-  think.
-- A suspected peer is tried again each `retry_interval` until it answers. A message that it answers
-  clears it; one that merely arrives from it does not.
-- An unanswered gossip is what detects failure where there are no requests.
-- The ring is fixed: joins and leaves are an administrator's explicit acts (section 4.8.1). What
-  gossip reconciles each second with a random peer is each member's newest change, a start of its
-  process.
+The ring is fixed, because in Dynamo only an administrator adds or removes nodes. The gossip
+therefore exchanges only how often each member has started. An unanswered gossip message detects a
+failure when there are no client requests.
 """
 
 from __future__ import annotations
@@ -26,38 +21,41 @@ if TYPE_CHECKING:
 
 
 class Membership:
-    """One node's view of the ring."""
+    """One Dynamo node's view of which ring members are reachable."""
 
     def __init__(self, host: Server) -> None:
         self.host = host
         self.changes = [1] * host.nodes
         self.suspected = [False] * host.nodes
         self.connected = [True] * host.nodes
-        self.probing = [False] * host.nodes  # whose answer to a gossip is awaited
+        # whether a gossip response from the peer is outstanding
+        self.probing = [False] * host.nodes
 
     def start(self, change: int) -> None:
-        """The process is up: its own newest change."""
+        """Record this node's start number `change`, and begin to gossip at a random offset."""
         self.changes[self.host.node] = change
         if self.host.nodes > 1:
             interval = self.host.settings.gossip_interval_us
             self.host.later(1 + self.host.stream.below(interval), self.round)
 
     def restart(self) -> None:
-        """Back after a crash: no peer is connected."""
+        """Suspect all peers after a crash, because no connection is open yet."""
         for peer in range(self.host.nodes):
             if peer != self.host.node:
                 self.suspect(peer)
 
     def round(self) -> None:
-        """ "Each node contacts a peer chosen at random every second"."""
+        """Gossip with one random peer, and schedule the next round."""
         self.host.later(self.host.settings.gossip_interval_us, self.round)
         peer = self.host.stream.below(self.host.nodes - 1)
         peer += peer >= self.host.node
         self.probe(peer)
 
     def probe(self, peer: int) -> None:
-        """Gossip with a peer now: also where a request goes there whose answer may take long, so
-        that silence is found out soon."""
+        """Send `peer` a gossip message now, and suspect the peer if it does not respond in time.
+
+        A node also probes a peer after forwarding a slow request to it, to detect a failure early.
+        """
         if self.suspected[peer] or self.probing[peer]:
             return
         self.probing[peer] = True
@@ -65,12 +63,14 @@ class Membership:
         self.host.later(self.host.settings.response_timeout_us, self.unanswered, peer)
 
     def unanswered(self, peer: int) -> None:
-        """The gossip's time is up."""
+        """Suspect `peer`, because a gossip message to the peer has timed out."""
         self.probing[peer] = False
         self.suspect(peer)
 
     def on_gossip(self, src: int, message: Gossip) -> None:
-        """ "The two nodes efficiently reconcile their persisted membership change histories"."""
+        """Merge a peer's membership history into the local history, and respond if the peer
+        asks.
+        """
         self.changes = [
             max(one, other) for one, other in zip(self.changes, message.changes, strict=True)
         ]
@@ -83,8 +83,11 @@ class Membership:
             self.answered(src)
 
     def suspect(self, peer: int, ended: bool = False) -> None:
-        """Silence, or a connection that `ended`: use others from now on, and dial afresh (what an
-        old connection still holds would come late, if ever)."""
+        """Stop using `peer`, and open a new connection to it.
+
+        `ended` says that the connection closed by itself. Otherwise the old connection is closed,
+        because data in that connection would arrive late or never.
+        """
         if self.suspected[peer] or peer == self.host.node:
             return
         self.suspected[peer] = True
@@ -92,9 +95,12 @@ class Membership:
         self.host.lost(peer)
 
     def _dial(self, peer: int, ended: bool = False) -> None:
-        """Afresh; where the connection has `ended` by itself it is not closed again: that could end
-        the one which the peer has dialled since, and two nodes that answer each closing with one of
-        their own never come to rest."""
+        """Open a new connection to `peer`, and schedule a retry.
+
+        A connection that has already `ended` is not closed again. Closing it could end a new
+        connection from the peer, and the two nodes would then close each other's connections
+        forever.
+        """
         self.connected[peer] = False
         if not ended:
             self.host.close(peer)
@@ -102,11 +108,11 @@ class Membership:
         self.host.later(self.host.settings.retry_interval_us, self.retry, peer)
 
     def retry(self, peer: int) -> None:
-        """Still suspected: ask once more, or dial once more."""
+        """Ping a peer that is still suspected, or reconnect if there is no connection."""
         if not self.suspected[peer]:
             return
         if self.connected[peer]:
-            # the answer to this ping, or a new connection, will set it again
+            # The response to this ping, or a new connection, sets the flag again.
             self.connected[peer] = False
             self.host.send(peer, Ping())
             self.host.later(self.host.settings.retry_interval_us, self.retry, peer)
@@ -114,18 +120,18 @@ class Membership:
             self._dial(peer)
 
     def on_connected(self, peer: int) -> None:
-        """A connection stands; that the peer answers it must still show."""
+        """Note a new connection, and ping a suspected peer to learn whether it responds."""
         self.connected[peer] = True
         if self.suspected[peer]:
             self.host.send(peer, Ping())
 
     def on_disconnected(self, peer: int) -> None:
-        """Reset: what was asked on it will not be answered."""
+        """Suspect `peer`, because requests on the closed connection will get no response."""
         self.connected[peer] = False
         self.suspect(peer, ended=True)
 
     def answered(self, peer: int) -> None:
-        """The peer has responded."""
+        """Clear the suspicion of `peer`, because the peer has responded."""
         self.connected[peer] = True
         if self.suspected[peer]:
             self.suspected[peer] = False

@@ -1,11 +1,8 @@
-"""DeCandia et al., "Dynamo" (SOSP 2007), section 4.6 (hinted handoff): replicas kept for another
-node, "in a separate local database".
+"""Dynamo's hinted handoff (DeCandia et al. 2007, section 4.6).
 
-Decides: when hints are delivered and dropped.
-May not know: why their owner did not answer. "The replica sent to D will have a hint in its
-metadata that suggests which node was the intended recipient of the replica ... Upon detecting that
-A has recovered, D will attempt to deliver the replica to A. Once the transfer succeeds, D may
-delete the object from its local store ..."
+If a replica is unreachable, another node stores the write together with a hint that names the
+intended replica. Hints are kept apart from the node's own data. The node delivers the hints when
+the intended replica recovers, and deletes them once the replica has acknowledged them.
 """
 
 from __future__ import annotations
@@ -17,21 +14,23 @@ from capray.policies.common.vector_clock import Version
 from capray.policies.dynamo.messages import HandOff
 from capray.policies.dynamo.shared_node_state import Server
 
-BATCH = 100  # rows a message
+BATCH = 100  # the number of rows per message
 
 
 class Handoff:
-    """The hints that one node keeps, by their intended node."""
+    """The hinted writes that one node stores for other nodes."""
 
     def __init__(self, host: Server) -> None:
         self.host = host
         self.hints: dict[int, dict[str, tuple[Version, ...]]] = {}
-        # target -> message's id, rows
+        # target node -> (message id, rows) of the delivery in progress
         self.under_way: dict[int, tuple[int, tuple[tuple[str, Version], ...]]] = {}
         self.scanning = False
 
     def keep(self, target: int, key: str, version: Version) -> None:
-        """Keep a version for its node.  The journal has it already."""
+        """Store a version as a hint for `target`. The caller has already written the hint to
+        disk.
+        """
         kept = self.hints.setdefault(target, {})
         kept[key] = vector_clock.add(kept.get(key, ()), version)[0]
         if not self.scanning:
@@ -39,13 +38,13 @@ class Handoff:
             self.host.later(self.host.settings.handoff_interval_us, self.scan)
 
     def versions(self, key: str) -> list[Version]:
-        """The versions of a key that are kept for other nodes: reads see them, too."""
+        """Return the hinted versions of `key`, which reads on this node also see."""
         return [
             version for target in sorted(self.hints) for version in self.hints[target].get(key, ())
         ]
 
     def scan(self) -> None:
-        """A local database "that is scanned periodically"."""
+        """Try to deliver all hints, and schedule another scan while hints remain."""
         self.scanning = False
         for target in sorted(self.hints):
             self.deliver(target)
@@ -54,7 +53,9 @@ class Handoff:
             self.host.later(self.host.settings.handoff_interval_us, self.scan)
 
     def deliver(self, target: int) -> None:
-        """Send what is kept for a node that seems reachable, a batch at a time."""
+        """Send `target` the next batch of its hints, unless it is suspected or a batch is in
+        flight.
+        """
         if (
             target not in self.hints
             or target in self.under_way
@@ -72,12 +73,12 @@ class Handoff:
         self.host.later(self.host.settings.response_timeout_us, self.unanswered, target)
 
     def unanswered(self, target: int) -> None:
-        """No answer: keep them."""
+        """Keep the hints of a batch that timed out, and suspect the batch's target."""
         self.under_way.pop(target, None)
         self.host.membership.suspect(target)
 
     def delivered(self, target: int, number: int) -> None:
-        """They are there: forget them here, and go on with the rest."""
+        """Delete the hints of an acknowledged batch, and send the next batch."""
         waiting = self.under_way.get(target)
         if waiting is None or waiting[0] != number:
             return
@@ -88,7 +89,7 @@ class Handoff:
         self.deliver(target)
 
     def drop(self, target: int, rows: Any) -> None:
-        """Forget these hints; newer ones of the same keys stay."""
+        """Delete the hints in `rows` for `target`. Newer hints for the same keys remain."""
         kept = self.hints.get(target, {})
         for key, version in rows:
             left = tuple(

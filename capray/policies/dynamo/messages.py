@@ -1,8 +1,7 @@
-"""DeCandia et al., "Dynamo: Amazon's highly available key-value store" (SOSP 2007): the messages of
-the `dynamo` policy.
+"""The messages of the `dynamo` policy (DeCandia et al., SOSP 2007).
 
-Decides: what travels. Sizes are nominal, in bytes: 20 an entry of a vector clock, 100 for a value
-with its headers.
+Message sizes are nominal. A value with its headers counts as 100 bytes, and each entry of a vector
+clock counts as 20 bytes.
 """
 
 from __future__ import annotations
@@ -14,8 +13,10 @@ from capray.replica import ACK, READ, RESPONSE, WRITE, Message, messages_in
 
 
 class Put(Message, frozen=True):
-    """A client's write, forwarded to a node of the key's preference list. `context` is what the
-    client read."""
+    """A client's write, forwarded to a node in the key's preference list.
+
+    `context` is the vector clock of the versions that the client read.
+    """
 
     kind = WRITE
     size = 200
@@ -26,7 +27,7 @@ class Put(Message, frozen=True):
 
 
 class Done(Message, frozen=True):
-    """The answer to the message of this number."""
+    """The base class of acknowledgements. `id` identifies the acknowledged message."""
 
     kind = ACK
     size = 40
@@ -34,14 +35,19 @@ class Done(Message, frozen=True):
 
 
 class PutDone(Done, frozen=True):
-    """W nodes have the write; or the coordinator has given up."""
+    """The coordinator's response to a forwarded write. `ok` says whether W nodes stored the
+    write.
+    """
 
     ok: bool
 
 
 class Store(Message, frozen=True):
-    """A version to keep; `intended`: the node that it is a hint for, -1 for the receiver itself. id
-    0: no answer is awaited (read repair)."""
+    """A coordinator's request that a replica store a version.
+
+    `intended` is the node for which the version is a hint, or -1 if the receiver is itself a
+    replica of the key. Read repair sends an `id` of 0, which asks for no acknowledgement.
+    """
 
     kind = WRITE
     id: int
@@ -55,11 +61,11 @@ class Store(Message, frozen=True):
 
 
 class Stored(Done, frozen=True):
-    """The version is on the disk."""
+    """A replica's acknowledgement that a version is on its disk."""
 
 
 class Fetch(Message, frozen=True):
-    """All versions of a key, please."""
+    """A coordinator's request for all versions of a key."""
 
     kind = READ
     size = 80
@@ -68,7 +74,7 @@ class Fetch(Message, frozen=True):
 
 
 class Fetched(Message, frozen=True):
-    """Here they are, hinted ones too."""
+    """A replica's response with all its versions of a key, including hinted versions."""
 
     kind = RESPONSE
     id: int
@@ -80,8 +86,10 @@ class Fetched(Message, frozen=True):
 
 
 class Gossip(Message, frozen=True):
-    """The membership as the sender knows it: by node the number of its newest change (a start of
-    the process); `reply` is wanted or given."""
+    """The sender's membership history, which is the number of starts of each node.
+
+    `reply` says whether the sender wants the receiver's history in return.
+    """
 
     changes: tuple[int, ...]
     reply: bool
@@ -92,19 +100,19 @@ class Gossip(Message, frozen=True):
 
 
 class Ping(Message, frozen=True):
-    """ "A periodically retries B to check for the latter's recovery"."""
+    """A periodic check of whether a suspected node has recovered."""
 
     size = 40
 
 
 class Pong(Message, frozen=True):
-    """Here I am."""
+    """The response to a `Ping`."""
 
     size = 40
 
 
 class Rows(Message, frozen=True):
-    """Versions, each with its key."""
+    """The base class of messages that carry (key, version) pairs."""
 
     kind = WRITE
     rows: tuple[tuple[str, Version], ...]
@@ -115,17 +123,17 @@ class Rows(Message, frozen=True):
 
 
 class HandOff(Rows, frozen=True):
-    """Hinted replicas for the receiver, whose they are."""
+    """A batch of hinted writes, sent to the replica that they were intended for."""
 
     id: int
 
 
 class HandedOff(Done, frozen=True):
-    """They are on the disk."""
+    """A replica's acknowledgement that a batch of hinted writes is on its disk."""
 
 
 class SyncRoots(Message, frozen=True):
-    """The roots of the Merkle trees of the key ranges that both host, as (range, root)."""
+    """The Merkle root of each key range that sender and receiver share, as (range, root)."""
 
     roots: tuple[tuple[int, int], ...]
 
@@ -135,7 +143,7 @@ class SyncRoots(Message, frozen=True):
 
 
 class SyncTrees(Message, frozen=True):
-    """The trees of the ranges whose roots differ."""
+    """The complete Merkle trees of the key ranges whose roots differ."""
 
     trees: tuple[tuple[int, tuple[int, ...]], ...]
 
@@ -145,7 +153,9 @@ class SyncTrees(Message, frozen=True):
 
 
 class SyncRows(Rows, frozen=True):
-    """The rows of the leaves that differ; with `leaves` the receiver's own are wanted back."""
+    """The rows of the Merkle leaves that differ. `leaves` asks for the receiver's rows in
+    return.
+    """
 
     leaves: tuple[tuple[int, tuple[int, ...]], ...]
 

@@ -1,9 +1,4 @@
-"""DeCandia et al., "Dynamo" (SOSP 2007): the settings of the `dynamo` policy, with their defaults'
-sources.
-
-Decides: names, units, defaults, and what is refused for a cluster.
-May not know: protocol, messages.
-"""
+"""The settings of the `dynamo` policy, with defaults from DeCandia et al., "Dynamo" (SOSP 2007)."""
 
 from __future__ import annotations
 
@@ -17,27 +12,40 @@ Time = Annotated[int, Meta(ge=1000)]  # microseconds
 
 
 class DynamoSettings(Settings, frozen=True):
-    """N, R, W and the rest; times in microseconds.
+    """The quorum sizes and timeouts of Dynamo. Section numbers refer to the Dynamo paper.
 
-    n: replicas of each key; 0: 3 (section 6: the common (N,R,W) is (3,2,2)), or all nodes if fewer
-    r: nodes that must answer a read; 0: 2 (section 6), or n if less
-    w: nodes that must have a write; 0: 2 (section 6), or n if less
-    client: who reconciles siblings: the client, or the larger timestamp (section 6, business logic
-        or timestamp based)
-    sloppy_quorum: go past unreachable nodes of the list, with hints (section 4.6); false: the n
-        nodes only
-    read_repair: update the nodes that answered a read with less (section 5)
-    clock_threshold: a vector clock that reaches so many entries loses its oldest; section 4.4: say
-        10
-    response_timeout: silence after which a node asked is suspected; us; the paper names none; above
-        its 300 ms service level
-    request_timeout: a request is given up after; us; the paper names none
-    retry_interval: a suspected node is asked again after; us; the paper names none (periodically)
-    gossip_interval: one random peer is contacted each; us; section 4.8.1: every second
-    handoff_interval: hints are scanned each; us; the paper names none (periodically)
-    anti_entropy_interval: a node compares Merkle trees with a random one each; us; 0: never; the
-        paper names none
-    partitioner: as in `cassandra`; the paper hashes with MD5
+    n: The number of replicas of each key, which the paper calls N. The default of 0 means 3, as in
+        section 6, or all nodes in a smaller cluster.
+    r: The number of nodes that must respond to a read, which the paper calls R. The default of 0
+        means 2, as in section 6, or n if n is smaller.
+    w: The number of nodes that must store a write, which the paper calls W. The default of 0 means
+        2, as in section 6, or n if n is smaller.
+    client: How concurrent versions (siblings) are reconciled. With merging, the default, the client
+        reads the siblings and supersedes them. With last-write-wins, the highest timestamp wins.
+        Section 6 describes both.
+    sloppy_quorum: Whether other nodes stand in for unreachable replicas and keep hints (hinted
+        handoff, section 4.6). The default is true. If false, only the key's n replicas count.
+    read_repair: Whether the coordinator updates the replicas that returned stale versions to a read
+        (section 5). The default is true.
+    clock_threshold: The number of entries at which a vector clock drops its oldest entry. The
+        default is 10, the example in section 4.4.
+    response_timeout: How long a node waits for a response before it suspects the peer. The paper
+        gives no value. The default of 400 ms is chosen for capray to exceed the paper's 300 ms
+        service level.
+    request_timeout: How long a coordinator works on a request before it gives up. The paper gives
+        no value, and the default of 2 s is chosen for capray.
+    retry_interval: How often a node retries a suspected peer. The paper gives no value, and the
+        default of 1 s is chosen for capray.
+    gossip_interval: How often a node gossips with a random peer. The default is 1 s, as in section
+        4.8.1.
+    handoff_interval: How often a node tries to deliver its hints. The paper gives no value, and the
+        default of 5 s is chosen for capray.
+    anti_entropy_interval: How often a node compares Merkle trees with a random peer. The value 0
+        turns anti-entropy off. The paper gives no value, and the default of 10 s is chosen for
+        capray.
+    partitioner: How keys are placed on the ring. The default, murmur3, hashes the key as the
+        cassandra policy does, whereas the paper uses MD5. With key_number, the number in the key's
+        name decides the place.
     """
 
     usual: ClassVar = {"w r": ("2 2", "1 1", "1 3", "3 1"), "sloppy_quorum": ("true", "false")}
@@ -58,11 +66,11 @@ class DynamoSettings(Settings, frozen=True):
     partitioner: Literal["murmur3", "key_number"] = "murmur3"
 
     def replicas(self, nodes: int) -> int:
-        """N for a cluster of so many."""
+        """Return N, the number of replicas of each key, in a cluster of `nodes` nodes."""
         return self.n or min(3, nodes)
 
     def quorums(self, nodes: int) -> tuple[int, int]:
-        """R and W."""
+        """Return the read quorum R and the write quorum W in a cluster of `nodes` nodes."""
         least = min(2, self.replicas(nodes))
         return self.r or least, self.w or least
 

@@ -1,8 +1,7 @@
-"""The state of one Dynamo node that its coordinator, its hints and its anti-entropy share: its
-versions, its key ranges, its view of its peers.
+"""The state of a Dynamo node that its coordinator, hinted handoff and anti-entropy share.
 
-Decides: which versions stand side by side here.
-May not know: quorums, hints, Merkle trees.
+The state consists of the node's versions of each key, its key ranges and its failure detector.
+Versions with concurrent vector clocks are kept side by side as siblings.
 """
 
 from __future__ import annotations
@@ -17,7 +16,7 @@ from capray.replica import Replica, Stream
 
 
 class Server(Replica):
-    """The part of a node that its coordinator, its hints and its anti-entropy share."""
+    """The base class of a Dynamo node, which stores versions and owns the failure detector."""
 
     def __init__(self, node: int, nodes: int, settings: DynamoSettings, stream: Stream) -> None:
         super().__init__(node, nodes, settings, stream)
@@ -27,29 +26,33 @@ class Server(Replica):
         self.membership = Membership(self)
 
     def recovered(self, peer: int) -> None:
-        """A suspected peer has answered."""
+        """Handle the recovery of a suspected peer. The subclass overrides this hook."""
 
     def lost(self, peer: int) -> None:
-        """A peer is suspected."""
+        """Handle a new suspicion of `peer`. The subclass overrides this hook."""
 
     @classmethod
     def placement(cls, key: str, nodes: int, settings: Any) -> tuple[int, ...]:
-        """The key's coordinator and the next clockwise: the first n of its preference list."""
+        """Return the replicas of `key`, which are its owner and the next n - 1 nodes on the
+        ring.
+        """
         return ring.simple_strategy(
             ring.owner(key, nodes, settings.partitioner), nodes, settings.replicas(nodes)
         )
 
     def hosted(self, node: int) -> tuple[int, ...]:
-        """The key ranges (named by their owners) that a node hosts."""
+        """Return the key ranges that `node` replicates, each identified by the range's owner."""
         return tuple(sorted((node - i) % self.nodes for i in range(self.count)))
 
     def new_id(self) -> int:
-        """A number for a message that is answered, unique on this node."""
+        """Return a message id that is unique on this node."""
         self.number += 1
         return self.number
 
     def apply(self, key: str, version: Version) -> None:
-        """Keep a version of one's own. It can be read once the disk has it."""
+        """Store a version of a key that this node replicates. It becomes readable after the
+        sync.
+        """
         if vector_clock.has(self.data.get(key, ()), version):
             self._add(self.data, key, version)
         else:
@@ -57,8 +60,9 @@ class Server(Replica):
             self.when_synced(self._add, self.data, key, version)
 
     def _add(self, held: dict[str, tuple[Version, ...]], key: str, version: Version) -> None:
-        """Put it among the siblings, unless it or one that descends from it is there; and tell the
-        record."""
+        """Add a version to a key's siblings unless it is superseded, and report it to the
+        record.
+        """
         siblings = held.get(key, ())
         kept, replaced = vector_clock.add(siblings, version)
         order = vector_clock.version_sort_key(version)

@@ -1,12 +1,9 @@
-"""DeCandia et al., "Dynamo" (SOSP 2007), section 4.7 (replica synchronisation): Merkle trees, one
-for each key range that a node hosts.
+"""Dynamo's anti-entropy with Merkle trees (DeCandia et al. 2007, section 4.7).
 
-Decides: which rows two nodes exchange.
-May not know: which writes were missed. "... two nodes exchange the root of the Merkle tree
-corresponding to the key ranges that they host in common. Subsequently, using the tree traversal
-scheme described above the nodes determine if they have any differences and perform the appropriate
-synchronization action." Simplified: below the root the whole tree of a range travels at once, not
-level by level.
+A node has one Merkle tree for each key range that it replicates. Two nodes first exchange the roots
+of their common ranges. If a root differs, they compare the trees and exchange the rows of the
+leaves that differ. Unlike in the paper, a whole tree travels in one message instead of level by
+level.
 """
 
 from __future__ import annotations
@@ -20,28 +17,30 @@ from capray.policies.common.vector_clock import Version
 from capray.policies.dynamo.messages import SyncRoots, SyncRows, SyncTrees
 from capray.policies.dynamo.shared_node_state import Server
 
-DEPTH = 5  # 32 leaves a range
+DEPTH = 5  # Each key range has 32 leaves.
 
 
 def clock_hash(version: Version) -> int:
-    """31 bits of a version's clock and timestamp."""
+    """Return a 31-bit hash of a version's vector clock and timestamp."""
     return zlib.crc32(msgspec.msgpack.encode((version[0], version[2]))) >> 1
 
 
 class Sync:
-    """One node's part in anti-entropy."""
+    """The anti-entropy process of one Dynamo node."""
 
     def __init__(self, host: Server) -> None:
         self.host = host
 
     def start(self) -> None:
-        """At a phase of its own."""
+        """Schedule the first round of anti-entropy at a random offset."""
         interval = self.host.settings.anti_entropy_interval_us
         if interval and self.host.nodes > 1:
             self.host.later(1 + self.host.stream.below(interval), self.begin)
 
     def begin(self) -> None:
-        """Compare with a random reachable node that hosts some range in common."""
+        """Send the Merkle roots to a random reachable node that shares a key range with this
+        node.
+        """
         host = self.host
         host.later(host.settings.anti_entropy_interval_us, self.begin)
         mine = host.hosted(host.node)
@@ -80,7 +79,7 @@ class Sync:
         ]
 
     def on_roots(self, src: int, message: SyncRoots) -> None:
-        """Answer with the trees of the ranges whose roots differ."""
+        """Respond with the Merkle trees of the key ranges whose roots differ."""
         roots = dict(message.roots)
         owners = tuple(owner for owner in self._common(src) if owner in roots)
         differing = tuple(
@@ -90,7 +89,9 @@ class Sync:
             self.host.send(src, SyncTrees(differing))
 
     def on_trees(self, src: int, message: SyncTrees) -> None:
-        """Send the rows of the leaves that differ, and ask for theirs."""
+        """Send the rows of the Merkle leaves that differ, and ask for the peer's rows of those
+        leaves.
+        """
         theirs = dict(message.trees)
         leaves = [
             (owner, merkle.difference(tree, theirs[owner]))
@@ -112,7 +113,7 @@ class Sync:
         )
 
     def on_rows(self, src: int, message: SyncRows) -> None:
-        """Take them, and give one's own."""
+        """Store the peer's rows, and send this node's rows if the peer asked for them."""
         for key, version in message.rows:
             self.host.apply(key, version)
         if message.leaves:
