@@ -72,7 +72,7 @@ class Membership:
         asks.
         """
         self.changes = [
-            max(one, other) for one, other in zip(self.changes, message.changes, strict=True)
+            max(local, remote) for local, remote in zip(self.changes, message.changes, strict=True)
         ]
         if message.reply:
             self.host.send(src, Gossip(tuple(self.changes), False))

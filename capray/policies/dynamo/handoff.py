@@ -92,11 +92,11 @@ class Handoff:
         """Delete the hints in `rows` for `target`. Newer hints for the same keys remain."""
         kept = self.hints.get(target, {})
         for key, version in rows:
-            left = tuple(
-                one for one in kept.get(key, ()) if not vector_clock.descends(version[0], one[0])
+            remaining = tuple(
+                hint for hint in kept.get(key, ()) if not vector_clock.descends(version[0], hint[0])
             )
-            if left:
-                kept[key] = left
+            if remaining:
+                kept[key] = remaining
             else:
                 kept.pop(key, None)
         if not kept:

@@ -68,6 +68,6 @@ class Server(Replica):
         order = vector_clock.version_sort_key(version)
         if kept is not siblings:
             held[key] = kept
-            self.applied(key, version[1], order, tuple([one[1] for one in replaced]))
+            self.applied(key, version[1], order, tuple([sibling[1] for sibling in replaced]))
         elif version not in siblings:
             self.applied(key, version[1], order, (), True)
