@@ -81,10 +81,23 @@ def fault_wording(fault: FaultWindow) -> FaultWording:
     return WORDS.get(fault.kind, OTHER)
 
 
+def describe_server_stop(record: Record) -> str:
+    """Describe the first stop of a running database server, or return "" if none stopped.
+
+    A setting such as `kill_at` stops a server without adding a fault to the record.
+    """
+    for at, node, role in record.roles or ():
+        if role == "down" and at > 0:
+            return f"the server process on node {node} stopped at {format_duration(at)}"
+    return ""
+
+
 def describe_trial_faults(record: Record, asked: FaultDetails = UNASKED) -> str:
     """`2 of 5 nodes, including the leader, were isolated for 20 s`."""
     faults = record.faults
     if not faults:
+        if stop := describe_server_stop(record):
+            return stop[0].upper() + stop[1:]
         return (
             f"{record.nodes} nodes ran without faults" if record.nodes > 1 else "No fault occurred"
         )

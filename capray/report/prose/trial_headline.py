@@ -5,6 +5,7 @@ from __future__ import annotations
 from capray.record.record import FaultWindow, Record
 from capray.report.prose.story_formatting import is_partial
 from capray.report.prose.trial import TrialSummary
+from capray.report.prose.trial_faults import describe_server_stop
 from capray.report.request_tallies import OutcomeRow
 from capray.theme import format_count, format_duration, percent, with_article
 
@@ -65,7 +66,8 @@ def _describe_anomaly(row: OutcomeRow) -> str:
 def _describe_period(record: Record) -> str:
     """Return a phrase such as `during a 60 s network partition`."""
     if not record.faults:
-        return "in a trial without faults"
+        stop = describe_server_stop(record)
+        return f"in a trial in which {stop}" if stop else "in a trial without faults"
     if len(record.faults) > 1:
         return f"during {len(record.faults):,} faults"
     fault = record.faults[0]

@@ -6,6 +6,7 @@ import pytest
 
 from capray.commands.support.narrate_story import narrate_story
 from capray.measures.measure import measure
+from capray.report.prose.trial_faults import describe_trial_faults
 from capray.scenario.stories.story import story_from_dict
 from capray.simulation.trial import simulate
 
@@ -37,3 +38,10 @@ def test_a_failed_write_is_described_by_its_kind_of_failure(policy, settings, re
     narrated = narrate_story(story, record, measure(record))
     [write] = [line for line in narrated.lines if line.kind == "request"]
     assert write.result.startswith(result) and narrated.summary.endswith(summary)
+
+
+def test_a_server_that_a_setting_kills_is_reported_although_the_trial_has_no_fault():
+    scenario = {"policy": "redis", "nodes": 3, "duration": "3s"}
+    assert describe_trial_faults(simulate(scenario, 0)) == "3 nodes ran without faults"
+    killed = simulate({**scenario, "settings": {"kill_at": "2s"}}, 0)
+    assert describe_trial_faults(killed) == "The server process on node 0 stopped at 2 s"
