@@ -80,7 +80,7 @@ def _minority_partitions(
     with_name = f"a minority with the {product.leader}" if product.leader else "a minority"
     is_single = not shapes[0] and "," not in shapes[1]
     without_name = (
-        f"a {product.follower}" if is_single else f"a minority of {product.follower} nodes"
+        f"a {product.follower}" if is_single else f"a minority without the {product.leader}"
     )
     named = {f"{with_name} is isolated": shapes[0], f"{without_name} is isolated": shapes[1]}
     # With two nodes, isolating the follower is the same partition as isolating the leader.
