@@ -146,7 +146,11 @@ def _container_sections(
     environment = list(flatten(variables, loader, ("environment",)))
     scripts = [command, *scalars(variables), " ".join(scalars(container.get("healthcheck")))]
     client = Section([entry for script in scripts for entry in parse_client_code(script)])
-    build = " ".join(scalars(container.get("build")))
+    # The build directory and the mounted files reveal what an image of the user's own runs.
+    files = re.findall(
+        r"[\w.-]+\.(?:conf|cfg|ya?ml)\b", " ".join(scalars(container.get("volumes")))
+    )
+    build = " ".join([*scalars(container.get("build")), *([] if image else files)])
     product = _server_product(name, image, build, command, environment)
     if not product or not nodes:
         return [client]

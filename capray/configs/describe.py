@@ -114,9 +114,7 @@ def footnotes(table: FaultTable) -> list[str]:
     basis = f"the worst of {count} trials" if count > 1 else "one trial"
     notes = [f"Crashes (of the whole host) and partitions last {length}. Each row shows {basis}."]
     if any(row.lasts_whole_fault for row in table.rows):
-        notes.append(
-            f'"{WHOLE_FAULT.capitalize()}" means that no node takes over during the fault.'
-        )
+        notes.append(f'"{WHOLE_FAULT.capitalize()}" means that writes resume only after the fault.')
     split = dict.fromkeys(
         row.fault.name for row in table.rows if row.is_split_brain and row.outcome.lost_us
     )

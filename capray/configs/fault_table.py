@@ -64,7 +64,7 @@ class FaultRow(NamedTuple):
 
     @property
     def lasts_whole_fault(self) -> bool:
-        """Whether writes resume only when the fault ends, because no node takes over."""
+        """Whether writes resume only when the fault ends."""
         stalled = any(not trial["writes_resume"] for trial in self.trials.values())
         return stalled and self.outcome.outage_us > 0
 
@@ -129,8 +129,8 @@ def measure_fault_trial(scenario: Scenario, record: Record) -> dict[str, Any]:
     sides = [sorted(op.complete or 0 for op in writes if op.node in group) for group in groups]
     is_writing = [any(late_us <= at < end_us for at in times) for times in sides]
     resumes = is_writing[0]
-    if scenario.nodes == len(groups) == 2:
-        # Neither side is larger, so the outage is that of the side that waits longer.
+    if scenario.nodes == len(groups) <= 2:
+        # No side is larger than another, so the outage is that of the side that waits longer.
         after = [[at for at in times if window.at < at < scenario.load_us] for times in sides]
         spans = [
             span for times in after for span in pairwise([window.at, *times, scenario.load_us])

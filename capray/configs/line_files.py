@@ -17,7 +17,7 @@ from capray.configs.loader import Loader
 
 _PAIR = re.compile(
     r"(?:(?:export|ENV|(?i:ALTER SYSTEM SET|CONFIG SET))\s+|Environment=\"?)?"
-    r"([A-Za-z_][\w.-]*)(?:\s*[=:]\s*|\s+|$)(.*)"
+    r"'?([A-Za-z_][\w.-]*)'?(?:\s*[=:]\s*|\s+|$)(.*)"
 )
 _HEADING = re.compile(r"\[([\w .-]+)\]")
 _QUOTED = re.compile(r"""("[^"]*"|'[^']*')\s*(?:[#;].*)?""")

@@ -207,11 +207,7 @@ def _apply_key(policy: str, keys: list[ConfigKey], entries: list[Entry], draft: 
         if draft.overridden.isdisjoint(key.setting for key in keys):
             draft.unreadable.append(name)
         return
-    if (
-        value == "0s"
-        and setting.startswith("tcp_keepalives")
-        or (value == 0 and setting == "tcp_keepalives_count")
-    ):
+    if value in ("0s", 0) and setting.startswith("tcp_keepalives"):
         return  # In postgresql.conf, 0 selects the default of the operating system.
     if value == "0s" and setting.startswith("wal_"):
         draft.not_modelled.append(f"{name} = 0")

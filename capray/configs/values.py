@@ -81,9 +81,8 @@ def convert_value(policy: str, keys: Sequence[ConfigKey], text: str) -> tuple[st
     word = text.rpartition(".")[2] if text.startswith("org.") else text  # This is a Java class.
     for key in keys:
         if key.fixed and (not key.name or is_same_value(word, key.spelling)):
-            return key.setting, _BOOLEANS.get(key.fixed, key.fixed) if _is_boolean(
-                policy, key
-            ) else key.fixed
+            is_boolean = _is_boolean(policy, key)
+            return key.setting, parse_boolean(key.fixed) if is_boolean else key.fixed
     key = next((key for key in keys if not key.fixed), keys[0])
     spellings = key.line.words.items()
     word = next((ours for theirs, ours in spellings if is_same_value(word, theirs)), word)
