@@ -166,7 +166,7 @@ LOST = Criterion(
         if count
         else "loses no acknowledged writes"
     ),
-    lambda count, _: f"the loss of {_counted(count, 'acknowledged write')}",
+    lambda count, _: _counted(count, "lost acknowledged write"),
 )
 TRUTH = Criterion(
     ("", ""),

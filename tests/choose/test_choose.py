@@ -45,7 +45,7 @@ def test_it_finds_what_nobody_guesses(answer):
     assert answer.said.startswith(
         "If you set down_after=5s, Redis loses no acknowledged writes. If you set down_after=500ms"
     )
-    assert "down_after=2s leads to the loss of" in answer.remark
+    assert "down_after=2s leads to" in answer.remark and "lost acknowledged writes" in answer.remark
     assert "failing over quickly" in answer.wish
     assert answer.heads == (LOST.head, NO_WRITE.head) and answer.lines[0].cells[0] == "0"
 

@@ -84,7 +84,12 @@ def test_a_mistake_is_noticed(policy: Any, faults: str, claim: str, complaint: s
         ("lock-holder-stands-still", "fenced", "is not higher than the earlier token", "etcd"),
         ("money-from-nothing", "keeps-the-money", "hold 80 more than at the start", "in_place"),
         ("money-two-orders", "isolated", "not repeatable-read: long fork", "one_server"),
-        ("money-gone-in-a-failover", "keeps-acknowledged", "were confirmed: 1", "synchronous"),
+        (
+            "money-gone-in-a-failover",
+            "keeps-acknowledged",
+            "transactions were lost: 1",
+            "synchronous",
+        ),
     ],
 )
 def test_an_incident_breaks_its_claim_and_what_mends_it_keeps_it(

@@ -120,7 +120,7 @@ def test_luck_that_decided_is_found_to_the_event() -> None:
     assert after.at == 2_500_000 and after.share == 1 and before.at < after.at
     low, high = before.range
     assert low < 0.25 < high  # the coin's own
-    assert [event.said for event in found.events] == ["the timer `coin` of machine 0 ran out"]
+    assert [event.said for event in found.events] == ["the timer `coin` of node 0 fired"]
     assert explain_bad_outcome(found)[1] == (
         "The failure became certain at 2.5 s, when the timer `coin` of node 0 fired."
     )
@@ -160,7 +160,7 @@ def test_every_fault_is_named_without_which_it_ends_otherwise() -> None:
 def test_a_timer_that_calls_a_method_is_not_told_by_a_name_in_the_code() -> None:
     trial = Trial(from_dict({"policy": "kafka", "nodes": 3, "duration": "1s"}), 0)
     said = {one.said for one in narrate_events_until(trial, 700_000, trial.record(0), "ABC")}
-    timers = [one for one in said if " ran out" in one]
+    timers = [one for one in said if " fired" in one]
     assert timers and all(", and now it " in one for one in timers)
     assert not any("_" in one or "{" in one for one in said)
 
