@@ -1,12 +1,10 @@
-"""Locks that a replicated log keeps: who stands in line for each, in the log's order.
+"""Distributed locks as a state machine on top of a replicated log.
 
-Decides: who holds a lock after each entry. Every replica applies the same entries, so all agree.
-May not know: sessions' time-outs, messages, logs.
-- Whoever came first holds the lock, and nobody is passed over, as in ZooKeeper's lock recipe
-  (ephemeral sequential nodes, "ZooKeeper Recipes and Solutions") and etcd's concurrency.Mutex (keys
-  with a lease, by their create revision).
-- The place of the entry that put an owner into the line is its fencing token: a later holder's is
-  higher.
+Each lock has a queue of owners in log order, and the first owner holds the lock. This is how
+ZooKeeper's lock recipe works (ephemeral sequential nodes, "ZooKeeper Recipes and Solutions"), and
+also etcd's concurrency.Mutex (leased keys ordered by create revision). All replicas agree on the
+holder, because they apply the same log. An owner's fencing token is the log position at which the
+owner joined the queue, so a later holder has a higher token.
 """
 
 from __future__ import annotations
@@ -14,11 +12,11 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from typing import NamedTuple
 
-Line = tuple[tuple[int, int], ...]  # owner, token
+Line = tuple[tuple[int, int], ...]  # the queue of one lock, as (owner, fencing token) pairs
 
 
 class Grant(NamedTuple):
-    """A lock has got its next holder."""
+    """The event that `owner` has become the holder of the lock `key`, with its fencing token."""
 
     key: str
     owner: int
@@ -26,13 +24,13 @@ class Grant(NamedTuple):
 
 
 class Locks:
-    """The lines of all locks."""
+    """The queue of owners for every lock."""
 
     def __init__(self, lines: Mapping[str, Line] | None = None) -> None:
         self.lines: dict[str, Line] = dict(lines or {})
 
     def acquire(self, key: str, owner: int, place: int) -> list[Grant]:
-        """Put an owner at the end of the line, unless it stands there already."""
+        """Queue `owner` for a lock unless it is already queued. Return a grant if it is first."""
         line = self.lines.get(key, ())
         if all(owner != other for other, _ in line):
             line = self.lines[key] = (*line, (owner, place))
@@ -40,26 +38,28 @@ class Locks:
         return [Grant(key, owner, token)] if first == owner else []
 
     def release(self, key: str, owner: int) -> list[Grant]:
-        """Take an owner out of the line; the next one may hold the lock then."""
+        """Remove `owner` from a lock's queue, and return the grant to the next holder, if any."""
         line = self.lines.get(key, ())
         left = tuple(place for place in line if place[0] != owner)
         self.lines[key] = left
         return [Grant(key, *left[0])] if left and left[0] != line[0] else []
 
     def leave(self, owner: int) -> list[Grant]:
-        """An owner's session is over: it stands in no line any more."""
+        """Remove `owner` from all queues because its session has ended, and return the new
+        grants.
+        """
         return [grant for key in list(self.lines) for grant in self.release(key, owner)]
 
     def holder(self, key: str) -> int | None:
-        """The holder of a lock; None where it is free."""
+        """Return the owner that holds the lock `key`, or None if the lock is free."""
         line = self.lines.get(key, ())
         return line[0][0] if line else None
 
     def rows(self) -> tuple[tuple[str, Line], ...]:
-        """All lines, for a snapshot."""
+        """Return all non-empty lock queues, for a snapshot."""
         return tuple((key, line) for key, line in self.lines.items() if line)
 
     @classmethod
     def from_rows(cls, rows: Iterable[tuple[str, Line]]) -> Locks:
-        """The lines of a snapshot."""
+        """Restore the lock queues from a snapshot."""
         return cls({key: tuple((owner, token) for owner, token in line) for key, line in rows})

@@ -1,9 +1,8 @@
-"""Threads of a program that waits, as generators.
+"""Cooperative threads for policies, written as generators.
 
-Decides: which of them goes on when something happens or time is up.
-May not know: what they do. A thread is a generator that yields what it waits for, and is handed
-what came of it (None: the time is up). So a daemon that is written as one long sequence of calls,
-as Patroni and repmgrd are, can stay one.
+Daemons such as Patroni and repmgrd are written as long sequences of blocking calls. With this
+module, their models can keep that shape. A thread yields a `Wait` and is resumed with the event's
+value, or with None after a timeout.
 """
 
 from __future__ import annotations
@@ -19,51 +18,52 @@ FOREVER = -1
 
 
 class Wait(NamedTuple):
-    """For an event of this name, or for so many microseconds."""
+    """A thread's request to wait for the named event, for at most `us` microseconds."""
 
     event: Hashable
     us: int = FOREVER
 
 
-Thread = Generator[Wait, Any, T]  # which ends with a result
+Thread = Generator[Wait, Any, T]  # T is the type of the thread's result.
 
 
 def sleep(us: int) -> Thread[None]:
-    """Nothing but time passes."""
+    """Suspend the calling thread for `us` microseconds."""
     yield Wait("", us)
 
 
 class Threads:
-    """The threads of one process."""
+    """The scheduler for the cooperative threads of one simulated process."""
 
     def __init__(self, owner: Replica) -> None:
         self.owner = owner
-        # name -> thread, what it waits for, until when
+        # name -> (thread, awaited event, deadline)
         self.waiting: dict[str, tuple[Thread[None], Hashable, int]] = {}
-        self.events: deque[tuple[str, Any]] = deque()  # who is to go on, with what
+        # (thread name, value) pairs that are ready to run
+        self.events: deque[tuple[str, Any]] = deque()
         self.runs = False
 
     def start(self, name: str, thread: Thread[None]) -> None:
-        """A new thread runs up to its first wait."""
+        """Start a thread, and run it until its first wait."""
         self.waiting[name] = (thread, None, -1)
         self._go_on(name, None)
 
     def end(self, name: str) -> None:
-        """This thread goes on no more, if there is one; not called by itself."""
+        """Stop the thread `name` if it exists. A thread must not stop itself this way."""
         self.waiting.pop(name, None)
 
     def alive(self, name: str) -> bool:
-        """Whether a thread has not ended."""
+        """Return whether the thread `name` has started and has not ended."""
         return name in self.waiting
 
     def tell(self, event: Hashable, value: Any = True) -> None:
-        """Something has happened: who waits for it goes on."""
+        """Resume every thread that waits for `event`, and pass it `value`."""
         for name, (_, awaited, _) in list(self.waiting.items()):
             if awaited == event:
                 self._go_on(name, value)
 
     def time_is_up(self, name: str) -> None:
-        """A thread goes on, unless it waits for something else by now."""
+        """Resume a thread whose wait has timed out. A timer of an earlier wait is ignored."""
         if name in self.waiting and 0 <= self.waiting[name][2] <= self.owner.elapsed:
             self._go_on(name, None)
 
@@ -72,7 +72,7 @@ class Threads:
         self.waiting[name] = (thread, None, -1)
         self.events.append((name, value))
         if self.runs:
-            return  # called by a thread: after its own step
+            return  # A thread is running, so this one continues after that thread's step.
         self.runs = True
         while self.events:
             self._step(*self.events.popleft())
@@ -80,7 +80,7 @@ class Threads:
 
     def _step(self, name: str, value: Any) -> None:
         if name not in self.waiting:
-            return  # it was ended by the one before it
+            return  # An earlier thread in the queue has stopped this thread.
         thread = self.waiting[name][0]
         try:
             event, us = thread.send(value)

@@ -1,16 +1,12 @@
-"""Apache Cassandra 5.0, db.rows.Cells.reconcile: which of two versions of a cell stands, and how
-cells are compared over the wire.
+"""Cassandra's last-write-wins rule for the versions of a cell (5.0, db.rows.Cells.reconcile).
 
-Decides: last-write-wins.
-May not know: replicas, messages.
+The higher timestamp wins. On a tie, a tombstone wins, and then the larger value in byte order
+(db.rows.Cells.resolveRegular). A coordinator compares replicas by digests of their cells
+(db.SinglePartitionReadCommand).
 
-- The higher timestamp wins; on a tie a tombstone; then the larger value, byte by byte
-  (db.rows.Cells.resolveRegular).
-- Replicas are compared by digests (db.SinglePartitionReadCommand).
-- A cell is the tuple (timestamp, value, deleted_at). The timestamp is in microseconds, and a
-  tombstone's value is None.
-- deleted_at is when it was deleted on the coordinator's clock, from which gc_grace_seconds count; 0
-  in a live cell.
+A cell is the tuple (timestamp in microseconds, value, deleted_at). A tombstone has the value None,
+and its deleted_at is the time of the deletion on the coordinator's clock, from which
+gc_grace_seconds count. In a live cell, deleted_at is 0.
 """
 
 from __future__ import annotations
@@ -22,12 +18,11 @@ from typing import Any
 import msgspec
 
 Cell = tuple[int, Any, int]
-ABSENT: Cell = (-1, None, 0)  # stands for "this replica holds nothing"
+ABSENT: Cell = (-1, None, 0)  # the cell of a replica that has no value for the key
 
 
 def value_bytes(value: Any) -> bytes:
-    """The bytes that ties are decided by: UTF-8 for text, as Cassandra's text; MessagePack for all
-    else."""
+    """Return the bytes by which values are ordered: UTF-8 for text, and MessagePack otherwise."""
     return (
         value.encode()
         if isinstance(value, str)
@@ -36,7 +31,7 @@ def value_bytes(value: Any) -> bytes:
 
 
 def wins(new: Cell, old: Cell) -> bool:
-    """Whether `new` replaces `old`; a cell does not replace itself."""
+    """Return whether the cell `new` replaces the cell `old`. A cell does not replace itself."""
     if new[0] != old[0]:
         return new[0] > old[0]
     if (new[1] is None) != (old[1] is None):
@@ -45,7 +40,7 @@ def wins(new: Cell, old: Cell) -> bool:
 
 
 def is_same_write(a: Cell, b: Cell) -> bool:
-    """Whether both are the same write."""
+    """Return whether two cells have the same timestamp and the same value."""
     return a[0] == b[0] and a[1] == b[1]
 
 
@@ -66,8 +61,11 @@ def _cached_checksum(value: str | int) -> int:
 
 
 def cell_sort_key(cell: Cell) -> tuple[int, ...]:
-    """The cell's place in the store's order, as integers of less than 64 bits: timestamp, tombstone
-    or not, the value's bytes by sevens."""
+    """Return a key that sorts cells in last-write-wins order.
+
+    The key is the timestamp, a tombstone flag, and the value's bytes in groups of seven, so that
+    every integer fits into 64 bits.
+    """
     value = cell[1]
     if type(value) is str or type(value) is int:
         return (cell[0], 0, *_cached_chunks(value))
@@ -77,8 +75,10 @@ def cell_sort_key(cell: Cell) -> tuple[int, ...]:
 
 
 def digest(cell: Cell) -> int:
-    """The content of a digest response: two replicas agree iff theirs are equal (but for a
-    collision of CRC-32 within one microsecond)."""
+    """Return the checksum of a cell that a replica sends in a digest response.
+
+    Different cells have different digests, unless they share a timestamp and their CRC-32 collides.
+    """
     timestamp, value, _ = cell
     if timestamp < 0:
         return 0

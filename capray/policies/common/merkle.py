@@ -1,12 +1,9 @@
-"""Merkle, "A digital signature based on a conventional encryption function" (CRYPTO 1987), as
-Apache Cassandra's repair uses it (utils.MerkleTree).
+"""Merkle trees, with which two replicas find the parts of the token ring where their data differs.
 
-Decides: which parts of the ring two replicas differ in, from a tree of hashes each.
-May not know: replicas, messages.
-
-- A leaf is an even share of the token ring.
-- Its hash is the exclusive or of its rows' hashes (MerkleTree.TreeRange.addHash); a parent's is the
-  hash of its children's.
+The trees follow Cassandra's repair (utils.MerkleTree), after Merkle, "A digital signature based on
+a conventional encryption function" (CRYPTO 1987). Each leaf covers an equal part of the ring. A
+leaf's hash is the XOR of its rows' hashes (MerkleTree.TreeRange.addHash), and a parent's hash is
+computed from its two children.
 """
 
 from __future__ import annotations
@@ -21,26 +18,29 @@ MASK = 0xFFFFFFFFFFFFFFFF
 
 
 def _mix(x: int) -> int:
-    """SplitMix64's finisher: each bit of the input changes half of the output's."""
+    """Scramble 64 bits with the finalizer of SplitMix64."""
     x = ((x ^ (x >> 30)) * 0xBF58476D1CE4E5B9) & MASK
     x = ((x ^ (x >> 27)) * 0x94D049BB133111EB) & MASK
     return x ^ (x >> 31)
 
 
 def row_hash(key: str, cell: Cell) -> int:
-    """64 bits of a row: key, timestamp, value or tombstone."""
+    """Return a 64-bit hash of a row's key, timestamp and value or tombstone."""
     content = 0 if cell[1] is None else 1 + zlib.crc32(value_bytes(cell[1]))
     return _mix(_mix((zlib.crc32(key.encode()) << 32) ^ content) ^ (cell[0] & MASK))
 
 
 def leaf(key: str, depth: int) -> int:
-    """The leaf, of 2**depth, that a key's token falls into."""
+    """Return the index of the leaf that covers `key` in a Merkle tree with 2**depth leaves."""
     return (token(key) + TOP) >> (64 - depth)
 
 
 def build(rows: Iterable[tuple[str, Cell]], depth: int) -> tuple[int, ...]:
-    """The tree as a heap: node i's children are 2 i + 1 and 2 i + 2, the root comes first, the last
-    2**depth are the leaves."""
+    """Return the Merkle tree of `rows` as a flat tuple in heap order.
+
+    The root comes first, the children of node i are at 2i + 1 and 2i + 2, and the last 2**depth
+    items are the leaves.
+    """
     leaves = [0] * (1 << depth)
     for key, cell in rows:
         leaves[leaf(key, depth)] ^= row_hash(key, cell)
@@ -52,8 +52,9 @@ def build(rows: Iterable[tuple[str, Cell]], depth: int) -> tuple[int, ...]:
 
 
 def difference(one: tuple[int, ...], other: tuple[int, ...]) -> tuple[int, ...]:
-    """The leaves in which two trees of the same depth differ, looked for from the root down
-    through differing nodes only."""
+    """Return the leaves in which two Merkle trees of equal depth differ, skipping equal
+    subtrees.
+    """
     first_leaf = len(one) // 2
     leaves: list[int] = []
     look = [0]

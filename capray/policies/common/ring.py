@@ -1,14 +1,11 @@
-"""Apache Cassandra's Murmur3Partitioner, SimpleStrategy, NetworkTopologyStrategy and
-ConsistencyLevel (5.0): which nodes hold a key, and how many must answer.
+"""Cassandra's token ring, which decides where a key is stored and how many replicas must respond.
 
-Decides: the token of a key, its replicas, and how many of which replicas a consistency level blocks
-for. All are pure functions.
-May not know: which replicas are alive, messages, time.
-Sources: org.apache.cassandra.dht.Murmur3Partitioner (MurmurHash3 x64 128, first half, with its sign
-extension of the tail's bytes), locator.SimpleStrategy.calculateNaturalReplicas,
-locator.NetworkTopologyStrategy.calculateNaturalReplicas, db.ConsistencyLevel.blockFor (5.0).
-Simplified: one token a node, evenly spaced (`num_tokens: 1` with `initial_token`, as in the
-recorded runs), in place of 16 random ones.
+These pure functions follow Cassandra 5.0: dht.Murmur3Partitioner (the first half of MurmurHash3 x64
+128), calculateNaturalReplicas of locator.SimpleStrategy and locator.NetworkTopologyStrategy, and
+db.ConsistencyLevel.blockFor. The `dynamo` policy uses the same ring.
+
+Each node has one token instead of 16 random tokens, and the tokens are evenly spaced. This matches
+`num_tokens: 1` with `initial_token`, as in the runs measured on real servers.
 """
 
 from __future__ import annotations
@@ -26,8 +23,8 @@ TOP = 1 << 63
 
 LOCAL_LEVELS = ("LOCAL_ONE", "LOCAL_QUORUM", "LOCAL_SERIAL")
 COUNTS = {"ANY": 1, "ONE": 1, "LOCAL_ONE": 1, "TWO": 2, "THREE": 3}
-Needs = tuple[tuple[int, int], ...]  # (data centre, how many of its replicas)
-EVERY = -1  # in a requirement, stands for "of whatever data centre"
+Needs = tuple[tuple[int, int], ...]  # (data centre, number of responses needed from it) pairs
+EVERY = -1  # the data centre of a requirement that any replica can satisfy
 
 
 def _rotate(x: int, by: int) -> int:
@@ -49,8 +46,10 @@ def _scramble_second(k: int) -> int:
 
 
 def _signed_tail(tail: bytes) -> tuple[int, int]:
-    """The last bytes as two words; Cassandra shifts Java's signed bytes, so that a byte from 128 up
-    also flips all bits above it."""
+    """Return the last bytes of a key as the two 64-bit words that Cassandra's Murmur3 hashes.
+
+    Cassandra shifts Java's signed bytes, so a byte of 128 or more also flips all higher bits.
+    """
     words = [0, 0]
     for index, byte in enumerate(tail):
         signed = byte - 256 if byte > 127 else byte
@@ -60,8 +59,10 @@ def _signed_tail(tail: bytes) -> tuple[int, int]:
 
 @lru_cache(maxsize=65536)
 def token(key: str | bytes) -> int:
-    """The key's place on the ring, in [-2**63, 2**63), as Cassandra's Murmur3Partitioner has it; a
-    string counts as its UTF-8 bytes."""
+    """Return a key's position on the ring, in [-2**63, 2**63), as Murmur3Partitioner computes it.
+
+    A string is hashed as its UTF-8 bytes.
+    """
     data = key.encode() if isinstance(key, str) else key
     h1 = h2 = 0
     whole = len(data) & ~15
@@ -82,15 +83,19 @@ def token(key: str | bytes) -> int:
 
 @lru_cache(maxsize=256)
 def initial_tokens(nodes: int) -> tuple[int, ...]:
-    """Evenly spaced tokens, node 0's the lowest: 2**64 / nodes * i - 2**63 (the manual's formula
-    for initial_token)."""
+    """Return evenly spaced tokens for the nodes, by the formula in Cassandra's manual.
+
+    Node i gets the token 2**64 / nodes * i - 2**63.
+    """
     return tuple((1 << 64) // nodes * i - TOP for i in range(nodes))
 
 
 def owner(key: str, nodes: int, partitioner: str = "murmur3") -> int:
-    """The node whose range (predecessor's token, own token] holds the key. With `key_number` the
-    number that the key ends in chooses the range (k0 -> node 0, k7 of 5 nodes -> node 2), which
-    stands for picking keys so that there is one in each range."""
+    """Return the node whose token range contains `key`.
+
+    With the partitioner `key_number`, the number at the end of the key selects the node instead.
+    For example, k7 belongs to node 2 of 5. This imitates a test that picks one key for each range.
+    """
     if partitioner == "key_number":
         digits = key[len(key.rstrip("0123456789")) :]
         return int(digits or "0") % nodes
@@ -98,26 +103,24 @@ def owner(key: str, nodes: int, partitioner: str = "murmur3") -> int:
 
 
 def datacenter(node: int, datacenters: int) -> int:
-    """The data centre of a node: dealt round, as capray's links deal nodes to regions, so that
-    neighbours on the ring stand apart."""
+    """Return a node's data centre. Nodes are assigned in turn, as they are to a link's regions."""
     return node % datacenters
 
 
 def rack(node: int, datacenters: int, racks: int) -> int:
-    """The rack of a node within its data centre: dealt round, too."""
+    """Return a node's rack. Within a data centre, nodes are assigned to the racks in turn."""
     return node // datacenters % racks
 
 
 def simple_strategy(first: int, nodes: int, factor: int) -> tuple[int, ...]:
-    """SimpleStrategy: the range's owner and the next nodes clockwise, `factor` in all."""
+    """Return the replicas under SimpleStrategy, which are `factor` nodes clockwise from `first`."""
     return tuple((first + i) % nodes for i in range(factor))
 
 
 def network_topology_strategy(
     first: int, nodes: int, factor: int, datacenters: int, racks: int
 ) -> tuple[int, ...]:
-    """NetworkTopologyStrategy with the same `factor` in every data centre, clockwise from the
-    owner."""
+    """Return the replicas under NetworkTopologyStrategy, with `factor` in each data centre."""
     return pick_replicas_across_racks(
         [(first + i) % nodes for i in range(nodes)], factor, datacenters, racks
     )
@@ -126,9 +129,10 @@ def network_topology_strategy(
 def pick_replicas_across_racks(
     order: Sequence[int], factor: int, datacenters: int, racks: int
 ) -> tuple[int, ...]:
-    """Of nodes in the ring's order, in each data centre one of a rack not used yet; a node of a
-    used rack only once every rack has one (or as many more as the racks are short of the
-    factor)."""
+    """Pick `factor` replicas in each data centre from the nodes in `order`, spread over the racks.
+
+    A rack is used more than once only as often as the data centre has fewer racks than `factor`.
+    """
     chosen: list[int] = []
     used: dict[int, set[int]] = {dc: set() for dc in range(datacenters)}
     count = [0] * datacenters
@@ -151,18 +155,23 @@ def pick_replicas_across_racks(
     return tuple(chosen)
 
 
-quorum = majority  # of a key's replicas
+quorum = majority  # A quorum is a majority of a key's replicas.
 
 
 def block_for(level: str, factors: tuple[int, ...]) -> int:
-    """How many replicas `level` blocks for, where data centre i has factors[i] replicas of a
-    key."""
+    """Return how many replicas must respond at a consistency level.
+
+    `factors` holds the replication factor of each data centre.
+    """
     return sum(count for _, count in requirements(level, factors, 0))
 
 
 def requirements(level: str, factors: tuple[int, ...], local: int) -> Needs:
-    """The answers that `level` waits for, as (data centre or EVERY, count): all of them must be
-    met. QUORUM and ALL count over all data centres; `local` is the coordinator's."""
+    """Return the responses that a consistency level needs, as (data centre or EVERY, count) pairs.
+
+    Every pair must be satisfied. QUORUM and ALL count replicas in all data centres. `local` is the
+    coordinator's data centre.
+    """
     if level == "EACH_QUORUM":
         return tuple((dc, quorum(factor)) for dc, factor in enumerate(factors))
     here = level in LOCAL_LEVELS

@@ -1,17 +1,14 @@
-"""Lamport 1978 / Mattern 1989 vector clocks as DeCandia et al., "Dynamo" (SOSP 2007), section 4.4
-uses them; siblings as antichains of versions.
+"""Vector clocks and siblings, as in section 4.4 of DeCandia et al., "Dynamo" (SOSP 2007).
 
-Decides: which of two versions descends from the other, and which of many stand side by side.
-All are pure functions.
-May not know: replicas, messages, what a value means.
+The clocks go back to Lamport 1978 and Mattern 1989. A clock is a tuple of (node, counter,
+timestamp) entries, sorted by node. Only the counters are compared. An entry's timestamp, in
+microseconds, says when the entry last advanced. A version is (clock, value, timestamp), and two
+versions with the same clock are the same version. Siblings are versions of which none descends from
+another.
 
-- A clock is a tuple of (node, counter, stamp), ascending by node. The counter is what is compared.
-  The stamp (microseconds, of the node that last advanced the entry) is looked at by `truncate`
-  alone.
-- A version is (clock, value, timestamp). Two versions of one clock are one version.
-- Clocks are by coordinator, so two puts of the same context through one coordinator order
-  themselves: the later subsumes the earlier. Preguica et al., "Dotted version vectors", 2010, mend
-  that; the paper of 2007 does not, nor does this.
+A clock has one entry per coordinator. If two writes with the same context use the same coordinator,
+the later write therefore supersedes the earlier write, as in the Dynamo paper. Dotted version
+vectors (Preguica et al. 2010) would avoid that, and are not modelled.
 """
 
 from __future__ import annotations
@@ -27,7 +24,7 @@ Version = tuple[Clock, Any, int]
 
 
 def counter(clock: Clock, node: int) -> int:
-    """A node's counter; 0 where the clock does not name it."""
+    """Return the counter of `node` in a vector clock, or 0 if the clock has no such entry."""
     for entry in clock:
         if entry[0] == node:
             return entry[1]
@@ -35,9 +32,9 @@ def counter(clock: Clock, node: int) -> int:
 
 
 def descends(a: Clock, b: Clock) -> bool:
-    """Whether `b` is `a` or an ancestor of it: "If the counters on the first object's clock are
-    less-than-or-equal to all of the nodes in the second clock, then the first is an ancestor of the
-    second and can be forgotten", with `b` the first."""
+    """Return whether clock `a` descends from clock `b`, meaning that no counter of `b` is
+    higher.
+    """
     if a is b:
         return True
     place, count = 0, len(a)
@@ -50,7 +47,10 @@ def descends(a: Clock, b: Clock) -> bool:
 
 
 def merge(clocks: Iterable[Clock]) -> Clock:
-    """The least clock that descends from all of these; of equal counters the later stamp."""
+    """Return the smallest vector clock that descends from all `clocks`.
+
+    Of two entries with equal counters, the entry with the later timestamp is kept.
+    """
     best: dict[int, tuple[int, int, int]] = {}
     for clock in clocks:
         for entry in clock:
@@ -61,7 +61,7 @@ def merge(clocks: Iterable[Clock]) -> Clock:
 
 
 def advance(clock: Clock, node: int, number: int, stamp: int) -> Clock:
-    """The clock with this node's entry set to `number`, which must be above what the entry held."""
+    """Return `clock` with the counter of `node` raised to `number`."""
     kept = [entry for entry in clock if entry[0] != node]
     kept.append((node, number, stamp))
     kept.sort()
@@ -69,9 +69,10 @@ def advance(clock: Clock, node: int, number: int, stamp: int) -> Clock:
 
 
 def truncate(clock: Clock, threshold: int) -> Clock:
-    """ "When the number of (node, counter) pairs in the vector clock reaches a threshold (say 10),
-    the oldest pair is removed from the clock": fewer than `threshold` entries stay, those of the
-    latest stamps (of equal stamps the higher node's); `threshold` is 2 or more."""
+    """Drop the oldest entries of a vector clock until it has fewer than `threshold` entries.
+
+    On equal timestamps, the entry of the higher node stays. `threshold` must be at least 2.
+    """
     if len(clock) < threshold:
         return clock
     newest = sorted(clock, key=lambda entry: (entry[2], entry[0]))[len(clock) - threshold + 1 :]
@@ -79,9 +80,11 @@ def truncate(clock: Clock, threshold: int) -> Clock:
 
 
 def version_sort_key(version: Version) -> tuple[int, ...]:
-    """A total order of versions that agrees with descent (by the clocks as they are: of what
-    truncation removed none descends): the sum of the counters, the timestamp, the last entry
-    advanced."""
+    """Return a sort key that puts each version after its ancestors, unless a clock was truncated.
+
+    Versions are ordered by the sum of their counters, then by timestamp, and then by the entry that
+    advanced last.
+    """
     total, last = 0, (0, 0, 0)
     for node, number, stamp in version[0]:
         if not total or (stamp, number, node) > last:
@@ -93,8 +96,11 @@ def version_sort_key(version: Version) -> tuple[int, ...]:
 def add(
     siblings: tuple[Version, ...], new: Version
 ) -> tuple[tuple[Version, ...], tuple[Version, ...]]:
-    """(siblings with `new` among them, those that it replaced); the same siblings and nothing where
-    one of them descends from `new`."""
+    """Add a version to `siblings`, and return the new siblings and the versions that it replaced.
+
+    If a sibling already descends from `new`, return the same `siblings` object and no replaced
+    versions.
+    """
     clock = new[0]
     for version in siblings:
         if descends(version[0], clock):
@@ -114,8 +120,7 @@ def add(
 
 
 def reconcile(versions: Iterable[Version]) -> tuple[Version, ...]:
-    """Syntactic reconciliation: the versions from which no other descends, in the order of their
-    clocks."""
+    """Return the versions that no other version descends from, sorted by their vector clocks."""
     siblings: tuple[Version, ...] = ()
     for version in versions:
         if not siblings:
@@ -126,7 +131,7 @@ def reconcile(versions: Iterable[Version]) -> tuple[Version, ...]:
 
 
 def has(siblings: tuple[Version, ...], version: Version) -> bool:
-    """Whether one of `siblings` is this version or descends from it."""
+    """Return whether one of `siblings` equals `version` or descends from it."""
     for held in siblings:
         if descends(held[0], version[0]):
             return True
@@ -134,6 +139,8 @@ def has(siblings: tuple[Version, ...], version: Version) -> bool:
 
 
 def last_write(siblings: tuple[Version, ...]) -> Version:
-    """Section 6, "last write wins": "the object with the largest physical timestamp value is chosen
-    as the correct version"; ties by the larger value, byte by byte. There must be one."""
+    """Return the sibling with the highest timestamp ("last write wins", section 6 of the paper).
+
+    The larger value in byte order breaks a tie. `siblings` must not be empty.
+    """
     return max(siblings, key=lambda version: (version[2], value_bytes(version[1]), version[0]))
