@@ -57,13 +57,13 @@ def difference(one: tuple[int, ...], other: tuple[int, ...]) -> tuple[int, ...]:
     """
     first_leaf = len(one) // 2
     leaves: list[int] = []
-    look = [0]
-    while look:
-        node = look.pop()
+    pending = [0]
+    while pending:
+        node = pending.pop()
         if one[node] == other[node]:
             continue
         if node >= first_leaf:
             leaves.append(node - first_leaf)
         else:
-            look += [2 * node + 2, 2 * node + 1]
+            pending += [2 * node + 2, 2 * node + 1]
     return tuple(leaves)

@@ -136,20 +136,20 @@ def pick_replicas_across_racks(
     chosen: list[int] = []
     used: dict[int, set[int]] = {dc: set() for dc in range(datacenters)}
     count = [0] * datacenters
-    there = [
+    rack_counts = [
         len({rack(n, datacenters, racks) for n in order if datacenter(n, datacenters) == dc})
         for dc in range(datacenters)
     ]
-    spare = [max(0, factor - count_of_racks) for count_of_racks in there]
+    spare = [max(0, factor - count_of_racks) for count_of_racks in rack_counts]
     for node in order:
-        dc, place = datacenter(node, datacenters), rack(node, datacenters, racks)
+        dc, node_rack = datacenter(node, datacenters), rack(node, datacenters, racks)
         if count[dc] == factor:
             continue
-        if place in used[dc]:
+        if node_rack in used[dc]:
             if not spare[dc]:
                 continue
             spare[dc] -= 1
-        used[dc].add(place)
+        used[dc].add(node_rack)
         count[dc] += 1
         chosen.append(node)
     return tuple(chosen)
@@ -174,7 +174,7 @@ def requirements(level: str, factors: tuple[int, ...], local: int) -> Needs:
     """
     if level == "EACH_QUORUM":
         return tuple((dc, quorum(factor)) for dc, factor in enumerate(factors))
-    here = level in LOCAL_LEVELS
-    there = factors[local] if here else sum(factors)
-    counted = there if level == "ALL" else quorum(there)
-    return ((local if here else EVERY, COUNTS.get(level, counted)),)
+    is_local = level in LOCAL_LEVELS
+    replicas = factors[local] if is_local else sum(factors)
+    needed = replicas if level == "ALL" else quorum(replicas)
+    return ((local if is_local else EVERY, COUNTS.get(level, needed)),)
