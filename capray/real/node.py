@@ -76,6 +76,7 @@ class Node:
         self.unpaused = asyncio.Event()
         self.unpaused.set()
         self.polling = asyncio.Lock()
+        self.poll_error = ""
         self.tasks: set[asyncio.Task[None]] = set()
         self.origin_s = 0.0  # The reading of the monotonic clock at the trial's time 0.
         self.max_lag_us = 0
@@ -113,6 +114,8 @@ class Node:
             try:
                 if await asyncio.wait_for(self.database.is_ready(), POLL_TIMEOUT_S):
                     return
+            except ImportError:  # Waiting cannot repair a broken installation of the client.
+                raise
             except Exception as error:  # noqa: BLE001 (A starting server causes many kinds of errors.)
                 last_error = f", and its client reports {describe_error(error)!r}"
             await asyncio.sleep(POLL_INTERVAL_S)
@@ -218,8 +221,8 @@ class Node:
 
     async def _poll(self) -> bool:
         """Record the server's role and its log, and return whether the log could be read."""
-        # If the server is down, paused or not serving, its last known state remains valid.
-        with suppress(Exception):
+        self.poll_error = ""
+        try:
             async with self.polling, asyncio.timeout(POLL_TIMEOUT_S):
                 if self.outage or not self.unpaused.is_set():
                     return False
@@ -229,6 +232,8 @@ class Node:
                     self.roles.append((max(0, self.now_us()), self.number, role))
                 if self.has_replica:
                     return await self.log.refresh(self.database.read_log, self.now_us)
+        except Exception as error:  # noqa: BLE001 (The server's last known state remains valid.)
+            self.poll_error = describe_error(error)
         return False
 
     async def _measure_lag(self) -> None:
@@ -249,6 +254,8 @@ class Node:
         for task in self.tasks:
             task.cancel()
         log = self.servers.read_log()
+        if self.poll_error:
+            log += f"capray could not read this node's role or log at the end: {self.poll_error}\n"
         return NodeResult(history, self.log.versions, is_log_current, roles, self.max_lag_us, log)
 
     async def shut_down(self) -> None:

@@ -159,5 +159,5 @@ class RealFault:
         every_link = tuple(link for link in permutations(range(self.nodes), 2) if named & set(link))
         links = self._resolve(where).blocked if where else every_link
         self.rules.append(next(self.network.rule_numbers))
-        relay.impair(self.rules[-1], Impairment(frozenset(cast(Pairs, links)), **effects))
+        relay.impair(self.rules[-1], Impairment(frozenset(links), **effects))
         self.window.nodes = tuple(sorted(set(self.window.nodes).union(*links)))

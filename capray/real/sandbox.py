@@ -20,6 +20,8 @@ from multiprocessing.connection import Connection
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
+from capray.errors import InputError
+
 if TYPE_CHECKING:
     from capray.real.plan import TrialPlan
 
@@ -32,6 +34,7 @@ RAY_ENVIRONMENT = {
     "RAY_USAGE_STATS_ENABLED": "0",
     "RAY_ENABLE_WINDOWS_OR_OSX_CLUSTER": "0",  # This makes Ray use the loopback address.
     "RAY_worker_niceness": "0",  # The servers would inherit the workers' usual low priority.
+    "RAY_worker_register_timeout_seconds": "600",  # Dozens of workers start at the same time.
 }
 
 
@@ -79,7 +82,8 @@ def describe_root_cause(error: BaseException) -> str:
     while isinstance(cause := getattr(error, "cause", None), BaseException):
         error = cause
     message = str(error).strip().rpartition("\n")[2]
-    return message if type(error) is RuntimeError else f"{type(error).__name__}: {message}"
+    is_sentence = type(error) is RuntimeError or isinstance(error, InputError)
+    return message if is_sentence else f"{type(error).__name__}: {message}"
 
 
 def _drive(caller: Connection) -> None:

@@ -122,6 +122,8 @@ def _describe_conditions(record: Record, table: Sequence[ComparedMetric]) -> Ite
         f"This trial ran on real {real.server} servers, with their files in memory and "
         f"{NETWORKS[real.network]}. Real trials are not deterministic."
     )
+    if not record.versions and any(op.f == "write" and op.type == "ok" for op in record.history):
+        yield "Lost writes and convergence are unknown, because no replica's log could be read."
     if any(metric.is_outside for metric in table):
         yield (
             "Even if the model is exact, about 1 value in 8 lies outside the simulated range. "

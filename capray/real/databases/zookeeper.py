@@ -20,7 +20,7 @@ from urllib.parse import quote
 from capray.real.database import Database, LogEntry, Rejected
 
 CLIENT_PORT = 2181
-LOG = "/log"
+LOG, LOG_ENTRY = "/log", "/log/write-"
 DEBIAN_JARS = "/usr/share/java/zookeeper.jar:/usr/share/java/slf4j-simple.jar"
 # These options keep the memory and the compiler's CPU time small, because a laptop runs many JVMs.
 JVM_OPTIONS = ("-Xmx256m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-XX:-UsePerfData")
@@ -39,7 +39,7 @@ async def _await_kazoo(pending: Any) -> Any:
     """Wait for a result that one of kazoo's threads delivers."""
     done: Future[Any] = Future()
     done.set_running_or_notify_cancel()  # kazoo still sets the result after a deadline has passed.
-    pending.rawlink(lambda _: done.done() or done.set_result(None))
+    pending.rawlink(lambda _: None if done.done() else done.set_result(None))
     await asyncio.wrap_future(done)
     return pending.get()
 
@@ -101,7 +101,7 @@ class ZooKeeper(Database):
     async def write(self, key: str, value: str) -> None:
         transaction = self._session(for_writes=True).transaction()
         transaction.set_data(_path_of(key), value.encode())
-        transaction.create(f"{LOG}/", json.dumps([key, value]).encode(), sequence=True)
+        transaction.create(LOG_ENTRY, json.dumps([key, value]).encode(), sequence=True)
         for outcome in await _await_kazoo(transaction.commit_async()):
             if isinstance(outcome, Exception):
                 raise Rejected(type(outcome).__name__)
@@ -112,10 +112,11 @@ class ZooKeeper(Database):
     async def read_log(self, start: int) -> list[LogEntry]:
         session = self._session()
         length = (await _await_kazoo(session.exists_async(LOG))).numChildren
-        pending = [session.get_async(f"{LOG}/{place:010d}") for place in range(start, length)]
+        pending = [session.get_async(f"{LOG_ENTRY}{place:010d}") for place in range(start, length)]
         znodes = [await _await_kazoo(request) for request in pending]
         # The upper 32 bits of a zxid are the leader's epoch.
-        return [LogEntry(*json.loads(data), epoch=stat.czxid >> 32) for data, stat in znodes]
+        writes = [(json.loads(data), stat.czxid >> 32) for data, stat in znodes]
+        return [LogEntry(key, value, epoch) for (key, value), epoch in writes]
 
     async def close(self) -> None:
         for kazoo in self._sessions:
