@@ -1,5 +1,5 @@
-"""Primary copy with asynchronous replicas (Stonebraker 1979): node 0 orders the writes; every node
-reads its own copy."""
+"""Asynchronous primary-copy replication (Stonebraker 1979): node 0 orders the writes, and every
+node serves reads from its own replica."""
 
 from typing import Annotated, Any
 
@@ -9,22 +9,22 @@ from capray.replica import Message, Replica, Request, Settings
 
 
 class Write(Message, frozen=True):
-    origin: int  # whose client asked
+    origin: int  # The node that received the client's request.
     request: int
     key: str
     value: Any
-    number: int = 0  # its place in the primary's order; 0: it has none yet
+    number: int = 0  # The sequence number from the primary, or 0 before the primary assigns it.
 
 
 class PrimaryCopySettings(Settings, frozen=True):
     give_up_us: Annotated[
-        int, Meta(description="a forwarded write is given up after this; ours")
+        int, Meta(description="how long a node waits for the primary to return a write")
     ] = 800_000
 
 
 class PrimaryCopy(Replica):
     name = "primary-copy"
-    claims = "reads everywhere, stale under a cut; writes only where the primary is reached"
+    claims = "reads succeed on every node but can be stale, and writes need the primary"
     has_leader = True
     Settings = PrimaryCopySettings
     MESSAGES = (Write,)
@@ -45,7 +45,7 @@ class PrimaryCopy(Replica):
             self.connect(peer)
 
     def on_request(self, request: Request) -> None:
-        if request.f == "read":  # what was read must not be gone after a power failure
+        if request.f == "read":  # Wait for the disk, so that a value once read is durable.
             self.when_synced(self.reply, request.id, "ok", self.peek(request.key))
         else:
             self.waiting.add(request.id)
@@ -53,21 +53,21 @@ class PrimaryCopy(Replica):
             self.later(self.settings.give_up_us, self.give_up, request.id)
 
     def give_up(self, request: int) -> None:
-        if request in self.waiting:  # else its answer waits for the disk
+        if request in self.waiting:  # Otherwise the reply is already waiting for the disk.
             self.waiting.remove(request)
             self.reply(request, "info", error="no answer from the primary")
 
     def on_connected(self, peer: int) -> None:
         for write in self.data.values() if self.node == 0 else ():
-            self.send(peer, write)  # what the ended connection may have lost
+            self.send(peer, write)  # Resend what the previous connection may have lost.
 
     def on_message(self, src: int, write: Any) -> None:
-        if write.number == 0:  # only node 0 gets these
+        if write.number == 0:  # Only the primary receives writes without a number.
             write = structs.replace(
                 write, number=1 + max((known.number for known in self.data.values()), default=0)
             )
         self.store(write)
-        # what follows leaves when the primary's disk has it
+        # On the primary, the effects after this call wait until the disk has synced.
         self.persist(write, sync=self.node == 0)
         self.send_all(tuple(range(1, self.nodes)) if self.node == 0 else (), write)
         if write.origin == self.node and write.request in self.waiting:

@@ -30,7 +30,20 @@ printf '\\036' >> "$CALLS"
 """
 PROGRAMS = ("capray", "python", "python3", "pip", "ray")
 WITH_COMMANDS = [page for page in PAGES if any(one.language == "sh" for one in blocks(page))]
-SAMPLES = {one.file: one.text for one in blocks(ROOT / "docs" / "scenarios.md") if one.file}
+SAMPLES = {
+    block.file: block.text
+    for page in ("scenarios.md", "sweeps.md")
+    for block in blocks(ROOT / "docs" / page)
+    if block.file
+}
+SCENARIO_PAGES = (
+    "getting-started.md",
+    "scenarios.md",
+    "sweeps.md",
+    "latency.md",
+    "faults.md",
+    "failover.md",
+)
 # Where each command's work begins.
 WORK = (
     "run.run_one",
@@ -133,11 +146,11 @@ def test_the_scenarios_that_are_shown_can_be_run(tmp_path, monkeypatch):
     Path("rtt.txt").write_text("0.4\n")
     shown = [
         tomllib.loads(one.text)
-        for page in ("scenarios.md", "faults.md")
+        for page in SCENARIO_PAGES
         for one in blocks(ROOT / "docs" / page)
         if one.language == "toml"
     ]
-    assert len(shown) >= 6
+    assert len(shown) >= 10
     for raw in shown:
         sweep_from_dict(raw, "shown") if "variants" in raw else from_dict(raw)
 

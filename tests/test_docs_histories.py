@@ -1,4 +1,4 @@
-"""docs/histories.md says what `capray check` says, of every model and level."""
+"""Checks that the examples of docs/histories.md work and that it lists every model and level."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ from capray.commands.check import check
 PAGE = ROOT / "docs" / "histories.md"
 
 
-def test_the_page_s_table_is_read(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_example_csv_history_is_valid(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.chdir(tmp_path)
     for one in blocks(PAGE):
         if one.file:
@@ -26,32 +26,31 @@ def test_the_page_s_table_is_read(tmp_path: Path, monkeypatch: pytest.MonkeyPatc
     assert check(["tills.csv"], consistency="ladder", out=io.StringIO()) == 0
 
 
-def test_every_model_and_level_is_told() -> None:
+def test_the_page_lists_every_model_and_level() -> None:
     text = PAGE.read_text()
     rows = re.findall(r"^\| (`[^|]*) \| ([^|]*) \|", text, re.MULTILINE)
-    told = {
+    listed = {
         name: set(re.findall(r"`([\w-]+)`", fs)) for names, fs in rows for name in _words(names)
     }
-    assert {*MODELS, *CONSISTENCIES} <= {*told, "ladder"}
+    assert {*MODELS, *CONSISTENCIES} <= {*listed, "ladder"}
     for name, model in MODELS.items():
-        functions = told[name] | (told["register"] if name == "cas-register" else set())
-        assert functions == set(model.functions), name
+        assert listed[name] == set(model.functions), name
 
 
 def _words(names: str) -> list[str]:
     return re.findall(r"`([\w-]+)`", names)
 
 
-def test_the_page_s_own_model_judges() -> None:
+def test_the_custom_model_accepts_and_rejects_histories() -> None:
     from capray.checkers.linearizability.check import check_linearizable
 
-    hers: dict[str, Any] = {}
+    namespace: dict[str, Any] = {}
     (code,) = [one.text for one in blocks(PAGE) if one.language == "python"]
-    exec(code, hers)  # noqa: S102 (a reader runs it too)
+    exec(code, namespace)  # noqa: S102 (a reader runs it too)
     ops = [
         operation(0, f, i, i, key=None, result=result)
         for i, (f, result) in enumerate([("flip", None), ("look", True), ("flip", None)])
     ]
-    assert check_linearizable(ops, hers["switch"], False).status == "valid"
+    assert check_linearizable(ops, namespace["switch"], False).status == "valid"
     ops[1].result = False
-    assert check_linearizable(ops, hers["switch"], False).status == "invalid"
+    assert check_linearizable(ops, namespace["switch"], False).status == "invalid"

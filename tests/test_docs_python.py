@@ -1,19 +1,20 @@
-"""docs/python.md: a researcher's first hour, every block run in its order, as she would."""
+"""Runs the code blocks of the Python guides in order, as a reader would."""
 
 import os
 import subprocess
 import sys
+from collections import Counter
 from pathlib import Path
+from typing import Any, NamedTuple
 
+import pytest
 from support.doc_pages import ROOT, blocks
 
 import capray
 
-PAGE = ROOT / "docs" / "python.md"
-
 
 def shell(text: str) -> str:
-    """What bash answers, with this environment's commands first on its path."""
+    """Run `text` in bash with this environment's commands, and return the output."""
     path = f"{Path(sys.executable).parent}{os.pathsep}{os.environ['PATH']}"
     done = subprocess.run(
         ["bash", "-e", "-c", text],
@@ -26,26 +27,67 @@ def shell(text: str) -> str:
     return done.stdout
 
 
-def test_the_first_hour_runs_as_it_stands(tmp_path, monkeypatch, capsys):
+class PageRun(NamedTuple):
+    """The variables that a page defined, and the output of its last shell block."""
+
+    variables: dict[str, Any]
+    shell_output: str
+    matching_comments: int  # The number of print calls whose comment begins with their output.
+
+
+@pytest.fixture
+def run_page(tmp_path, monkeypatch, capsys):
     monkeypatch.chdir(tmp_path)
-    monkeypatch.syspath_prepend(str(tmp_path))  # as in a notebook
-    hers, told, answer = {}, 0, ""
-    for language, file, text in blocks(PAGE):
-        if file:
-            Path(file).write_text(text)
-        elif language == "python":
-            try:
-                exec(compile(text, PAGE.name, "exec"), hers)  # noqa: S102 (a reader runs it too)
-            except capray.InputError as error:  # as the page says
-                assert "save_figures" in text and "capray[png]" in str(error)
-            printed = capsys.readouterr().out.splitlines()
-            said = [line.partition("  # ")[2] for line in text.splitlines() if "print(" in line]
-            told += sum(remark.startswith(line) for line, remark in zip(printed, said) if remark)
-        elif language == "sh":
-            answer = shell(text)
-    assert told == 7, "the page says what is printed"
-    assert hers["frame"].columns[5:] == ["availability_during", "stale_share_ordered"]
-    assert len(hers["frame"]) == 12 and len(hers["points"]) == 4
-    assert Path("mine.html").exists() and Path("trial.html").exists()
+    monkeypatch.syspath_prepend(str(tmp_path))  # A notebook can import from its own directory.
+
+    def run(name: str) -> PageRun:
+        variables, matching, output = {}, 0, ""
+        for language, file, text in blocks(ROOT / "docs" / name):
+            if file:
+                Path(file).write_text(text)
+            elif language == "python":
+                try:
+                    exec(compile(text, name, "exec"), variables)  # noqa: S102 (a reader runs it too)
+                except capray.InputError as error:  # The page says that PDF needs the extra.
+                    assert "save_figures" in text and "capray[png]" in str(error)
+                printed = capsys.readouterr().out.splitlines()
+                calls = [line for line in text.splitlines() if "print(" in line]
+                comments = [line.partition("  # ")[2] for line in calls]
+                matching += sum(map(str.startswith, comments, printed))
+            elif language == "sh":
+                output = shell(text)
+        return PageRun(variables, output, matching)
+
+    return run
+
+
+def test_the_python_tutorial_runs_and_is_reproduced(run_page):
+    variables, output, matching_comments = run_page("python.md")
+    assert matching_comments == 4
+    assert variables["frame"].columns[5:] == ["availability_during", "stale_share_ordered"]
+    assert len(variables["frame"]) == 12 and len(variables["points"]) == 4
+    assert all(Path(name).exists() for name in ("mine.html", "trial.html", "curves.html"))
     assert Path("results/mine/figures/headline.csv").read_text().count("\n") > 2
-    assert "equal" in answer and hers["digest"] in answer
+    assert "equal" in output and variables["digest"] in output
+
+
+def test_the_custom_metric_and_fault_run_and_are_reproduced(run_page):
+    variables, output, matching_comments = run_page("extending.md")
+    assert matching_comments == 3
+    assert "equal" in output and variables["digest"] in output
+
+
+@pytest.mark.skipif(not os.environ.get("CAPRAY_FULL"), reason="runs 18 trials: CAPRAY_FULL=1")
+def test_the_sweep_of_getting_started_shows_what_the_page_says(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    page = blocks(ROOT / "docs" / "getting-started.md")
+    (sweep,) = [block for block in page if block.file]
+    Path(sweep.file).write_text(sweep.text)
+    shell(next(block.text for block in page if block.text.startswith("capray sweep")))
+    exec(next(block.text for block in page if block.language == "python"), {})  # noqa: S102
+    assert Path("results/first/report.html").exists() and Path("first.svg").exists()
+    lost = Counter()
+    for row in capray.Results("results/first").frame("lost_writes").iter_rows(named=True):
+        lost[row["label"], row["duration"]] += row["lost_writes"]
+    assert lost["unguarded", "2s"] == lost["guarded", "2s"] == 0
+    assert 0 < lost["guarded", "20s"] < lost["unguarded", "10s"] < lost["unguarded", "20s"]

@@ -1,4 +1,4 @@
-"""What the manual's commands print, and its list of incidents."""
+"""Generates the command outputs that the manual shows, and the manual's tables of incidents."""
 
 import re
 import shlex
@@ -14,19 +14,19 @@ from capray.commands import cli
 from capray.play.site.incidents import chapters, file_of
 from support.doc_pages import blocks, rows
 
-# the long command below each of choose's settings, and how long a check took
+# The manual omits the long replay commands of `capray choose` and the wall-clock time of a check.
 LEFT_OUT = re.compile(
     r"^(  capray run .*|Checked .* in [\d.]+ m?s\.|Add --figure .*)\n", re.MULTILINE
 )
 
 
 def with_output(command: str, printed: str) -> str:
-    """A command and what it has printed, as a page shows them."""
+    """Return a command and its output as two Markdown code blocks."""
     return f"```sh\n{command}\n```\n\n```text\n{LEFT_OUT.sub('', printed).rstrip()}\n```\n"
 
 
 def output(command: str, page: Path) -> str:
-    """The same of a command that is run now, beside the files that its page shows."""
+    """Run a command in a directory with the files that `page` shows, and format its output."""
     printed = StringIO()
     with TemporaryDirectory() as folder, chdir(folder):
         for block in blocks(page):
@@ -40,7 +40,7 @@ def output(command: str, page: Path) -> str:
 
 
 def incidents() -> str:
-    """All incidents by what went wrong, as the gallery has them, each with its source."""
+    """Return one table of incidents for each chapter of the gallery."""
     tables = []
     for chapter in chapters():
         body = []
@@ -49,6 +49,6 @@ def incidents() -> str:
             source = story["source"].split()[-1]
             variants = ", ".join(f"`{name}`" for name in story.get("variants", ()))
             body.append((f"[`{one.file}`]({source})", one.line, variants))
-        heading = ("name, and its source", "what happened", "`--variant`")
+        heading = ("Name (links to the source)", "What happened", "Values of `--variant`")
         tables.append(f"## {chapter.title}\n\n{rows(heading, body)}")
     return "\n".join(tables)
