@@ -132,7 +132,7 @@ def order_of_members() -> str:
                     added["rule"],
                 )
             )
-    return rows(("store", "add first", "remove first", "the rule that decides"), found)
+    return rows(("Configuration", "Add first", "Remove first", "Reason"), found)
 
 
 def links() -> str:
@@ -141,20 +141,27 @@ def links() -> str:
     for name, (link, source) in PRESETS.items():
         times = [link.by_class.get("write", link.latency), link.latency]
         shown = [
-            ", ".join(show_us(near(link.floor_us + at(one, share))) for share in (0.5, 0.99))
-            for one in times
+            show_us(near(link.floor_us + at(one, share))) for one in times for share in (0.5, 0.99)
         ]
         far = sorted({us for row in link.regions for us in row} - {0})
         between = ", ".join(show_us(us) for us in far) or "none"
         found.append((f"`{name}`", *shown, between, source))
-    heading = "link|write: median, 99 %|any other message|between regions|source"
-    return rows(tuple(heading.split("|")), found)
+    heading = (
+        "Preset",
+        "Write messages, median",
+        "Write messages, p99",
+        "Other messages, median",
+        "Other messages, p99",
+        "Added delays between regions",
+        "Source of the measurements",
+    )
+    return rows(heading, found)
 
 
 def disks() -> str:
     """What a synced write takes on the disks that have a name."""
     return rows(
-        ("disk", "median", "99 %"),
+        ("Preset", "Median fsync latency", "p99 fsync latency"),
         [
             (f"`{name}`", *(show_us(near(at(one, share))) for share in (0.5, 0.99)))
             for name, one in DISKS.items()
@@ -165,7 +172,7 @@ def disks() -> str:
 def kinds() -> str:
     """What each kind of fault does; those that change members stand in a table of their own."""
     found = [(f"`{name}`", said(kind)) for name, kind in KINDS.items() if name not in CHANGES]
-    return rows(("`kind`", "what happens"), found)
+    return rows(("`kind`", "Effect"), found)
 
 
 def shapes() -> str:
@@ -182,7 +189,7 @@ def shapes() -> str:
         whole = cut.groups and set(cut.blocked) == set(complete_partition(cut.groups).blocked)
         same = groups if whole else ", ".join(links)
         found.append((f"`{name}`", said(shape.cut), same and f"`{same}`"))
-    return rows(("shape", "who is cut off", "the same of five nodes, led by node 0"), found)
+    return rows(("`shape`", "Topology", "Equivalent for 5 nodes with leader 0"), found)
 
 
 def experiments() -> str:

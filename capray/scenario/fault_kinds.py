@@ -75,7 +75,8 @@ class FaultKind(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields
 
 
 class Partition(FaultKind, frozen=True):
-    """The network is cut between groups (`shape = "halves"`), or single links are (`links = ["0-3"]`)."""
+    """A network partition blocks the links between groups of nodes (`shape = "halves"`) or
+    individual links (`links = ["0-3"]`)."""
 
     takes = ("shape",)
 
@@ -89,8 +90,8 @@ class Partition(FaultKind, frozen=True):
 
 
 class CrashProcess(FaultKind, frozen=True):
-    """The process dies and boots again after `for`; what was written survives, and its peers notice at
-    once."""
+    """The process crashes and restarts after the duration `for`. All data that the process wrote
+    survives, and its peers notice the crash at once."""
 
     at_leader = True
 
@@ -99,7 +100,8 @@ class CrashProcess(FaultKind, frozen=True):
 
 
 class CrashHost(FaultKind, frozen=True):
-    """The machine dies: what was not synced is lost, and its peers see only silence."""
+    """The host loses power. Data that was not synced to disk is lost, and the peers get no
+    notification."""
 
     at_leader = True
 
@@ -108,8 +110,8 @@ class CrashHost(FaultKind, frozen=True):
 
 
 class Pause(FaultKind, frozen=True):
-    """The process stands still, as under SIGSTOP or a long garbage collection. As soon as somebody leads:
-    `at = "0s", on = "role:leader"`."""
+    """The process is paused, as with SIGSTOP or a long garbage collection. To pause the first
+    leader as soon as it is elected, use `at = "0s", on = "role:leader"`."""
 
     at_leader = True
 
@@ -129,8 +131,8 @@ class _OfNodes(FaultKind, frozen=True):
 
 
 class Slow(_OfNodes, frozen=True):
-    """Each service and disk sync takes `factor` times as long, and each message at least `service`:
-    `nodes = [4], factor = 50, service = "2ms"`."""
+    """Processing and disk syncs take `factor` times as long, and each message takes at least
+    `service` to process. Example: `nodes = [4], factor = 50, service = "2ms"`."""
 
     takes = ("nodes", "factor", "service_us")
 
@@ -146,7 +148,8 @@ class Slow(_OfNodes, frozen=True):
 
 
 class Skew(_OfNodes, frozen=True):
-    """The clock jumps by `offset`, and back when it ends: `nodes = [2], offset = "-5s"`."""
+    """The clock jumps by `offset` (clock skew) and jumps back when the fault ends. Example: `nodes
+    = [2], offset = "-5s"`."""
 
     takes = ("nodes", "offset_us")
 
@@ -155,7 +158,8 @@ class Skew(_OfNodes, frozen=True):
 
 
 class DiskFull(_OfNodes, frozen=True):
-    """The process ends at its first write, and boots again when there is room: `nodes = "leader"`.
+    """The disk is full, so the process exits at its next write. The process restarts when the fault
+    ends. Example: `nodes = "leader"`.
 
     etcd, ZooKeeper and PostgreSQL end where their log cannot be written; so does every process here
     at its first write.
@@ -166,7 +170,8 @@ class DiskFull(_OfNodes, frozen=True):
 
 
 class WorseLinks(FaultKind, frozen=True):
-    """Links lose, delay, double or reorder messages, or are narrow: `links = ["0>1"], delay = "50ms"`."""
+    """Links lose, delay, duplicate or reorder messages, or have limited bandwidth. Example: `links
+    = ["0>1"], delay = "50ms"`."""
 
     takes = ("shape", "nodes", "loss", "delay_us", "reordering", "duplication", "bandwidth")
 

@@ -171,24 +171,27 @@ LAN_TAIL = Exponential(75)
 
 # name -> the link, and whose it is, as docs/scenarios.md shows it
 PRESETS: dict[str, tuple[Link, str]] = {
-    "lan": (Link(floor_us=200, latency=LAN_TAIL), "one zone of EC2 (Bailis et al., VLDB 2014)"),
+    "lan": (Link(floor_us=200, latency=LAN_TAIL), "One EC2 zone (Bailis et al., VLDB 2014)"),
     "wan-3dc": (
         Link(
             floor_us=200,
             latency=LAN_TAIL,
             regions=((0, 41_450, 53_950), (41_450, 0, 85_300), (53_950, 85_300, 0)),
         ),
-        "Virginia, Oregon, Ireland (the same)",
+        "EC2 in Virginia, Oregon and Ireland (Bailis et al., VLDB 2014)",
     ),
     "lnkd-ssd": (Link(latency=SSD_FIT), "LinkedIn, SSDs (Bailis et al., VLDB 2012)"),
     "lnkd-disk": (
         Link(latency=SSD_FIT, by_class={"write": DISK_WRITE_FIT}),
-        "LinkedIn, spinning disks (the same)",
+        "LinkedIn, spinning disks (Bailis et al., VLDB 2012)",
     ),
-    "ymmr": (Link(latency=YMMR_FIT, by_class={"write": YMMR_WRITE_FIT}), "Yammer (the same)"),
+    "ymmr": (
+        Link(latency=YMMR_FIT, by_class={"write": YMMR_WRITE_FIT}),
+        "Yammer (Bailis et al., VLDB 2012)",
+    ),
     "wan": (
         Link(floor_us=75_000, latency=SSD_FIT, by_class={"write": DISK_WRITE_FIT}),
-        "the same, 75 ms between any two nodes",
+        "`lnkd-disk` plus 75 ms between any two nodes (Bailis et al., VLDB 2012)",
     ),
 }
 LINKS = {name: link for name, (link, _) in PRESETS.items()}

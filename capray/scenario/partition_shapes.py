@@ -90,33 +90,35 @@ def _after(leader: int, count: int) -> Groups:
 
 
 def _majority(count: int, leader: int, nodes: tuple[int, ...]) -> ResolvedPartition:
-    """A minority without the leader, from the others."""
+    """A minority of the nodes is partitioned from the rest. The leader is on the majority side."""
     return complete_partition(_after(leader, count))
 
 
 def _leader_minority(count: int, leader: int, nodes: tuple[int, ...]) -> ResolvedPartition:
-    """The leader and others of a minority, from the majority."""
+    """A minority that includes the leader is partitioned from the majority."""
     return complete_partition(_sides(count, [(leader + i) % count for i in range(_small(count))]))
 
 
 def _halves(count: int, leader: int, nodes: tuple[int, ...]) -> ResolvedPartition:
-    """The first half of the nodes from the others, wherever the leader is (Jepsen)."""
+    """The first half of the nodes is partitioned from the rest, wherever the leader is (as in
+    Jepsen)."""
     return complete_partition(_sides(count, range(count // 2)))
 
 
 def _isolate(count: int, leader: int, nodes: tuple[int, ...]) -> ResolvedPartition:
-    """One node that does not lead, or those that the fault names."""
+    """One follower is isolated. If the fault lists `nodes`, those nodes are partitioned from the
+    rest instead."""
     return complete_partition(_sides(count, nodes or ((leader - 1) % count,)))
 
 
 def _isolate_leader(count: int, leader: int, nodes: tuple[int, ...]) -> ResolvedPartition:
-    """The leader alone."""
+    """The leader is isolated from all other nodes."""
     return complete_partition(_sides(count, (leader,)))
 
 
 def _unplug(count: int, leader: int, nodes: tuple[int, ...]) -> ResolvedPartition:
-    """The leader's network cable is pulled, or those of the nodes that the fault names: clients that
-    stand outside lose them too."""
+    """The leader, or each node that the fault lists, is disconnected from all other nodes and also
+    from outside clients."""
     gone = nodes or (leader,)
     alone = [(node,) for node in gone if node < count]
     rest = tuple(node for node in range(count) if node not in gone)
@@ -125,24 +127,27 @@ def _unplug(count: int, leader: int, nodes: tuple[int, ...]) -> ResolvedPartitio
 
 
 def _one_way(count: int, leader: int, nodes: tuple[int, ...]) -> ResolvedPartition:
-    """What a minority without the leader sends does not arrive; the other way all does."""
+    """Messages from a minority of followers to the other nodes are blocked, but messages in the
+    opposite direction arrive (an asymmetric partition)."""
     sides = _after(leader, count)
     return ResolvedPartition(sides, tuple((a, b) for a in sides[0] for b in sides[1]))
 
 
 def _flapping(count: int, leader: int, nodes: tuple[int, ...]) -> ResolvedPartition:
-    """As `majority`, cut and whole by turns, 2 s each unless `period` says otherwise."""
+    """The `majority` partition begins and heals repeatedly. Each phase lasts 2 s unless you set
+    `period`."""
     return _majority(count, leader, nodes)
 
 
 def _none(count: int, leader: int, nodes: tuple[int, ...]) -> ResolvedPartition:
-    """Nobody."""
+    """No link is blocked."""
     return ResolvedPartition((), ())
 
 
 # ---- shapes in which some reach each other and others do not -------------------------------------
 def _bridge(count: int, leader: int, nodes: tuple[int, ...]) -> ResolvedPartition:
-    """Two halves do not reach each other, and one node reaches both (Jepsen)."""
+    """Two halves of the cluster cannot reach each other, but one node in the middle reaches both
+    halves (as in Jepsen)."""
     return _bridge_from(0, count)
 
 
@@ -157,17 +162,18 @@ def _bridge_from(first: int, count: int) -> ResolvedPartition:
 
 
 def _bridge_leader_middle(count: int, leader: int, nodes: tuple[int, ...]) -> ResolvedPartition:
-    """As `bridge`, and the leader reaches both halves."""
+    """This is a `bridge` in which the leader is the node that reaches both halves."""
     return _bridge_from((leader - count // 2) % count, count)
 
 
 def _bridge_leader_end(count: int, leader: int, nodes: tuple[int, ...]) -> ResolvedPartition:
-    """As `bridge`, and the leader stands in one half."""
+    """This is a `bridge` in which the leader belongs to one of the halves."""
     return _bridge_from(leader, count)
 
 
 def _ring(count: int, leader: int, nodes: tuple[int, ...]) -> ResolvedPartition:
-    """Every node reaches a majority, its nearest in the ring; no two the same one (Jepsen)."""
+    """Each node reaches only its nearest neighbours in a ring, so every node sees a different
+    majority (as in Jepsen)."""
     reach = (majority(count)) // 2
     far = [
         (a, b)
@@ -179,34 +185,36 @@ def _ring(count: int, leader: int, nodes: tuple[int, ...]) -> ResolvedPartition:
 
 
 def _quorum_loss(count: int, leader: int, nodes: tuple[int, ...]) -> ResolvedPartition:
-    """Only one follower, the hub, reaches the others. (This one and the next two: Ng, Haridi and
-    Carbone, "Omni-Paxos", EuroSys 2023.)"""
+    """One follower, the hub, reaches all nodes, and all other links are blocked (Ng, Haridi and
+    Carbone, "Omni-Paxos", EuroSys 2023)."""
     hub = (leader + 1) % count
     return _but(count, [(hub, node) for node in range(count)])
 
 
 def _constrained_election(count: int, leader: int, nodes: tuple[int, ...]) -> ResolvedPartition:
-    """As `quorum-loss`, but nobody reaches the leader; the hub loses it half a second before the
-    other links are cut, so that its log is behind."""
+    """This is `quorum-loss` with the leader fully isolated. The hub loses contact with the leader
+    0.5 s before the other links are blocked, so the hub's log is out of date (Ng et al., 2023)."""
     hub = (leader + 1) % count
     cut = _but(count, [(hub, node) for node in range(count) if node != leader])
     return ResolvedPartition(cut.groups, cut.blocked, ((hub, leader), (leader, hub)))
 
 
 def _chain(count: int, leader: int, nodes: tuple[int, ...]) -> ResolvedPartition:
-    """Each node reaches its neighbours in a row, at one end of which the leader stands."""
+    """The nodes form a chain with the leader at one end, and each node reaches only its neighbours
+    (Ng et al., 2023)."""
     return _but(count, [((leader + i) % count, (leader + i + 1) % count) for i in range(count - 1)])
 
 
 def _hanging_leader(count: int, leader: int, nodes: tuple[int, ...]) -> ResolvedPartition:
-    """The leader reaches a single follower, one more node nobody, and the others each other. (This one
-    and the next: Howard and Abraham, 2020.)"""
+    """The leader reaches only one follower, another node is isolated, and the remaining followers
+    reach each other (Howard and Abraham, 2020)."""
     core = [(leader + i) % count for i in range(1, count - 1)]
     return _but(count, [(leader, core[0]), *((a, b) for a in core for b in core)])
 
 
 def _hanging_followers(count: int, leader: int, nodes: tuple[int, ...]) -> ResolvedPartition:
-    """A majority reach each other, the leader among them; each other node reaches one of these."""
+    """A majority that includes the leader is fully connected, and each remaining node reaches only
+    one node of that majority (Howard and Abraham, 2020)."""
     most = majority(count)
     core = [(leader + i) % count for i in range(most)]
     hanging = [((leader + most + i) % count, core[(1 - i) % most]) for i in range(count - most)]
