@@ -135,14 +135,15 @@ def find_decisive_moments(stage: Stage) -> list[DecisiveMoment]:
     """Return the decisive moment of each story on an interactive stage that ends in a failure."""
     from capray.play.films.side_by_side_state import DecisiveMoment, parse_scenes, with_steps
     from capray.why import why as why_of
-    from capray.why.describe_findings import explain_bad_outcome
 
     moments = []
     for store in stage.stores:
         story = with_steps(store.story, parse_scenes(stage.lines)[1])
         cause = why_of(story.scenario(), story.seed, tick=_show_progress, names=story.node_names())
         if cause is not None and cause.turn is not None:
-            says = f"{store.title}: {explain_bad_outcome(cause)[1]}"
+            # The play pages use plainer words than the terminal.
+            event = f": {cause.events[0].said}" if cause.events else ""
+            says = f"{store.title}: This is where it went wrong{event}."
             moments.append(DecisiveMoment(at=cause.turn[1].at, says=says))
     show_progress_line("")
     return moments
