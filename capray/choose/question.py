@@ -228,6 +228,12 @@ def _candidates_for_policy(
         except InputError as error:
             refused.append(error)
             continue
+        # A usual setting that has no effect in this candidate's mode keeps its first value.
+        if not asked.moves and any(
+            joined != moved[names][0] and all(reason_unused(scenario, n) for n in names.split())
+            for names, joined in zip(moved, values)
+        ):
+            continue
         typed = tuple(f"{name}={value}" for name, value in (fixed | own).items())
         yield Candidate(policy, {name: own[name] for name in many}, typed, scenario, asked)
         count += 1

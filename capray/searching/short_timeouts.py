@@ -51,12 +51,17 @@ SHORT_FOR_MYSQL: dict[str, dict[str, Any]] = {  # by the value of `replication`
 CUT_US, LONGEST_US = 6 * SECOND, 90 * SECOND
 
 
+def default_short_timeouts(policy: str, given: Mapping[str, Any]) -> dict[str, Any]:
+    """Return all shortened timeouts of a policy, for the mode that the settings `given` select."""
+    if policy == "mysql":
+        return SHORT_FOR_MYSQL.get(str(given.get("replication", "async")), {})
+    return SHORT.get(policy, {})
+
+
 def short_timeout_settings(policy: str, given: Mapping[str, Any]) -> dict[str, Any]:
     """Return a policy's shortened timeouts, except for the settings in `given`."""
     user_names = {name.removesuffix("_us") for name in given}
-    short = SHORT.get(policy, {})
-    if policy == "mysql":
-        short = SHORT_FOR_MYSQL.get(str(given.get("replication", "async")), {})
+    short = default_short_timeouts(policy, given)
     return {name: value for name, value in short.items() if name not in user_names}
 
 

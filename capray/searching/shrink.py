@@ -13,7 +13,7 @@ from typing import Any
 
 from capray.scenario.workload import Workload
 from capray.searching.generate import DRIVERS, EVENT, MS, SECOND, Raw, Schedule
-from capray.searching.short_timeouts import SHORT
+from capray.searching.short_timeouts import default_short_timeouts
 
 KEYS = "xyz"
 MOST = 300  # The most candidates that one call of `shrink` tests.
@@ -73,7 +73,8 @@ def _usual_surroundings(schedule: Schedule) -> Iterator[Schedule]:
             name: us for name, us in raw.get("settings", {}).items() if DRIVERS.get(name) != us
         }
         yield _with(schedule, workload=_without(load, "deadline_us"), settings=settings)
-    short, given = SHORT.get(raw["policy"], {}), raw.get("settings", {})
+    given = raw.get("settings", {})
+    short = default_short_timeouts(raw["policy"], given)
     if short and short.items() <= given.items():
         yield _with(schedule, settings={name: given[name] for name in given if name not in short})
     for name in USUAL:

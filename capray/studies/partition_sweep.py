@@ -26,6 +26,11 @@ from capray.sweep.grid import Grid, Sweep, Variant
 PATRONI = "patroni, primary in minority"
 STANDBY_IN_MAJORITY = "patroni, synchronous, standby in majority"
 EVERY_NODE = {"replication_factor": "nodes"}
+MYSQL_FAILOVER: dict[str, Any] = {
+    "replication": "semisync",
+    "promote_after": "15s",
+    "errant_transactions": "discard",
+}
 RING = (
     "With three replicas of each key, availability depends on where the ring places the replicas "
     "(`allowed_availability_read` and `allowed_availability_write` give the bound). Writes go to "
@@ -70,6 +75,14 @@ NOTES = {
         as_built="The old primary steps down after 10 s without news of a majority, and the "
         "secondary beside it passes on outdated heartbeats for another 10 s. The writes that the "
         "old primary acknowledged until then are rolled back after the partition heals.",
+    ),
+    "mysql, semisync": Note(
+        theory="Semisynchronous replication waits for one replica and not for a majority, and it "
+        "stops waiting after 10 s. After that, it is AP.",
+        as_built="An operator promotes a replica after 15 s, and nothing fences the old source. "
+        "With 3 nodes, the old source stalls for 10 s and then continues alone. With 5 nodes, the "
+        "replica in the minority acknowledges its commits. After the partition heals, the operator "
+        "discards the writes of the minority.",
     ),
     "mongodb": Note(
         theory="w:majority is the default since MongoDB 5.0. The old primary cannot acknowledge a "
@@ -185,6 +198,7 @@ SET_UPS = (
     _set_up("redis", "Redis Sentinel", "redis"),
     _set_up("kafka, leader confirms", "Kafka acks=1", "kafka", acks="1"),
     _set_up("mongodb, w=1", "MongoDB w:1", "mongodb", w=1),
+    _set_up("mysql, semisync", "MySQL semisync", "mysql", **MYSQL_FAILOVER),
     _set_up(PATRONI, "PostgreSQL, Patroni async", "patroni"),
     _set_up("cassandra ONE, RF n", "Cassandra ONE, RF={nodes}", "cassandra", "majority", **ONE, **EVERY_NODE),
     _set_up("kafka, all confirm", "Kafka acks=all", "kafka"),

@@ -7,6 +7,7 @@ from typing import Any
 import pytest
 
 from capray import simulate
+from capray.choose.question import TuningQuestion, enumerate_candidates
 from capray.errors import InputError
 from capray.policies.common.render_config_files import render_config_files
 from capray.policies.mysql.receiver import STOPPED, STREAMING
@@ -317,3 +318,9 @@ def test_my_cnf_lines_use_the_units_of_mysql() -> None:
     settings = {"rpl_semi_sync_source_timeout": "3s", "replica_net_timeout": "2min"}
     lines = ["rpl_semi_sync_source_timeout = 3000", "replica_net_timeout = 120"]
     assert render_config_files("mysql", settings) == {"my.cnf": lines}
+
+
+def test_choose_varies_only_the_settings_of_each_mode() -> None:
+    candidates = enumerate_candidates(TuningQuestion(("mysql",), {"policy": "mysql", "nodes": 3}))
+    modes = [candidate.moved["replication"] for candidate in candidates]
+    assert modes == ["async"] + ["semisync"] * 2 + ["group"] * 3
