@@ -1,26 +1,30 @@
 """capray: the CAP theorem as a measured, reproducible experiment.
 
+capray simulates the replication protocols of real databases, injects faults such as network
+partitions, and measures availability and consistency from what the clients observed.
+
     import capray
 
-    # A store to play with, cut and heal by hand:
+    # Explore a cluster interactively.
     cluster = capray.Cluster("cassandra", nodes=5, read_consistency="ONE")
-    # A trial: the same scenario and seed give the same record, byte by byte.
-    cut = {"shape": "leader-minority", "at": "5s", "for": "20s"}
-    record = capray.simulate({"policy": "etcd", "faults": [cut]}, seed=1)
-    capray.measure(record)["availability_during_minority"]  # 0.0: who was served, and how well
+
+    # Run one trial. The same scenario and seed always give the same record.
+    partition = {"shape": "leader-minority", "at": "5s", "for": "20s"}
+    record = capray.simulate({"policy": "etcd", "faults": [partition]}, seed=1)
+    capray.measure(record)["availability_during_minority"]  # 0.0
     capray.check(record.history, "sequential").status  # valid, invalid or unknown
 
-A store of your own is written with `capray.replica`, and tried with `capray.replica.testing`.
-
-The public API consists of `capray.__all__`, `capray.replica`, the imports that the manual shows,
-and the command line (docs/public-api.md). docs/contributing.md lists the layers of the package.
+Use `capray.replica` to model your own protocol, and `capray.replica.testing` to test the model. The
+public API consists of `capray.__all__`, `capray.replica`, the imports that the manual shows, and
+the command line (docs/public-api.md). docs/contributing.md lists the layers of the package.
 """
 
 from typing import TYPE_CHECKING, Any
 
 from capray._compat.imports import install as _install_old_names
 
-# for editors and type checkers; when a program runs, a name is fetched as it is asked for
+# These imports are for editors and type checkers. At run time, `__getattr__` imports each name on
+# first use.
 if TYPE_CHECKING:
     from capray.checkers.check import check as check
     from capray.configs.api import simulate_faults as simulate_faults

@@ -1,4 +1,4 @@
-"""`python -m capray`: the command line."""
+"""Run the command line as `python -m capray`."""
 
 from __future__ import annotations
 

@@ -1,5 +1,8 @@
-"""What a user asked that cannot be done, or is read in a way worth saying, in one line; and how
-durations are written."""
+"""Error messages and notes about the user's input, and the parsing and formatting of durations.
+
+Every input error is one line of the form "FIELD: VALUE is not accepted; it takes ...", which
+`invalid_value` builds. Input that is accepted but may be a mistake gets a note from `warn_input`.
+"""
 
 from __future__ import annotations
 
@@ -13,9 +16,9 @@ from collections.abc import Iterable, Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
-Place = tuple[str, Any]  # a file, and the line
+Place = tuple[str, Any]  # A file name and a line number.
 
-# a full disk, a quota, a disk that fails
+# The error numbers with which writing a file fails, such as a full disk or a missing permission.
 UNWRITABLE = {errno.ENOSPC, errno.EDQUOT, errno.EFBIG, errno.EIO, errno.EROFS, errno.EACCES}
 UNITS_US = {
     "us": 1,
@@ -29,53 +32,56 @@ _DURATION = re.compile(r"\s*([0-9]+(?:\.[0-9]+)?)\s*(us|ms|s|min|h|d)\s*")
 
 
 class InputError(ValueError):
-    """The request was wrong: one line naming field, value and what is accepted. The command line
-    exits with status 2.
+    """The error that capray raises for invalid input.
 
-    >>> simulate({"nodes": 0})
-    Traceback (most recent call last):
-    capray.errors.InputError: nodes: 0 is not accepted; it takes a whole number from 1 to 1000
+    The message is one line that names the field, the value and what is accepted. The command line
+    prints the message and exits with code 2.
+
+    Example:
+        >>> simulate({"nodes": 0})
+        Traceback (most recent call last):
+        capray.errors.InputError: nodes: 0 is not accepted; it takes a whole number from 1 to 1000
     """
 
 
 class TrialsFailed(Exception):
-    """What was asked was done as far as it could be, and trials failed by themselves. The command
-    line exits with status 1: the answer is "no"."""
+    """Raised after a run in which some trials failed. The command line exits with code 1."""
 
 
 class TrialFailure(str):
-    """What a trial that failed by itself ended with, in place of its record: a complaint of ours in
-    its one line, or the traceback of what its policy raised. In a row or a file it is plain text."""
+    """The error text that a failed trial returns instead of a record.
+
+    The text is either a one-line input error or the traceback of an exception from the policy.
+    """
 
     __slots__ = ()
 
     @property
     def reason(self) -> str:
-        """Its last line, with the place in the user's own code where there is one."""
+        """The last line of the error, followed by its place in the user's code if there is one."""
         return summarize_traceback(self)
 
     @property
     def refuses(self) -> bool:
-        """Whether the request was wrong, which shows only as the trial runs: a complaint in the one
-        form that `invalid_value` has."""
+        """Whether the trial failed because of invalid input that was only detected at run time."""
         return "is not accepted" in self and "\n" not in self
 
 
 class InputWarning(UserWarning):
-    """How something that a user wrote is read, where it may have been meant otherwise."""
+    """A note that an input was accepted but may not do what the user intended."""
 
 
-Check = tuple[str, Any, bool, str]  # a field, its value, whether it is fine, what it takes
-NOTED: list[str] = []  # what this command has said so far; its results say it again
+Check = tuple[str, Any, bool, str]  # Field, value, whether the value is valid, accepted values.
+NOTED: list[str] = []  # The notes printed so far, which are also stored with the results.
 
 
 def warn_input(text: str) -> None:
-    """Say how something is read: a warning to who calls capray, one line to who types a command."""
+    """Issue a note about the input, as an `InputWarning` that the command line prints as a line."""
     warnings.warn(text, InputWarning, stacklevel=3)
 
 
 def install_warning_printer() -> None:
-    """From now on a note is one line on standard error, each said once."""
+    """Print each distinct `InputWarning` once from now on, as one line on standard error."""
     plain = warnings.showwarning
 
     def show(message: Warning | str, category: type[Warning], *place: Any, **more: Any) -> None:
@@ -90,7 +96,7 @@ def install_warning_printer() -> None:
 
 
 def warn_unitless_duration(field: str, value: int) -> None:
-    """Say how a duration without a unit is read; 0 needs none."""
+    """Warn that a duration without a unit is read as microseconds, unless the duration is 0."""
     if not value:
         return
     bare, read = abs(value), show_us(abs(value))
@@ -102,7 +108,7 @@ def warn_unitless_duration(field: str, value: int) -> None:
 
 
 def describe_write_error(error: OSError) -> str:
-    """One line for a file that cannot be written; empty where the error is another."""
+    """Return a one-line message for a failed file write, or "" for any other kind of OSError."""
     if error.errno not in UNWRITABLE:
         return ""
     return (
@@ -112,16 +118,17 @@ def describe_write_error(error: OSError) -> str:
 
 
 def invalid_value(field: str, value: object, accepts: str) -> InputError:
-    """The one form of complaint: field, value, what it takes. A time in microseconds (`at_us`) is
-    said as it is written: `at`, with a unit."""
+    """Build the InputError "FIELD: VALUE is not accepted; it takes ACCEPTS".
+
+    A field in microseconds, such as `at_us`, is shown as users write it: `at`, with a unit.
+    """
     if field.endswith("_us") and isinstance(value, int):
         field, value = field.removesuffix("_us"), show_us(value) if value else "0s"
     return InputError(f"{field}: {value!r} is not accepted; it takes {accepts}")
 
 
 def describe_failed_checks(checks: Iterable[Check], place: str = "") -> list[str]:
-    """What is wrong with the fields of `place` (`link.`): of each its name, its value, whether that
-    is fine, and what it takes."""
+    """Return an error message for each failed check. `place` is a field prefix such as `link.`."""
     return [
         str(invalid_value(place + name, value, accepts))
         for name, value, fine, accepts in checks
@@ -130,8 +137,10 @@ def describe_failed_checks(checks: Iterable[Check], place: str = "") -> list[str
 
 
 def require_writable(**files: Path | str | None) -> None:
-    """Raise InputError for a file (its option's name is the field) that could not be written,
-    before work is done for it."""
+    """Raise InputError if an output file cannot be written, so that a command fails early.
+
+    Each keyword is the name of the option that the error message mentions.
+    """
     for field, name in files.items():
         if name is None or str(name) in ("/dev/stdout", "/dev/stderr"):
             continue
@@ -164,9 +173,11 @@ def translate_msgspec_error(
     known: Mapping[str, Sequence[str]] = {},
     choices: Mapping[str, Sequence[str]] = {},
 ) -> InputError:
-    """msgspec's complaint (`Expected `int`, got `str` - at `$.faults[0].at_us``) in the one form,
-    with the value that it is about. `known`: the fields of each table, `choices`: the words that a
-    field takes."""
+    """Convert the text of a msgspec validation error into an InputError that shows the value.
+
+    `plain` is the data that was validated, and `what` is its name in the message. `known` lists the
+    fields of each table, and `choices` lists the accepted words of each field.
+    """
     said, _, path = error.partition(" - at ")
     field, value = path.strip("`").removeprefix("$").lstrip("."), plain
     for name, index in re.findall(r"([A-Za-z_]+)|\[(\d+)\]", field):
@@ -188,8 +199,7 @@ def translate_msgspec_error(
 
 
 def _plainly(said: str) -> str:
-    """What msgspec asked for, in plain English: `Expected `array` of length 2` is a list of length
-    2."""
+    """Describe in plain English the type that a msgspec error expected, such as "a list"."""
     if missing := re.fullmatch(r"Object missing required field `(\w+)`", said):
         return f"a table with {missing[1].removesuffix('_us')}"
     wanted = re.match(r"Expected `([^`]+)`([^,`]*)", said)
@@ -202,13 +212,13 @@ def _plainly(said: str) -> str:
 
 
 def extract_violated_bound(error: Exception) -> str:
-    """msgspec's complaint about a number that is too small or too large."""
+    """Return the numeric bound in a msgspec error, such as " >= 1", or "" if there is none."""
     found = re.search(r"([<>]=?) ?(-?[0-9.]+)", str(error))
     return f" {found[1]} {found[2]}" if found else ""
 
 
 def describe_user_exception(error: BaseException) -> str:
-    """What a user's own code raised, in one line with its file and line."""
+    """Describe an exception from the user's code in one line, with its file and line number."""
     frames = traceback.extract_tb(error.__traceback__)
     places = [(frame.filename, frame.lineno) for frame in frames]
     place, line = (_own(places) or places)[-1]
@@ -219,15 +229,15 @@ def describe_user_exception(error: BaseException) -> str:
 
 
 def summarize_traceback(text: str) -> str:
-    """The last line of a traceback, with the place in the user's own code where there is one."""
+    """Return the last line of a traceback, followed by the last place in the user's code."""
     places: list[tuple[str, str]] = re.findall(r'File "([^"]+)", line (\d+)', text)
     own = [f", {file}:{line}" for file, line in _own(places)]
     return text.rstrip().rpartition("\n")[2] + "".join(own[-1:])
 
 
 def _own(places: Sequence[Place]) -> Sequence[Place]:
-    """The places in a traceback that are not capray's: those in no library either, if there are any."""
-    import sysconfig  # which takes time
+    """Return the traceback places outside capray, preferring those that are not in a library."""
+    import sysconfig  # Imported here because the import is slow.
 
     others = [one for one in places if Path(__file__).parent not in Path(one[0]).parents]
     libraries = {Path(sysconfig.get_path(name)) for name in ("stdlib", "purelib", "platlib")}
@@ -235,16 +245,17 @@ def _own(places: Sequence[Place]) -> Sequence[Place]:
 
 
 def error_text(error: BaseException) -> str:
-    """What a trial ended with, for its reader: a complaint of ours in its one line, whatever else a
-    policy raised with its traceback, since its code is the user's."""
+    """Return the message of an InputError, or the full traceback of any other exception."""
     return (
         str(error) if isinstance(error, InputError) else "".join(traceback.format_exception(error))
     )
 
 
 def duration_us(text: object, field: str = "duration") -> int:
-    """Microseconds from `200ms`, `10s`, `5min`, `0s`, ... ; an integer is taken as microseconds.
-    Exact: decimal, never through a float."""
+    """Parse a duration such as `200ms`, `10s` or `5min` into microseconds, without rounding.
+
+    An integer is taken as microseconds. Raises InputError, naming `field`, for an invalid value.
+    """
     if isinstance(text, int) and not isinstance(text, bool) and text >= 0:
         return text
     match = _DURATION.fullmatch(text) if isinstance(text, str) else None
@@ -263,7 +274,7 @@ def duration_us(text: object, field: str = "duration") -> int:
 
 
 def show_us(us: int) -> str:
-    """A duration as a person writes it: 10s, 1.5s, 200ms, 40us."""
+    """Format microseconds as a short duration, such as `10s`, `1.5s`, `200ms` or `40us`."""
     for unit in ("h", "min", "s", "ms"):
         scale = UNITS_US[unit]
         if us and us % scale == 0 and us < 1000 * scale:

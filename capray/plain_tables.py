@@ -1,6 +1,6 @@
-"""Tables of facts that studies write as plain text, so that they can be held against their sources.
+"""Parse the plain-text tables in which studies list published facts.
 
-Decides: how a table is read.  May not know: what stands in it.
+The tables are plain text so that a reader can easily compare them with their sources.
 """
 
 from __future__ import annotations
@@ -10,7 +10,7 @@ from collections.abc import Iterator
 
 
 def table_lines(text: str) -> list[list[str]]:
-    """A table of a line each, its columns set apart by bars.
+    """Split a text into rows, and split each row into cells at the vertical bars.
 
     >>> table_lines("etcd | 2 4\\nzookeeper | 0 0")
     [['etcd', '2 4'], ['zookeeper', '0 0']]
@@ -19,7 +19,7 @@ def table_lines(text: str) -> list[list[str]]:
 
 
 def parse_named_entries(text: str) -> Iterator[tuple[str, str]]:
-    """Names with their texts, `name: text`; a text goes on in lines that are indented.
+    """Yield a pair for each `name: text` entry. An entry continues on indented lines.
 
     >>> dict(parse_named_entries("etcd: Reads confirm the leader\\n  with a quorum."))
     {'etcd': 'Reads confirm the leader with a quorum.'}

@@ -1,4 +1,8 @@
-"""The contract of a store: what its replicas see and do."""
+"""The interface for writing a policy, which is a model of a database's replication protocol.
+
+A policy is a subclass of `Replica`, with its own `Message` and `Settings` classes. Start reading in
+`replica.py`. `capray.replica.testing` has tools for testing a policy.
+"""
 
 from capray.replica.membership import Change as Change
 from capray.replica.messages import ACK as ACK

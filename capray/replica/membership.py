@@ -1,7 +1,6 @@
-"""Members that come and go, as a policy sees them, and as the record keeps them.
+"""The request with which an administrator changes the members of a cluster.
 
-Decides: the form of what an administrator asks, and of what a replica tells of it.
-May not know: protocols, schedules.
+The simulator passes a `Change` to `Replica.on_change` when a membership fault begins.
 """
 
 from __future__ import annotations
@@ -10,10 +9,18 @@ import msgspec
 
 
 class Change(msgspec.Struct, frozen=True, array_like=True, gc=False):
-    """An administrator's request to one of the members.
+    """An administrator's request to change the cluster's membership, sent to one member.
 
-    `what`: `add`, `remove` or `replace` `node` (`replace`: by the newcomer `by`), or
-    `force-new-cluster`: this node is to go on alone. `fault`: how many faults of the trial began before.
+    Attributes:
+        fault: The index of this fault among the trial's faults, in the order in which they began.
+        what: `add`, `remove`, `replace` or `force-new-cluster`. The last one tells the receiving
+            node to continue as a cluster of one node.
+        node: The node to add, remove or replace.
+        by: The node that replaces `node`, or -1 if `what` is not `replace`.
+
+    Example:
+        >>> Change(fault=0, what="replace", node=1, by=3).newcomer
+        3
     """
 
     fault: int
@@ -23,5 +30,5 @@ class Change(msgspec.Struct, frozen=True, array_like=True, gc=False):
 
     @property
     def newcomer(self) -> int:
-        """The node that joins; -1: none does."""
+        """The node that joins the cluster through this change, or -1 if no node joins."""
         return self.node if self.what == "add" else self.by

@@ -1,8 +1,7 @@
-"""The messages, requests and settings that replicas get. The replica itself is
-in replica.py.
+"""The base classes for a policy's messages and settings, and the request that a client sends.
 
-Decides: their form (msgspec structs: typed, validated, encodable).
-May not know: protocols, the network.
+All of these are msgspec structs, so they are typed, validated and can be encoded as MessagePack
+when they travel between Ray actors. `replica.py` has the class that handles them.
 """
 
 from __future__ import annotations
@@ -13,7 +12,8 @@ from typing import Any, ClassVar, Final
 
 import msgspec
 
-# Message classes: a link may have a latency for each (PBS needs that).
+# The kinds of messages. A link can have a separate latency distribution for each kind, which the
+# model of probabilistically bounded staleness (PBS) needs.
 WRITE: Final = 0
 ACK: Final = 1
 READ: Final = 2
@@ -23,17 +23,30 @@ KINDS = ("write", "ack", "read", "response", "control")
 
 
 class Message(msgspec.Struct, frozen=True, array_like=True, tag=True, gc=False):
-    """A message between replicas. Subclass it once for each message of the protocol, all fields
-    typed and msgpack-able.
+    """The base class of messages between replicas.
 
-    `kind` is its class for the network; `size` its nominal bytes on the wire (a property where it
-    depends on the fields); `client` marks traffic between a client's side and a server. A cut between
-    servers spares it where clients stand outside of it. It stands for a pool's connections, not the
-    servers' own: what a cut holds back of it is not lost when the two nodes close theirs. As CONTROL
-    it stands for a SYN, and is.
+    Define one subclass for each message of the protocol, and list the subclasses in
+    `Replica.MESSAGES`. Every field needs a type annotation that MessagePack can encode.
 
-    Set `between_servers` as well if a server sends the message as a client of another server, as a
-    failover manager does. A network partition then stops the message wherever the clients stand.
+    Attributes:
+        kind: `WRITE`, `ACK`, `READ`, `RESPONSE` or `CONTROL`, which selects the link's latency
+            distribution.
+        size: The nominal size on the wire in bytes. Make it a property if the size depends on the
+            fields.
+        client: Whether the message travels between a client library and a server. A network
+            partition spares such a message if the clients are placed outside the partition. The
+            message belongs to the client's own connection, so it is still delivered after the two
+            nodes have closed theirs. The exception is a `CONTROL` message, which represents a SYN.
+        between_servers: Set this as well as `client` if a server sends the message as a client of
+            another server, as a failover manager does. A network partition then stops the message
+            wherever the clients are placed.
+
+    Example:
+        >>> class Put(Message, frozen=True):
+        ...     kind = WRITE
+        ...     key: str
+        >>> Put("x")
+        Put(key='x')
     """
 
     kind: ClassVar[int] = CONTROL
@@ -43,8 +56,11 @@ class Message(msgspec.Struct, frozen=True, array_like=True, tag=True, gc=False):
 
 
 class Notice(msgspec.Struct, frozen=True, array_like=True, tag="notice of a connection", gc=False):
-    """News of a connection: `name` and `epoch` say which. `hung_up`: how many connections of this
-    name the dialling node had closed before; -1 for the node that was dialled."""
+    """A notification to a node that one of its TCP connections has opened or closed.
+
+    `name` and `epoch` identify the connection. For the node that connected, `hung_up` is the number
+    of connections of this name that the node had closed before. Otherwise `hung_up` is -1.
+    """
 
     epoch: int
     name: str = ""
@@ -52,24 +68,44 @@ class Notice(msgspec.Struct, frozen=True, array_like=True, tag="notice of a conn
 
 
 def messages_in(module: str) -> tuple[type[Message], ...]:
-    """The messages that a module has defined so far, in their order (`messages_in(__name__)`)."""
+    """Return the `Message` subclasses that a module has defined so far, in order of definition.
+
+    A policy usually declares its messages with `MESSAGES = messages_in(__name__)`.
+
+    Args:
+        module: The name of a module that is already imported.
+
+    Returns:
+        The message classes, without those that the module only imports.
+    """
     known = vars(sys.modules[module]).values()
     kinds = [one for one in known if isinstance(one, type) and issubclass(one, Message)]
     return tuple(kind for kind in kinds if kind.__module__ == module)
 
 
 class Request(msgspec.Struct, frozen=True, array_like=True, gc=False):
-    """A client's request to the node that it talks to.
+    """A client's request, as `Replica.on_request` receives it.
 
-    `id` is unique on that node; `session` is the client's process. f: `read` (value null), `write`,
-    or what the policy says that it takes (`Replica.deletes`, `keeps_logs`, `answers`). Keys are
-    strings; the values of writes are distinct within a trial, and never null.
-    timeout_us: how much longer its client waits, from when the node is handed it (as gRPC's
-    grpc-timeout header is relative); 0: it does not say. Most stores are never told, and go on; one
-    whose protocol tells its server (etcd) may stop by it.
-    level: the consistency asked for; "": the store's own setting.
-    to: the server that a client beside no node has named; -1: its library chooses.
-    once: one person asks, once (a story's step, a request by hand), and no application at work."""
+    Attributes:
+        id: The number to pass to `Replica.reply`. It is unique on the receiving node.
+        f: The operation, which is `read`, `write`, or an operation that the policy declares in
+            `Replica.deletes`, `Replica.keeps_logs` or `Replica.answers`.
+        key: The key to read or write.
+        value: The value to write, or None for a read. The workload writes each value only once in a
+            trial, and never writes None.
+        session: The number of the client process that sent the request.
+        timeout_us: How many more microseconds the client waits, counted from the call of the
+            handler (like gRPC's grpc-timeout header), or 0 if unknown. Only use it if the real
+            protocol passes the deadline to the server, as etcd's does.
+        level: The requested consistency level, or "" for the policy's own setting.
+        to: The server that a remote client must use, or -1 if its library chooses.
+        once: Whether this is a single manual request, such as a step of a story, and not part of a
+            running application's load.
+
+    Example:
+        >>> Request(id=1, f="write", key="x", value=7, session=0).value
+        7
+    """
 
     id: int
     f: str
@@ -83,21 +119,38 @@ class Request(msgspec.Struct, frozen=True, array_like=True, gc=False):
 
 
 class Settings(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
-    """A policy's settings. Subclass it: each field with a default and `Annotated[type,
-    msgspec.Meta(description="meaning; unit; source of the default")]`, or with a line `name: meaning;
-    unit; source of the default` in the class's docstring. Times are integer microseconds, and their
-    names end in `_us`; a user may write them with units and without the suffix (`--set
-    read_timeout=5s`). Choices are `Literal[...]`.
+    """The base class of a policy's settings.
 
-    `usual`: the settings that `capray choose` moves, each with the values that people give it, as
-    they are typed. Of those that do the same the first is named. Several that go together stand
-    in one line: `"r w": ("1 1", "2 2")`. One value alone is what nearly everybody has."""
+    Give each field of the subclass a default and a description that states its meaning, its unit
+    and the source of the default. The description is either a line `name: text` in the docstring of
+    the class or `Annotated[type, msgspec.Meta(description=...)]`. Use `Literal[...]` for choices.
+    Durations are integer microseconds, and their names end in `_us`. Users write durations with a
+    unit and without the suffix, as in `--set read_timeout=5s`.
+
+    Attributes:
+        usual: The settings that `capray choose` varies, each with its common values as a user types
+            them. If several values give the same result, the first is reported. Settings that
+            change together share a key, as in `"r w": ("1 1", "2 2")`. A single value means that
+            nearly all deployments use that value.
+
+    Example:
+        >>> class MySettings(Settings, frozen=True):
+        ...     '''read_timeout_us: How long a read waits for replicas. The default is 5 s.'''
+        ...     read_timeout_us: int = 5_000_000
+    """
 
     usual: ClassVar[Mapping[str, tuple[str, ...]]] = {}
 
     def problems(self, nodes: int) -> list[str]:
-        """Plain-English complaints about these settings for a cluster of `nodes`, each naming
-        field, value and what is accepted."""
+        """Check these settings for a cluster of a given size.
+
+        Args:
+            nodes: The number of nodes in the cluster.
+
+        Returns:
+            One error message for each invalid setting, which names the field, the value and what is
+            accepted. The list is empty if the settings are valid.
+        """
         return []
 
     def input_notes(self) -> Iterable[str]:
@@ -105,6 +158,13 @@ class Settings(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=
         return ()
 
     def in_regions(self, regions: int) -> Settings:
-        """These settings where the nodes stand in so many regions (0: a link without any), node i in
-        region i mod their number; for a policy that places data by them."""
+        """Adapt these settings to the link's regions, for a policy that places data by region.
+
+        Args:
+            regions: The number of regions, or 0 if the link has none. Node `i` is in region `i %
+                regions`.
+
+        Returns:
+            The settings to run with. By default they are unchanged.
+        """
         return self

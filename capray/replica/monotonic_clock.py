@@ -1,25 +1,23 @@
-"""A process' two clocks, and the ends of time.
+"""The monotonic clock of a replica, and constants for the distant past and future.
 
-Decides: what `Replica.elapsed` shows.
-May not know: how fast a clock runs, or who sets it (capray/simulation/nodes/machine.py).
-
-A host has a wall clock, which its administrator or NTP sets (CLOCK_REALTIME: `now`), and one that
-only counts (CLOCK_MONOTONIC: `elapsed`). Both run on one crystal, so both drift.
+A host has two clocks. The wall clock (CLOCK_REALTIME, `Replica.now`) can be set by an administrator
+or by NTP. The monotonic clock (CLOCK_MONOTONIC, `Replica.elapsed`) is never set. Both use the same
+oscillator, so both drift. `capray/simulation/nodes/machine.py` simulates the drift and the jumps.
 """
 
 from __future__ import annotations
 
 from typing import Any, Final
 
-NEVER_US: Final = 1 << 62  # later than all times
-LONG_AGO_US: Final = -(1 << 62)  # before all times, however a clock was set
+NEVER_US: Final = 1 << 62  # Later than any time in a trial.
+LONG_AGO_US: Final = -(1 << 62)  # Earlier than any clock reading, even with clock skew.
 
 
 class MonotonicClock:
-    """The clock that only counts: `now`, minus how far it was set ahead.
+    """The descriptor behind `Replica.elapsed`, which returns the wall clock minus its offset.
 
-    A policy of an earlier version may have an attribute of this name. So it is no property, which
-    would refuse the assignment.
+    This is not a property, because an existing policy may assign its own attribute `elapsed`, and a
+    property would reject the assignment.
     """
 
     def __get__(self, replica: Any, kind: Any = None) -> int:

@@ -1,10 +1,11 @@
-"""Random streams: one for each (seed, role, index), each a single integer of state.
+"""Deterministic streams of random numbers, from which all randomness in a trial comes.
 
-Decides: every random number of a trial. Never shared, never dependent on the order of execution,
-the hash seed, the engine or the batch.
-Source: SplitMix64 (Steele, Lea and Flood, "Fast splittable pseudorandom number generators", OOPSLA
-2014): output k is a bijective mix of start + k * golden gamma, so that a stream is counter-based
-and costs bytes; starts come from BLAKE2b of the name.
+Each combination of seed, role and index has its own stream. Because streams are not shared, results
+do not depend on the order of execution, Python's hash seed, the engine or the batch.
+
+The generator is SplitMix64 (Steele, Lea and Flood, "Fast splittable pseudorandom number
+generators", OOPSLA 2014). Output k is a bijective mix of `start + k * GAMMA`, so the whole state is
+one integer. The start is the BLAKE2b hash of the stream's name.
 """
 
 from __future__ import annotations
@@ -19,21 +20,25 @@ from mypy_extensions import i64
 MASK = 0xFFFFFFFFFFFFFFFF
 GAMMA = 0x9E3779B97F4A7C15
 COMPILED: Final = not __file__.endswith(".py")
-# In a browser plain Python stands in for numpy (browser/runtime/numpy_shim): nothing is drawn in
-# blocks.
+# In a browser, a plain Python shim replaces numpy (browser/runtime/numpy_shim), so random numbers
+# are not generated in blocks.
 ONE_BY_ONE: Final = not hasattr(np, "__version__")
 IN_BLOCKS: Final = not (COMPILED or ONE_BY_ONE)
 
 
 def after(state: i64) -> i64:
-    """The state that follows a state, as a word: compiled, a signed integer of the machine, whose
-    sums and products wrap around; else 64 bits of Python's, unsigned. Read a word through a mask
-    only: masked bits are the same in both. In plain Python `_after` stands here, and `_mix` below."""
+    """Return the generator state that follows `state`.
+
+    The state is a 64-bit word. In compiled code a word is a signed machine integer whose arithmetic
+    wraps around, and in plain Python a word is unsigned. Always read a word through a mask, because
+    only the masked bits are the same in both. Plain Python replaces this function with `_after`,
+    and `mix` with `_mix`.
+    """
     return state - 0x61C8864680B583EB
 
 
 def mix(state: i64) -> i64:
-    """SplitMix64's output for a state, both as words: a bijection of 64-bit integers."""
+    """Return SplitMix64's output for `state`. The mapping is a bijection of 64-bit words."""
     z = (state ^ (state >> 30 & 0x3FFFFFFFF)) * -0x40A7B892E31B1A47
     z = (z ^ (z >> 27 & 0x1FFFFFFFFF)) * -0x6B2FB644ECCEEE15
     return z ^ (z >> 31 & 0x1FFFFFFFF)
@@ -54,10 +59,10 @@ if not COMPILED:  # Python's integers do not wrap around
 
 
 Outputs = npt.NDArray[np.uint64]
-MOST = 1024  # outputs that can be worked out at once
-BLOCK = 64  # and that are, of a stream, at first: each further block is twice as long
-# a stream that has given so many one by one gives the next ones in blocks. Trials that share a seed
-# have streams of the same names: a block is kept for the others of this process, by the state before
+MOST = 1024  # The largest number of outputs that are computed at once.
+BLOCK = 64  # The size of a stream's first block. Each further block is twice as long.
+# A stream computes its first ALONE outputs one by one, and later outputs in blocks. Trials with the
+# same seed have the same streams, so up to KEPT blocks are cached by their starting state.
 ALONE = 16
 KEPT = 256
 _blocks: dict[int, list[int]] = {}
@@ -67,8 +72,10 @@ _FIRST, _SECOND = np.uint64(0xBF58476D1CE4E5B9), np.uint64(0x94D049BB133111EB)
 
 
 def generate_outputs(state: int | Outputs, count: int) -> Outputs:
-    """The `count` (at most MOST) outputs that follow a state, as unsigned 64-bit integers: `mix`
-    of state + GAMMA, state + 2 GAMMA, ...; for a column of states a row each."""
+    """Return the `count` outputs that follow `state`, as unsigned 64-bit integers.
+
+    `count` is at most MOST. If `state` is a column of states, the result has one row for each.
+    """
     z: Outputs = (np.uint64(state) if isinstance(state, int) else state) + _STEPS[:count]
     z = (z ^ (z >> _30)) * _FIRST
     z = (z ^ (z >> _27)) * _SECOND
@@ -76,12 +83,24 @@ def generate_outputs(state: int | Outputs, count: int) -> Outputs:
 
 
 def advance_state(state: int, count: int) -> int:
-    """A stream's state after `count` more outputs."""
+    """Return the state of a random stream after `count` more outputs."""
     return (state + GAMMA * count) & MASK
 
 
 class Stream:
-    """A sequence of 64-bit integers named by (seed, role, index...)."""
+    """A deterministic stream of random numbers.
+
+    A policy takes all its randomness from `Replica.stream`, so that trials are reproducible.
+
+    Args:
+        seed: The trial's seed.
+        role: What the stream is used for, such as `replica`.
+        *index: Numbers that distinguish streams with the same role, such as a node's number.
+
+    Example:
+        >>> Stream(1, "replica", 0).below(10) == Stream(1, "replica", 0).below(10)
+        True
+    """
 
     __slots__ = ("ahead", "given", "state")
 
@@ -90,12 +109,12 @@ class Stream:
         self.state: i64 = int.from_bytes(
             hashlib.blake2b(name, digest_size=8).digest(), "little", signed=COMPILED
         )
-        self.given = 0  # outputs worked out so far
-        # outputs worked out already, the next one last; `state` is behind them
+        self.given = 0  # The number of outputs computed so far.
+        # Precomputed outputs, with the next one last. `state` has already advanced past them.
         self.ahead: list[int] = []
 
     def word(self) -> i64:
-        """The next 64 random bits, as a word (see `after`)."""
+        """Return the next 64 random bits as an integer, which can be negative in compiled code."""
         if self.ahead:
             return self.ahead.pop()
         if self.given < ALONE or not IN_BLOCKS:
@@ -114,18 +133,21 @@ class Stream:
         return self.ahead.pop()
 
     def bits(self) -> int:
-        """The next 64 random bits, as an integer in [0, 2**64)."""
+        """Return the next 64 random bits as an integer from 0 to 2**64 - 1."""
         return int(self.word()) & MASK
 
     def below(self, n: int) -> int:
-        """An integer in [0, n), n <= 2**32; bias below 2**-32 (Lemire's multiply-shift, without
-        rejection)."""
+        """Return a random integer from 0 to `n - 1`, where `n` is at most 2**32.
+
+        This is Lemire's multiply-shift method without rejection, so the probability of each result
+        is off by less than 2**-32.
+        """
         return int(self.word() >> 32 & 0xFFFFFFFF) * n >> 32
 
     def between(self, low: int, high: int) -> int:
-        """An integer in [low, high], both included."""
+        """Return a random integer from `low` to `high`, including both."""
         return low + self.below(high - low + 1)
 
     def chance(self, parts_per_million: int) -> bool:
-        """True with the given probability, in parts per million."""
+        """Return True with a probability of `parts_per_million` / 1,000,000."""
         return self.below(1_000_000) < parts_per_million

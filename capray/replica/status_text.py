@@ -1,8 +1,7 @@
-"""A replica's own sentence on what it is doing, for people.
+"""The description of a replica's current activity that `capray play` shows.
 
-Decides: the form of such a sentence, and of the numbers in it.
-May not know: who reads it. A replica says what its own state holds: whether an answer can still
-come, it finds out by silence, as always; who shows the sentence may know more.
+A replica describes only its own state. For example, it says which peers it is waiting for, but it
+cannot know whether a network partition will prevent their responses.
 """
 
 from __future__ import annotations
@@ -11,20 +10,27 @@ import msgspec
 
 
 class Doing(msgspec.Struct, frozen=True, array_like=True, gc=False):
-    """`says`: a sentence without its subject and its full stop; `{2}` in it stands for node 2's
-    name. `awaits`: the peers whose answers would help now. `alive`: the nodes that it takes for
-    alive, itself among them; null: it keeps no such list.
+    """A description of a replica's current activity, as `Replica.doing` returns it.
 
-    The others let a page say why a client is answered or not; without them it shows the sentence
-    alone. They count nodes that must agree, the replica itself among them:
+    Only `says` is required. The numbers let `capray play` explain why a request succeeds or fails.
+    `needs`, `reads` and `writes` include the replica itself.
 
-    needs: to end what is under way, a request or an election
-    more: in place of `needs`, how many others must still answer
-    reads, writes: to answer a read or a write that comes now. `reads` alone: `awaits` has the node
-        that is asked for writes.
-    copies: that there are of each key, where not every node has one
+    Attributes:
+        says: A sentence without its subject and full stop. `{2}` is replaced by node 2's name.
+        awaits: The peers from which the replica is waiting for a response.
+        alive: The nodes that the replica considers alive, including itself, or None if the replica
+            keeps no such list.
+        needs: How many nodes must agree to finish the current request or election.
+        more: How many other nodes must still respond, as an alternative to `needs`.
+        reads: How many nodes must agree to serve a new read. If `writes` is 0, `awaits` names the
+            node that handles writes.
+        writes: How many nodes must agree to serve a new write.
+        copies: The number of replicas of each key, if not every node stores every key.
+        lacks: The condition that the current election is meant to end, such as "has no leader".
 
-    `lacks`: what the election under way is to end ("has no leader").
+    Example:
+        >>> Doing("waits for a vote from {2}", awaits=(2,), needs=2).awaits
+        (2,)
     """
 
     says: str
@@ -39,10 +45,10 @@ class Doing(msgspec.Struct, frozen=True, array_like=True, gc=False):
 
 
 def node_placeholder(node: int) -> str:
-    """A node as `says` writes it."""
+    """Return the placeholder for a node's name in `Doing.says`, such as `{2}`."""
     return f"{{{node}}}"
 
 
 def nodes_not_in_mask(nodes: int, bits: int) -> tuple[int, ...]:
-    """The nodes of a cluster whose bits are not set."""
+    """Return the node numbers below `nodes` whose bits are not set in the mask `bits`."""
     return tuple(node for node in range(nodes) if not bits >> node & 1)

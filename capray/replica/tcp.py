@@ -1,29 +1,31 @@
-"""TCP as far as a partition shows it: connections, retransmission, dialling, resets.
+"""The timers of Linux TCP that matter in a network partition.
 
-Decides: what becomes of messages on a connection that is cut, closed, half-open or being dialled.
-May not know: policies, message bodies.
+These pure functions compute when the kernel retransmits a segment, retries a connection attempt or
+gives up. The simulated network (`capray/simulation/net/sockets.py`) and some policies use them. All
+times are in microseconds.
 
-Simplified, since a partition shows its retransmission time-out, the order, the half-open connection
-and the dial's back-off, and those are here:
-- No congestion or flow control beyond one unscaled window, and one retransmission time-out, while
-  acknowledgements are cut. After that Linux sends nothing new: real servers' heartbeats into such a
-  cut stop within a third of a second.
-- Where a replica closes a connection, both its buffers are lost. A kernel goes on sending what was
-  sent before, but a server that closes a silent connection has a peer that closes its end too, or
-  meets a newer one. A client's it does send.
+The model covers retransmission timeouts, ordering, half-open connections and the backoff of
+connection attempts. It has two simplifications:
+
+- There is no congestion or flow control. If only acknowledgements are blocked, a sender continues
+  for one unscaled window or one retransmission timeout. After that Linux sends no new data, so real
+  servers' heartbeats stop within a third of a second.
+- When a replica closes a connection, the buffers in both directions are lost. A real kernel keeps
+  sending, but the peer has usually closed its end too or has a newer connection. Data from a
+  client's closed socket is still sent.
 
 Sources:
-- RFC 6298 (time-out doubles), RFC 8985, 7 (tail loss probe), RFC 793 (reset in answer to a segment
-  for a connection that is not there).
-- Linux tcp(7): TCP_RTO_MIN 200 ms, TCP_RTO_MAX 120 s, tcp_retries2 15 (gives up after 924.6 s); SYN
-  retries after 1 s, the first five pauses alike (tcp_syn_linear_timeouts 4, Linux 6.5 and later;
-  seen so on the wire), then doubling.
-- TCP_USER_TIMEOUT: tcp(7), as net/ipv4/tcp_timer.c does it (retransmits_timed_out).
-- A client's closed socket: Linux tcp_close(), without SO_LINGER: the kernel goes on sending what it
-  held, and a FIN behind it. tcp_orphan_retries 8, which tcp_model_timeout() makes 102.2 s from the
-  first retransmission on. Seen so on the wire of a Linux 6.18: sent 1 s before close() into a cut of
-  10 s, read by the other side 13.3 s after the sending; into a longer one, last retransmitted after
-  54 s.
+
+- RFC 6298 (the timeout doubles), RFC 8985 section 7 (tail loss probe), and RFC 793 (a segment for
+  an unknown connection causes a reset).
+- Linux tcp(7): TCP_RTO_MIN is 200 ms, TCP_RTO_MAX is 120 s, and tcp_retries2 is 15, so the kernel
+  gives up after 924.6 s. The first five SYN retries are 1 s apart, and then the interval doubles
+  (tcp_syn_linear_timeouts is 4 since Linux 6.5, as packet captures confirm).
+- TCP_USER_TIMEOUT follows tcp(7) and retransmits_timed_out in net/ipv4/tcp_timer.c.
+- After tcp_close() without SO_LINGER, the kernel sends the remaining data and then a FIN. With
+  tcp_orphan_retries at 8, tcp_model_timeout() allows 102.2 s from the first retransmission. On
+  Linux 6.18, data sent 1 s before close() into a 10 s partition was read 13.3 s after it was sent.
+  In a longer partition, the last retransmission came after 54 s.
 """
 
 from __future__ import annotations
@@ -32,27 +34,31 @@ from collections.abc import Callable
 
 from capray.replica.random_streams import Stream
 
-JIFFY_US = 4_000  # a kernel of 250 Hz: Debian's, as under the measured servers
-# jiffies: the least pause of the timer wheel's level 1 (LVL_START: 63, 504, 4032, 32256)
+JIFFY_US = 4_000  # Debian's kernel, on which the real servers were measured, ticks at 250 Hz.
+# The shortest delay in level 1 of the kernel's timer wheel, in jiffies (LVL_START is 63, 504, 4032
+# and 32256).
 WHEEL_FIRST = 63
-WHEEL_US = 8**4 * JIFFY_US  # its coarsest grain here, of pauses of 129 s on
+WHEEL_US = 8**4 * JIFFY_US  # The coarsest granularity, used for delays of 129 s or more.
 RTO_FIRST_US = 200_000
 RTO_MAX_US = 120_000_000
 GIVE_UP_US = 924_600_000
-# (2^9 - 1) x TCP_RTO_MIN: of a closed socket, a retransmission so long after the first one ends it
-# instead
+# The kernel drops a closed socket this long after its first retransmission. The value is (2^9 - 1)
+# x TCP_RTO_MIN.
 ORPHAN_US = 102_200_000
 DIAL_FIRST_US = 1_000_000
-DIAL_LINEAR = 4  # pauses that stay at the first before they double; 0 before Linux 6.5
-DIAL_MAX_US = 64_000_000  # then the application, as reconnecting clients do, goes on dialling
-# a receive window without scaling: what is sent on while only acknowledgements are cut
+DIAL_LINEAR = 4  # How often the first interval repeats before doubling (0 before Linux 6.5).
+# The interval stays at this limit, because applications keep reconnecting.
+DIAL_MAX_US = 64_000_000
+# An unscaled receive window, which limits what is sent while only acknowledgements are blocked.
 WINDOW_BYTES = 65_535
 
 
 def grain_us(pause: int) -> int:
-    """How late a kernel's timer of `pause` microseconds may end: the grain of the level of the
-    timer wheel that holds such pauses (kernel/time/timer.c: level n, from 63 x 8^(n - 1) jiffies
-    on, has one of 8^n). A pause of 26 s may end 2 s late."""
+    """Return how late a kernel timer of `pause` microseconds can fire.
+
+    Level n of the timer wheel holds delays from 63 x 8^(n - 1) jiffies and has a granularity of 8^n
+    jiffies (kernel/time/timer.c). For example, a timer of 26 s can fire 2 s late.
+    """
     jiffies, grain, bound = -(-pause // JIFFY_US), 1, WHEEL_FIRST
     while jiffies >= bound:
         grain, bound = 8 * grain, 8 * bound
@@ -60,29 +66,38 @@ def grain_us(pause: int) -> int:
 
 
 def whole_jiffies(pause: int) -> int:
-    """A time-out as a kernel keeps and doubles it: in jiffies, rounded up (__tcp_set_rto). A Linux
-    6.18 showed 204, 408, 816, 1632, 3264 and 6528 ms where the round trip was .45 ms."""
+    """Round a timeout up to whole jiffies, as the kernel does in __tcp_set_rto.
+
+    With a round trip of 0.45 ms, Linux 6.18 showed timeouts of 204, 408, 816, 1632, 3264 and 6528
+    ms.
+    """
     return -(-pause // JIFFY_US) * JIFFY_US
 
 
 def timer_expires_at(start: int, pause: int, boot: int) -> int:
-    """When a kernel's timer that was set at `start` for `pause` ends, on a host that booted `boot`
-    microseconds before virtual time 0: Linux rounds the pause up to jiffies, and the end up to the
-    grain (calc_index)."""
+    """Return when a kernel timer fires that was set at `start` with a delay of `pause`.
+
+    `boot` is the host's uptime at virtual time 0. Linux rounds the delay up to jiffies, and rounds
+    the expiry up to the granularity of the timer wheel (calc_index).
+    """
     grain = grain_us(pause)
     ends = ((start + boot) // JIFFY_US - -pause // JIFFY_US) * JIFFY_US
     return (ends // grain + 1) * grain - boot
 
 
 def kernel_phase(seed: int, host: int, one_kernel: bool) -> int:
-    """How long a host had been up at virtual time 0, as far as its kernel's timers tell: modulo
-    their coarsest grain. `one_kernel`: all hosts are one machine."""
+    """Return a host's random uptime at virtual time 0, modulo the coarsest timer granularity.
+
+    With `one_kernel`, all hosts share one kernel and get the same result.
+    """
     return Stream(seed, "boot", 0 if one_kernel else host).below(WHEEL_US)
 
 
 def _next_try(at: int, pause: int, most: int, not_before: int, boot: int, linear: int) -> int:
-    """The first instant at or after `not_before` of the tries that follow one another after `pause`
-    (`linear` times more), 2 x `pause`, 4 x `pause`, ... (each pause at most `most`)."""
+    """Return the time of the first retry at or after `not_before`, with exponential backoff.
+
+    The first interval is `pause`. It repeats `linear` times and then doubles up to `most`.
+    """
     pause = whole_jiffies(pause)
     at = timer_expires_at(at, pause, boot)
     while at < not_before:
@@ -97,28 +112,34 @@ def _next_try(at: int, pause: int, most: int, not_before: int, boot: int, linear
 def retransmission_at(
     sent: int, not_before: int, first: int = RTO_FIRST_US, boot: int = 0, alone: bool = False
 ) -> int:
-    """When a segment sent at `sent` and unanswered since is next retransmitted, at or after
-    `not_before`; `first` is the first time-out, `boot` as in `timer_expires_at`. `alone`: no other
-    was sent before that; such a one is sent once more before the first time-out begins
-    (tcp_output.c, tail loss probe)."""
+    """Return the first retransmission time, at or after `not_before`, of a segment sent at `sent`.
+
+    `first` is the initial timeout, and `boot` is the host's uptime at virtual time 0. `alone` means
+    that no other segment was in flight. Linux then sends a tail loss probe before the first timeout
+    starts (tcp_output.c).
+    """
     return _next_try(sent, first, RTO_MAX_US, not_before, boot, int(alone))
 
 
 def orphan_retransmission_at(sent: int, not_before: int, first: int, boot: int = 0) -> int:
-    """The same for a client's closed socket with only this segment under way; -1: its system has
-    given up by then."""
+    """Return when a client's closed socket next retransmits its only segment.
+
+    The result is at or after `not_before`, or -1 if the kernel has given up by then.
+    """
     begun = retransmission_at(sent, sent, first, boot, alone=True)
     again = retransmission_at(sent, not_before, first, boot, alone=True)
     return again if again - begun < ORPHAN_US else -1
 
 
 def abandoned_at(sent: int, timeout: int, first: int, boot: int = 0, alone: bool = False) -> int:
-    """When a connection with a TCP_USER_TIMEOUT of `timeout` is closed whose segment sent at `sent`
-    stays unanswered; `first`, `boot`, `alone` as in `retransmission_at`. Linux counts from the
-    first time that it is sent again, looks at each further one, and sets the last timer to what is
-    left (tcp_clamp_rto_to_user_timeout, since 4.19; before that it waited for the next doubling).
-    Twelve connections of a Linux 6.18 with 30 s ended 30.24 to 30.46 s after the sending, the lone
-    segments among them no later than the others."""
+    """Return when TCP_USER_TIMEOUT closes a connection whose segment is never acknowledged.
+
+    The segment was sent at `sent`. `first`, `boot` and `alone` are as in `retransmission_at`. Linux
+    counts `timeout` from the first retransmission, and shortens the last timer to the remaining
+    time (tcp_clamp_rto_to_user_timeout, since 4.19). On Linux 6.18 with a 30 s timeout, twelve
+    connections ended 30.24 to 30.46 s after the send, whether or not the segment was the only one
+    in flight.
+    """
     first = whole_jiffies(first)
     at = begun = timer_expires_at(sent, first, boot)
     pause = first if alone else 2 * first
@@ -129,8 +150,11 @@ def abandoned_at(sent: int, timeout: int, first: int, boot: int = 0, alone: bool
 
 
 def loss_delay_us(pause: int, is_lost: Callable[[], bool], lasts: int = GIVE_UP_US) -> int:
-    """What lost segments add: each costs a retransmission time-out, the first `pause`, then
-    doubling. None is lost that is sent after `lasts`."""
+    """Return the delay that packet loss adds to a TCP segment.
+
+    Each time that `is_lost` returns True costs one retransmission timeout, which starts at `pause`
+    and doubles. The packet loss ends after `lasts` microseconds.
+    """
     extra = 0
     while extra < min(GIVE_UP_US, lasts) and is_lost():
         extra += pause
@@ -139,6 +163,8 @@ def loss_delay_us(pause: int, is_lost: Callable[[], bool], lasts: int = GIVE_UP_
 
 
 def connect_retry_at(started: int, not_before: int, boot: int = 0) -> int:
-    """When a connection being dialled since `started` is next tried, at or after `not_before`;
-    `boot` as in `timer_expires_at`."""
+    """Return the first SYN retry, at or after `not_before`, of a connect that began at `started`.
+
+    `boot` is the host's uptime at virtual time 0.
+    """
     return _next_try(started, DIAL_FIRST_US, DIAL_MAX_US, not_before, boot, DIAL_LINEAR)

@@ -15,13 +15,15 @@ from typing import Any
 
 from capray.errors import InputError, describe_user_exception, invalid_value
 
-MAIN = "__main__"  # what a script and a notebook call themselves
-KEPT_MAIN = "capray_main"  # a colleague's `__main__`, as kept in the results' sources
+MAIN = "__main__"  # The module name of a script or a notebook.
+KEPT_MAIN = "capray_main"  # The name under which a results directory stores a copy of `__main__`.
 
 
 def import_user_module(field: str, name: str, module: str) -> ModuleType:
-    """The module that `name` of a `field` stands in. An error in the module's code is told in one
-    line, with the place. Raises InputError."""
+    """Import the user's `module`, which the value `name` of the input `field` refers to.
+
+    If the import fails, raise an InputError of one line that names the place of the error.
+    """
     try:
         found = import_module(module)
         attribute = name.partition(":")[2].partition(".")[0]
@@ -31,7 +33,7 @@ def import_user_module(field: str, name: str, module: str) -> ModuleType:
     except ModuleNotFoundError as error:
         here = error.name == module.partition(".")[0]
         what = f"{error}; is its folder on PYTHONPATH?" if here else str(error)
-    except Exception as error:  # noqa: BLE001  whatever a user's own module raises
+    except Exception as error:  # noqa: BLE001  # A user's module can raise anything.
         what = describe_user_exception(error)
     raise InputError(f"{field}: {name!r} is not accepted; its module cannot be imported ({what})")
 

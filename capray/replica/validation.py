@@ -1,12 +1,9 @@
-"""Checks of a policy's class before it runs: its messages, its settings' defaults, and
-attributes that hide a method of the contract.
+"""Check a policy's class for common mistakes before a trial runs.
 
-Decides: whether they keep the contract (messages.py, replica.py), in one line that names the
-policy, the place and the value; whether a policy is told a connection's name.
-May not know: protocols, scenarios.
-
-A sent message that MESSAGES does not name shows only in a run: its sender tells of it, in the same
-words on every engine (`require_declared_message`).
+`check` inspects the declared messages, the defaults of the settings, and the source of a user's
+class. Each error is one line that names the policy, the place and the value. A message that is
+missing from `MESSAGES` can only be detected when it is sent, so the sending node calls
+`require_declared_message` on every engine.
 """
 
 from __future__ import annotations
@@ -25,12 +22,12 @@ from capray.errors import InputError, extract_violated_bound, warn_input
 from capray.replica.messages import Message, Notice, Settings
 from capray.replica.replica import Replica
 
-# what is asked of the settings alone
+# These methods are called on the class, before any replica exists.
 OF_SETTINGS = (
     *("placement", "placement_after", "needs", "user_timeout_us", "deletes", "keeps_logs"),
     *("answers", "levels"),
 )
-# what is surely not to be called
+# These expressions never produce a callable value.
 DATA = (ast.Constant, ast.Dict, ast.List, ast.Set, ast.Tuple, ast.DictComp, ast.ListComp)
 CHANGEABLE: dict[type, str] = {
     msgspec.inspect.ListType: "list",
@@ -42,7 +39,7 @@ CHANGEABLE: dict[type, str] = {
 
 
 def describe_accepted_values(kind: Any) -> str:
-    """The values that a setting of this type takes, in words."""
+    """Describe the values that a setting of type `kind` accepts, for an error message."""
     choices = get_args(kind)
     if get_origin(kind) is tuple:
         return "whole numbers such as 1,2,3, or none"
@@ -54,7 +51,7 @@ def describe_accepted_values(kind: Any) -> str:
 
 
 def require_declared_message(policy: str, messages: tuple[type[Message], ...], what: type) -> None:
-    """Refuse a message that a policy sends, and its MESSAGES does not name.  Raises InputError."""
+    """Raise InputError if the message class `what` is missing from a policy's `MESSAGES`."""
     if what not in messages:
         known = ", ".join(each.__name__ for each in messages) or "nothing"
         raise InputError(
@@ -64,7 +61,7 @@ def require_declared_message(policy: str, messages: tuple[type[Message], ...], w
 
 @cache
 def takes_connection_name(policy: Any, handler: str) -> bool:
-    """Whether a policy's `on_connected` or `on_disconnected` is told a connection's name."""
+    """Return whether a policy's `on_connected` or `on_disconnected` has a `name` parameter."""
     return len(signature(getattr(policy, handler)).parameters) > 2
 
 
@@ -79,7 +76,7 @@ def call_connection_handler(handler: Callable[..., None], peer: int, name: str) 
 
 
 def check(name: str, policy: Any) -> None:
-    """Refuse a policy's class by what it declares.  Raises InputError."""
+    """Raise InputError if a policy's class is invalid, and warn about likely mistakes in it."""
     problem = (
         _message_problem(policy.MESSAGES)
         or _settings_problem(policy.Settings)
@@ -98,8 +95,11 @@ def check(name: str, policy: Any) -> None:
 
 
 def _changeable_field(messages: tuple[type[Message], ...]) -> str:
-    """The first field of a user's own messages that has a list, a dict or the like in it; "": none.
-    In one process the receiver is handed the sender's own object, between actors a copy."""
+    """Describe the first mutable field in a user's message classes, or return "".
+
+    A mutable field makes engines disagree, because a receiver in the same process gets the sender's
+    object, whereas a Ray actor gets a copy.
+    """
     for message in messages:
         if not message.__module__.startswith("capray."):
             for field in msgspec.structs.fields(message):
@@ -109,7 +109,7 @@ def _changeable_field(messages: tuple[type[Message], ...]) -> str:
 
 
 def _changeable(kind: Any, seen: set[int]) -> str:
-    """What can be changed in a value of this type, as msgspec describes it; "": nothing."""
+    """Return the name of a mutable type within the msgspec type description `kind`, or ""."""
     if id(kind) in seen:
         return ""
     seen.add(id(kind))
@@ -128,7 +128,7 @@ def _changeable(kind: Any, seen: set[int]) -> str:
 
 
 def _instance_method(policy: type) -> str:
-    """A function of the settings that takes a replica, and there is none yet; "": none."""
+    """Return an error message if a required classmethod is an instance method, or else ""."""
     for name in OF_SETTINGS:
         there = getattr_static(policy, name, None)
         if isfunction(there) and next(iter(signature(there).parameters), "") == "self":
@@ -137,7 +137,7 @@ def _instance_method(policy: type) -> str:
 
 
 def _misspelt_handler(policy: type) -> str:
-    """A method that nobody calls, and whose name is nearly a handler's; "": there is none."""
+    """Return a note about an unused method whose name resembles a handler's name, or else ""."""
     known = [name for name in dir(Replica) if name.startswith("on_")]
     called = {_of_self(one) for one in _statements(policy) if isinstance(one, ast.Attribute)}
     for kind in policy.__mro__:
@@ -150,7 +150,7 @@ def _misspelt_handler(policy: type) -> str:
 
 
 def _hidden_method(policy: type) -> str:
-    """An attribute that hides a method of the contract which the policy also calls; "": none."""
+    """Return an error message if an attribute hides a `Replica` method that is called, or ""."""
     contract = {name for name in dir(Replica) if not name.startswith("_")}
     hidden: dict[str, str] = {}
     called: set[str] = set()
@@ -171,7 +171,7 @@ def _hidden_method(policy: type) -> str:
 
 
 def _statements(policy: type) -> Iterator[ast.AST]:
-    """All that a user's own policy consists of, as far as its source can be read."""
+    """Yield every syntax node of the user's classes in a policy, if their source is available."""
     for kind in policy.__mro__:
         if kind is not object and not kind.__module__.startswith("capray."):
             try:
@@ -181,7 +181,7 @@ def _statements(policy: type) -> Iterator[ast.AST]:
 
 
 def _of_self(expression: ast.expr) -> str:
-    """The name of an attribute of `self`; "": it is something else."""
+    """Return `name` if the expression is `self.name`, and otherwise ""."""
     of_self = isinstance(expression, ast.Attribute) and isinstance(expression.value, ast.Name)
     if of_self and expression.value.id == "self":  # type: ignore[attr-defined]
         return str(expression.attr)  # type: ignore[attr-defined]
@@ -189,7 +189,7 @@ def _of_self(expression: ast.expr) -> str:
 
 
 def _message_problem(messages: Any) -> str:
-    """The first mistake in a policy's MESSAGES; "": there is none."""
+    """Describe the first mistake in a policy's `MESSAGES`, or return "" if there is none."""
     if not isinstance(messages, tuple):
         return f"MESSAGES: {messages!r} is not accepted; it takes a tuple of Message's subclasses"
     for each in messages:
@@ -207,7 +207,7 @@ def _message_problem(messages: Any) -> str:
 
 
 def _settings_problem(settings: Any) -> str:
-    """The first mistake in a policy's Settings; "": there is none."""
+    """Describe the first mistake in a policy's `Settings` class, or return "" if there is none."""
     if not (isinstance(settings, type) and issubclass(settings, Settings)):
         takes = "a subclass of capray.replica.Settings"
         return f"Settings: {settings!r} is not accepted; it takes {takes}"
@@ -220,7 +220,7 @@ def _settings_problem(settings: Any) -> str:
 
 
 def _default_problem(field: Any) -> str:
-    """The mistake in the default of a setting; "": there is none."""
+    """Return an error message if a setting's default is missing or invalid, or else ""."""
     name, annotated = field.name, get_origin(field.type) is Annotated
     kind = get_args(field.type)[0] if annotated else field.type
     takes = (
