@@ -89,6 +89,7 @@ def calls(page: Path, folder: Path, shell_name: str) -> list[list[str]]:
 def folder(tmp_path, monkeypatch):
     """A place that looks like a clone."""
     (tmp_path / "tests").symlink_to(ROOT / "tests")
+    (tmp_path / "docs").symlink_to(ROOT / "docs")
     (tmp_path / "experiments").mkdir()
     monkeypatch.chdir(tmp_path)
     return tmp_path
