@@ -6,7 +6,6 @@ of MARKS.
 """
 
 import ast
-import os
 import re
 import sys
 import textwrap
@@ -253,8 +252,6 @@ def written(page: Path, found: re.Match[str], measure: bool) -> str:
 
 # what `capray choose` prints is held by tests/choose/test_choose.py, which runs it anyway
 HELD = [one for one in MARKED if not one[1].startswith("capray choose")]
-if not os.environ.get("CAPRAY_FULL"):  # The table of a configuration takes 8 s of CPU time.
-    HELD = [one for one in HELD if not one[1].startswith("capray run --config")]
 
 
 @pytest.mark.parametrize(("page", "mark", "sealed", "text"), HELD, ids=[one[1] for one in HELD])

@@ -148,7 +148,7 @@ def _container_sections(
     client = Section([entry for script in scripts for entry in parse_client_code(script)])
     # The build directory and the mounted files reveal what an image of the user's own runs.
     files = re.findall(
-        r"[\w.-]+\.(?:conf|cfg|ya?ml)\b", " ".join(scalars(container.get("volumes")))
+        r"[\w.-]{1,60}\.(?:conf|cfg|ya?ml)\b", " ".join(scalars(container.get("volumes")))
     )
     build = " ".join([*scalars(container.get("build")), *([] if image else files)])
     product = _server_product(name, image, build, command, environment)

@@ -22,7 +22,9 @@ _FIELD = re.compile(r"\b(\w+)[\\\"']{0,2}\s*[:=]\s*(?:\w+\()?[\\\"']{0,2}([\w.$:
 _ADDED_MEMBER = re.compile(r"\brs\.add(Arb)?\(([^()]{0,500})")
 _ASSIGNED_FIELD = re.compile(r"\bmembers\[(\d{1,2})\]\.(\w+)\s*=\s*([\w.]+)")
 _SET_OPTION = re.compile(r"(?:election|heartbeat|catchUp|chaining|writeConcernMajority)[A-Z]\w+")
-_KEYSPACE = re.compile(r"(?i)\bKEYSPACE\s+(?:IF NOT EXISTS\s+)?(\S+)[^{};]{0,200}\{([^{}]{0,999})")
+_KEYSPACE = re.compile(
+    r"(?i)\bKEYSPACE\s+(?:IF NOT EXISTS\s+)?(\S{1,60})[^{};]{0,200}\{([^{}]{0,999})"
+)
 _FACTOR = re.compile(r"'([\w-]+)'\s*:\s*'?([\w$]+)")
 
 
@@ -109,10 +111,13 @@ def parse_replica_set(text: str) -> list[Entry]:
 def parse_keyspaces(text: str) -> list[Entry]:
     """Return the replication factor of each user keyspace that CQL statements define.
 
-    With NetworkTopologyStrategy, the factor is that of the first data center.
+    With NetworkTopologyStrategy, the factor is that of the first data center. The
+    gc_grace_seconds of tables are returned too.
     """
-    entries = []
-    for name, body in _KEYSPACE.findall(re.sub(r"(?m)^[ \t]*(?:--|//).*", "", text)):
+    text = re.sub(r"(?m)^[ \t]*(?:--|//).*", "", text)
+    periods = re.findall(r"(?i)\b(?:WITH|AND) gc_grace_seconds ?= ?([\w$]+)", text)
+    entries = [Entry("gc_grace_seconds", seconds, ("cassandra",)) for seconds in periods]
+    for name, body in _KEYSPACE.findall(text):
         factors = [value for key, value in _FACTOR.findall(body) if key != "class"]
         if factors and not name.startswith("system"):
             entries.append(Entry("replication_factor", factors[0], ("cassandra",)))

@@ -15,7 +15,7 @@ from typing import Any, NamedTuple
 from capray.choose.constraints import Constraint
 from capray.choose.trials import run_in_process_pool
 from capray.configs.products import PRODUCTS
-from capray.configs.requirements import violates
+from capray.configs.requirements import note_unmeasured, violates
 from capray.configs.usual_faults import SECOND_US, UsualFault, usual_faults
 from capray.engines.engine import Engine
 from capray.errors import InputError, InputWarning, TrialFailure, TrialsFailed
@@ -94,6 +94,7 @@ class FaultTable(NamedTuple):
 
     def violations(self, constraints: Sequence[Constraint]) -> list[str]:
         """Describe each constraint that some trial violates, with the faults of those trials."""
+        note_unmeasured([one for row in self.rows for one in row.trials.values()], constraints)
         described = []
         for constraint in constraints:
             names = [
@@ -136,7 +137,11 @@ def measure_fault_trial(scenario: Scenario, record: Record) -> dict[str, Any]:
             span for times in after for span in pairwise([window.at, *times, scenario.load_us])
         ]
         metrics["gap_write_us"], resumes = max(b - a for a, b in spans), all(is_writing)
-    return {**metrics, "writes_resume": resumes, "both_sides_write": sum(is_writing) > 1}
+    return metrics | {
+        "writes_before": any(at < window.at for times in sides for at in times),
+        "writes_resume": resumes,
+        "both_sides_write": sum(is_writing) > 1,
+    }
 
 
 def seed_count(nodes: int) -> int:
@@ -164,7 +169,8 @@ class _Runner(NamedTuple):
         """Return each row with new trials under the changed settings and with the given seeds."""
         levels = PRODUCTS[self.raw["policy"]].levels
         rows = [row._replace(trials={seed: {} for seed in seeds}) for row, _, seeds in wanted]
-        places, jobs = [], []
+        places: list[tuple[FaultRow, int]] = []
+        jobs: list[tuple[int, Scenario, int]] = []
         for row, (_, settings, seeds) in zip(rows, wanted):
             scenario = self.scenario({**levels.get(row.level, {}), **settings}, row.fault)
             jobs += [(len(jobs) + n, scenario, seed) for n, seed in enumerate(seeds)]
@@ -232,8 +238,14 @@ def _find_fix(runner: _Runner, scenario: Scenario, rows: list[FaultRow]) -> Fix 
         return is_smaller and (column == 0 or not outcome.lost_us)
 
     tried = runner.run("Trying fixes", [(worst, fix, [worst.worst_seed]) for fix in candidates])
+    # A change that rejects every write loses no write, but is not a fix.
+    working = [
+        (fix, row)
+        for fix, row in zip(candidates, tried)
+        if row.trials[worst.worst_seed]["writes_before"]
+    ]
     # The sort is stable, so the smaller change wins among fixes with about the same result.
-    ranked = sorted(zip(candidates, tried), key=lambda pair: _rank(pair[1].outcome, column))
+    ranked = sorted(working, key=lambda pair: _rank(pair[1].outcome, column))
     same_level = [row for row in rows if row.level == worst.level]
     for settings, _ in [pair for pair in ranked if helps(pair[1].outcome)][:2]:
         wanted = [(row, settings, [row.worst_seed]) for row in same_level]

@@ -35,7 +35,11 @@ def render_page(config: ClusterConfig, table: FaultTable, violations: Sequence[s
         parts.append(f"<h2>What would help</h2><p>{_text(sentence)}</p>")
     if table.fix:
         lines = "\n".join(describe.fix_lines(table.fix))
-        parts += [f"<pre>{escape(lines)}</pre>", _table(table.fix.rows, None)]
+        parts += [
+            f"<pre>{escape(lines)}</pre>",
+            "<p>With this change, the same faults have these results:</p>",
+            _table(table.fix.rows, None),
+        ]
     lists = {
         "Settings used": [f"{pair} ({source})" for pair, source in describe.used_settings(config)],
         "Keys that matter but are not modelled": config.not_modelled,

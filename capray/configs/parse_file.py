@@ -26,6 +26,8 @@ _CONDITION = re.compile(r"\{%-?\s*if\b|\{\{-?\s*if\b|<%-?\s*if\b")
 def parse_file(loader: Loader) -> list[Section]:
     """Return the sections of the loader's file. Raises InputError if the file cannot be parsed."""
     name, text = loader.path.name, loader.read(loader.path)
+    if not text.strip():
+        raise loader.refusal("it is empty")
     if _CONDITION.search(text):
         loader.notes.append(f"{name} is a template, and all branches of its conditions were read.")
     code = parse_client_code(apply_placeholder_defaults(blank_out_templates(text)))
@@ -82,7 +84,7 @@ def _match_whole_lines(text: str) -> list[Entry]:
     for policy in FILES:
         for key in config_keys(policy):
             if not key.name:
-                pattern = re.escape(key.line.template).replace(r"\{\}", r"(\w+)")
+                pattern = r"(\w+)".join(map(re.escape, re.split(r"\{\w*\}", key.line.template)))
                 for match in re.finditer(rf"(?m)^{pattern}$", text):
                     entries.append(Entry(key.line.template, match[match.lastindex or 0], (policy,)))
     return entries

@@ -149,7 +149,8 @@ def _start_draft(
 ) -> Draft:
     """Separate the product's own sections from those of other products."""
     product = PRODUCTS[policy]
-    own, others = [], []
+    own: list[Section] = []
+    others: list[Section] = []
     for section in sections:
         # Patroni takes the keys of postgresql.conf, but not those of a separate PostgreSQL server.
         is_part = section.product in product.manages[:1] and not section.nodes

@@ -2,10 +2,18 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from typing import Any
 
 from capray.choose.constraints import Constraint
+from capray.errors import warn_input
+
+
+def note_unmeasured(trials: Sequence[Mapping[str, Any]], constraints: Sequence[Constraint]) -> None:
+    """Print a note for each constraint whose metric is null in all trials."""
+    for constraint in constraints:
+        if all(metrics.get(constraint.measure) is None for metrics in trials):
+            warn_input(f"{constraint.text} was not checked, because no trial has this metric")
 
 
 def violates(metrics: Mapping[str, Any], constraint: Constraint) -> bool:

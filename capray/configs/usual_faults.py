@@ -43,7 +43,8 @@ def usual_faults(scenario: Scenario) -> list[UsualFault]:
     roles = {name: getattr(scenario.policy_settings, name) for name in product.roles}
     first = f"the {product.leader}" if product.leader else f"a {product.follower}"
     target: int | str = "leader" if product.leader else holders[0]
-    faults = {f"{first} crashes": {"kind": "crash-host", "nodes": [target]}}
+    faults: dict[str, dict[str, Any]] = {}
+    faults[f"{first} crashes"] = {"kind": "crash-host", "nodes": [target]}
     if product.leader and len(holders) > 1:
         faults[f"a {product.follower} crashes"] = {"kind": "crash-host", "nodes": ["follower"]}
     if scenario.nodes > 1:

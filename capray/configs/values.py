@@ -111,7 +111,7 @@ def format_exact_duration(us: int) -> str:
 
 def _type_of(policy: str, setting: str) -> Any:
     fields = fields_of(load(policy).Settings)
-    kind = fields.get(setting, fields.get(f"{setting}_us")).type
+    kind = fields[setting if setting in fields else f"{setting}_us"].type
     return get_args(kind)[0] if get_origin(kind) is Annotated else kind
 
 

@@ -301,6 +301,7 @@ FILES: dict[str, Files] = {
         },
         "repmgr.conf": {
             "promotion": "failover={}",
+            "replication_slots": "use_replication_slots={}",
             "monitor_interval": "monitor_interval_secs={s}",
             "reconnect_attempts": "reconnect_attempts={}",
             "reconnect_interval": "reconnect_interval={s}",
