@@ -7,7 +7,6 @@ row holds that digest.
 
 from __future__ import annotations
 
-import lzma
 from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
@@ -29,6 +28,8 @@ def is_real(manifest: Mapping[str, Any]) -> bool:
 
 def store_record(directory: Path, record: Record) -> None:
     """Write the record of a real trial into a results directory."""
+    import lzma  # Simulated sweeps import this module too, and a browser's Python has no lzma.
+
     path = _path_of(directory, record.digest())
     path.parent.mkdir(exist_ok=True)
     replace_file(path, lzma.compress(msgspec.json.encode(record), preset=4))
@@ -36,6 +37,8 @@ def store_record(directory: Path, record: Record) -> None:
 
 def load_record(directory: Path, digest: str) -> Record:
     """Read a stored record. Raises InputError if the file is missing or has been changed."""
+    import lzma
+
     path = _path_of(directory, digest)
     try:
         record = msgspec.json.decode(lzma.decompress(path.read_bytes()), type=Record)
