@@ -1,1 +1,15 @@
-"""Cassandra, part by part; `replica` holds the policy."""
+"""Apache Cassandra 5.0.
+
+Start reading at `replica.py`, which dispatches requests and messages to these parts:
+
+    shared_node_state.py           the data and the timers that all parts of a node share
+    writes.py                      the coordinator of writes
+    reads.py                       the coordinator of reads, with read repair
+    snitch.py                      the order in which a read asks the replicas
+    paxos.py, conditions.py        lightweight transactions
+    hints.py                       hinted handoff
+    gossip.py                      gossip and the failure detector
+    repair.py                      anti-entropy repair
+    bootstrap_and_decommission.py  nodes that join and leave
+    topology.py                    a node's view of the token ring
+"""

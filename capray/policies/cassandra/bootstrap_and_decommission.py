@@ -1,34 +1,26 @@
-"""Apache Cassandra 5.0, service.StorageService: bootstrap, decommission, removenode, and a node
-that takes another's place.
+"""How Cassandra nodes join, leave and replace each other (5.0, service.StorageService).
 
-Decides: when a node joins or leaves, which nodes stream which ranges, which changes are refused.
-May not know: links, faults, clients.
+A joining node bootstraps as follows (joinTokenRing, dht.BootStrapper, dht.RangeStreamer):
 
-A newcomer (joinTokenRing, dht.BootStrapper, dht.RangeStreamer):
-- It says that it joins, and lets ring_delay pass, in which all begin to write to it too.
-- Then it has its ranges streamed, each from the replica that will lose it. If that one is down the
-  newcomer gives up: another might lack what it has acknowledged (consistent.rangemovement).
-- It serves reads only when it has everything, and clients once gossip has settled after that.
-- While another joins or leaves it gives up at once. One that died while it joined counts as joining
-  for 5 minutes more.
-- One that replaces a node must not have heard of that node for ring_delay, after a minute's wait
-  (LoadBroadcaster.BROADCAST_INTERVAL). Any replica that is up will do as its source.
+- It announces that it is joining and waits for `ring_delay`, so that all coordinators start to send
+  it writes.
+- It streams each range from the replica that will lose the range. If that replica is down, the
+  bootstrap fails, because another replica might lack acknowledged writes
+  (consistent.rangemovement).
+- It serves reads once it has all data, and serves clients once gossip has settled.
+- Its bootstrap fails at once while another node is joining or leaving. A node that died during its
+  bootstrap counts as joining for 5 more minutes.
+- A replacement first waits for a minute (LoadBroadcaster.BROADCAST_INTERVAL), and fails if the old
+  node was heard within `ring_delay`. It may stream from any live replica.
 
-A node that leaves:
-- Alive, it streams its ranges to their new replicas (decommission). That is refused with no more
-  nodes than replicas: system_distributed has three of each key, whatever a user's tables have.
-- Dead, the new replicas fetch the ranges from those left (removeNode, restoreReplicaCount).
+A live node leaves by streaming its ranges to their new replicas (decommission). That is rejected if
+too few nodes would remain for the replication factor, which is at least 3 because of
+system_distributed. For a dead node, the new replicas fetch the ranges from the remaining replicas
+(removeNode, restoreReplicaCount). The operator waits with that removal until the node is marked
+down.
 
-A node under its old name with an empty disk does not start (Gossiper.isSafeForStartup).
-
-Simplified:
-- Streams take no longer than other messages. One that fails is resumed after ring_delay, as by
-  `nodetool bootstrap resume`.
-- What a leaving node still keeps as hints goes with it; a real one hands them to another
-  (transfer_hints_on_decommission).
-- An administrator who wants a dead node removed waits until it is seen to be down.
-- A node that comes back after it was removed or replaced ends when it hears of that. A real one
-  takes its place on the ring again.
+A node with an empty disk refuses to start under its old name (Gossiper.isSafeForStartup).
+`replica.py` lists the simplifications.
 """
 
 from __future__ import annotations
@@ -43,27 +35,28 @@ from capray.replica import Change
 
 BROADCAST_INTERVAL_US = 60_000_000  # LoadBroadcaster
 FAILED_BOOTSTRAP_US = 300_000_000  # Gossiper: cassandra.failed_bootstrap_timeout_ms
-SCHEMA_US = 2_000_000  # StorageService.waitForSchema looks each second, after gossip has settled
-SYSTEM_REPLICAS = 3  # of system_distributed
+SCHEMA_US = 2_000_000  # StorageService.waitForSchema polls every second after gossip has settled.
+SYSTEM_REPLICAS = 3  # the replication factor of the keyspace system_distributed
 
 
 class Membership:
-    """One node's part in changes of the members."""
+    """The bootstrap, decommission and removal logic of one Cassandra node."""
 
     def __init__(self, host: Server) -> None:
         self.host = host
         self.delay_us = host.settings.ring_delay_us
-        self.change: Change | None = None  # what this node has been asked to carry out
+        self.change: Change | None = None  # the operator's change that this node carries out
         self.joined = True
         self.leaves = False
         self.replaces = -1
-        self.not_before = 0  # a newcomer looks that long whether the node that it replaces is dead
-        self.awaited: dict[int, set[int]] = {}  # peer -> places whose rows, or whose receipt, lack
-        self.heirs: set[int] = set()  # still fetch a removed node's ranges
+        self.not_before = 0  # A replacement node waits until this time before it announces itself.
+        self.awaited: dict[int, set[int]] = {}  # peer -> the ranges that are still being streamed
+        self.heirs: set[int] = set()  # the nodes that are still fetching a removed node's ranges
 
     def start(self, journal: Sequence[Any] = ()) -> bool:
-        """Know the first members, and what the disk says of the ring since. Returns whether this
-        node had joined."""
+        """Rebuild the ring from the initial members and the disk. Return whether this node has
+        joined.
+        """
         host = self.host
         host.topology = Topology(host.settings, host.nodes, host.first_members)
         if len(host.first_members) < host.nodes:
@@ -77,15 +70,16 @@ class Membership:
         return host.node in host.first_members or own is not None and own[0] == NORMAL
 
     def peers(self) -> tuple[tuple[int, int], ...]:
-        """The rows of system.local and system.peers: this node, then the others on the ring, each
-        with its data centre."""
+        """Return (node, data centre) for this node and all ring members (system.local,
+        system.peers).
+        """
         host = self.host
         others = sorted(set(host.topology.normal.values()) - {host.node})
         return tuple((node, host.dc_of[node]) for node in (host.node, *others))
 
     # ---- joining ---------------------------------------------------------------------------------
     def join(self) -> None:
-        """Boot as a newcomer."""
+        """Start to bootstrap this node, by connecting to the peers and waiting for the schema."""
         host, topology = self.host, self.host.topology
         self.joined = False
         topology.normal = {at: node for at, node in topology.normal.items() if node != host.node}
@@ -94,7 +88,7 @@ class Membership:
         host.later(SCHEMA_US, self.announce)
 
     def announce(self) -> None:
-        """Say that this node joins, unless another one joins or leaves."""
+        """Gossip that this node is joining, or give up if another node is joining or leaving."""
         host, topology = self.host, self.host.topology
         if host.elapsed < self.not_before:
             host.later(self.not_before - host.elapsed, self.announce)
@@ -117,13 +111,13 @@ class Membership:
         host.later(self.delay_us, self.fetch)
 
     def _give_up(self, why: str) -> None:
-        """A newcomer cannot join."""
+        """Report that the bootstrap has failed for the reason `why`, and exit the process."""
         if self.change is not None:
             self.host.changed(self.change, why)
         self.host.exit(why)
 
     def fetch(self) -> None:
-        """Ask for the ranges that this node will hold and lacks, each from one source."""
+        """Request each token range that this node is about to gain from one source replica."""
         host, topology = self.host, self.host.topology
         host.later(self.delay_us, self.fetch)
         wanted: dict[int, list[int]] = {}
@@ -140,8 +134,10 @@ class Membership:
         self._if_complete()
 
     def _source(self, place: int) -> int:
-        """RangeStreamer.calculateRangesToFetchWithPreferredEndpoints; -1: there is none, and the
-        newcomer has given up."""
+        """Return the replica to stream the range at `place` from, or -1 if there is none.
+
+        A bootstrap fails in that case (RangeStreamer.calculateRangesToFetchWithPreferredEndpoints).
+        """
         host, topology = self.host, self.host.topology
         alive = host.gossiper.alive
         holders = [n for n in topology.natural(place) if n != self.replaces]
@@ -159,7 +155,7 @@ class Membership:
         return -1
 
     def on_range_rows(self, src: int, message: RangeRows) -> None:
-        """Take ranges in, and tell their sender."""
+        """Store the rows of streamed token ranges, and confirm them to the sender."""
         for key, cell in message.rows:
             self.host.apply(key, cell)
         self.host.received(message.size)
@@ -175,7 +171,7 @@ class Membership:
         self._if_complete()
 
     def _if_complete(self) -> None:
-        """With all ranges here (or given away), go on."""
+        """Finish the join, the decommission or the removal, if no streamed range is outstanding."""
         host = self.host
         if self.awaited:
             return
@@ -197,7 +193,7 @@ class Membership:
 
     # ---- leaving ---------------------------------------------------------------------------------
     def on_change(self, change: Change) -> None:
-        """An administrator asks this node."""
+        """Carry out an operator's membership change, or forward it to the node that it concerns."""
         host = self.host
         if change.newcomer >= 0:
             host.gossiper.meet(change.newcomer)
@@ -212,7 +208,7 @@ class Membership:
                 self._remove(change)
 
     def on_order(self, src: int, message: Order) -> None:
-        """The same, on the node that it is about."""
+        """Carry out a membership change of this node that another node has forwarded."""
         change = message.change
         if change.what == "remove":
             self._decommission(change)
@@ -242,7 +238,7 @@ class Membership:
         host.later(self.delay_us, self.give)
 
     def give(self) -> None:
-        """Stream each range to its new replicas."""
+        """Stream each of this leaving node's token ranges to the range's new replicas."""
         host, topology = self.host, self.host.topology
         self.awaited = {}
         for place in range(topology.places):
@@ -255,12 +251,12 @@ class Membership:
         self._if_complete()
 
     def on_range_request(self, src: int, message: RangeRequest) -> None:
-        """Stream what a newcomer asks for."""
+        """Stream the rows of the requested token ranges to the node that asked for them."""
         rows = tuple(self.host.rows(message.places))
         self.host.send(src, RangeRows(rows, message.places))
 
     def on_range_done(self, src: int, message: RangeDone) -> None:
-        """A range given away has arrived, or an heir has all it needs."""
+        """Handle a peer's confirmation that it has received its streamed token ranges."""
         if src in self.awaited:
             self._tick_off(src, message.places)
         elif src in self.heirs:
@@ -269,7 +265,9 @@ class Membership:
 
     # ---- removing a node that is down ------------------------------------------------------------
     def convicted(self, peer: int) -> None:
-        """`nodetool status` shows it down: now it can be removed."""
+        """Start a waiting removal of `peer`, or clean up its bootstrap, now that it is marked
+        down.
+        """
         change = self.change
         if (
             self.joined
@@ -282,8 +280,10 @@ class Membership:
             self._forget_newcomer(peer)
 
     def _forget_newcomer(self, peer: int) -> None:
-        """A newcomer that died while it joined keeps its place until it has been silent for long;
-        no other node joins before (Gossiper.doStatusCheck, getFatClientTimeoutForEndpoint)."""
+        """Remove a node that died during its bootstrap, once it has been silent for 5 minutes.
+
+        No other node can join before then (Gossiper.doStatusCheck, getFatClientTimeoutForEndpoint).
+        """
         host = self.host
         window = host.gossiper.windows[peer]
         if peer not in host.topology.joining or window is None or host.gossiper.alive[peer]:
@@ -298,7 +298,7 @@ class Membership:
         host, node = self.host, change.node
         self.change = None
         host.changed(change)
-        self.heirs = {node}  # until they are known
+        self.heirs = {node}  # This placeholder keeps the removal open until the heirs are known.
         host.gossiper.move(node, (LEAVING, self.host.topology.place_of(node), host.node))
         places = range(self.host.topology.places)
         self.heirs = {heir for place in places for heir in self.host.topology.heirs(place)}
@@ -306,7 +306,7 @@ class Membership:
         self._if_complete()
 
     def _tell_coordinators(self) -> None:
-        """This node has the ranges that it fetched for a removal."""
+        """Tell the coordinator of each removal that this node has fetched its token ranges."""
         host = self.host
         for node in sorted(self.host.topology.leaving):
             coordinator = host.gossiper.moves[node][2]
@@ -315,9 +315,11 @@ class Membership:
             elif coordinator not in (-1, host.node):
                 host.send(coordinator, RangeDone(()))
 
-    # ---- what gossip says ------------------------------------------------------------------------
+    # ---- Status changes from gossip --------------------------------------------------------------
     def has_moved(self, node: int, status: Status) -> None:
-        """The ring is another now."""
+        """Update and persist the ring after a node's status has changed, and react to the
+        change.
+        """
         host, topology = self.host, self.host.topology
         replaced = topology.normal.get(status[1], node) if status[0] == NORMAL else node
         topology.learn(node, status)

@@ -1,11 +1,11 @@
-"""The conditions of lightweight transactions: CQL's IF column = value, IF NOT EXISTS USING TTL; and
-what USING TTL writes.
+"""The conditions of Cassandra's lightweight transactions, and writes with a TTL.
 
-Decides: whether a condition holds of a row, and what is written where it does.
-May not know: how replicas agree on it (paxos.py).
-A cell ends by whole seconds of the clock of the node that coordinated its write (UpdateParameters,
-nowInSec; BufferCell.expiring), and is held against that of the node that coordinates a read
-(ReadCommand.nowInSec, which the replicas are sent).
+A condition says whether a transaction applies to the current value, and what the transaction then
+writes. `paxos.py` makes the replicas agree on that write.
+
+A cell expires at a whole second of the clock of its write's coordinator (UpdateParameters.nowInSec,
+BufferCell.expiring). A read compares that time with the clock of the read's coordinator
+(ReadCommand.nowInSec).
 """
 
 from __future__ import annotations
@@ -27,55 +27,57 @@ SECOND_US = 1_000_000
 
 
 class IfEqual(msgspec.Struct, frozen=True):
-    """UPDATE ... SET v = new IF v = expected; where nothing is expected: IF NOT EXISTS."""
+    """A compare-and-set, `UPDATE ... IF v = expected`. Expecting None means `IF NOT EXISTS`."""
 
     refusal: ClassVar[str] = "not applied: the value differs"
     expected: Any
     new: Any
 
     def holds(self, held: Any, now: int) -> bool:
-        """Whether it is written."""
+        """Return whether the unexpired stored value equals the expected value."""
         return bool(unexpired_value(held, now) == self.expected)
 
     def value(self, now: int) -> Any:
-        """The value that is written."""
+        """Return the new value that the compare-and-set writes."""
         return self.new
 
 
 class IfFree(msgspec.Struct, frozen=True):
-    """A lock: INSERT ... IF NOT EXISTS USING TTL, and UPDATE ... USING TTL ... IF owner = me."""
+    """The acquisition or renewal of a lock, `INSERT ... IF NOT EXISTS USING TTL` or `IF owner =
+    me`.
+    """
 
     refusal: ClassVar[str] = HELD
     owner: int
     ttl_us: int
 
     def holds(self, held: Any, now: int) -> bool:
-        """Whether nobody else has it, by the coordinator's clock."""
+        """Return whether no other owner holds the lock, judged by the coordinator's clock."""
         return try_acquire_lock(held, self.owner, self.ttl_us, now) is not None
 
     def value(self, now: int) -> Any:
-        """The lock's new owner, and when it ends."""
+        """Return the lock's new owner and expiry time."""
         return try_acquire_lock(None, self.owner, self.ttl_us, now)
 
 
 class IfOwner(msgspec.Struct, frozen=True):
-    """DELETE ... IF owner = me."""
+    """The release of a lock, `DELETE ... IF owner = me`."""
 
     refusal: ClassVar[str] = "not applied: the lock is another's"
     owner: int
 
     def holds(self, held: Any, now: int) -> bool:
-        """Whether it is this owner's."""
+        """Return whether this owner holds the lock."""
         return bool(holder(held, now) == self.owner)
 
     def value(self, now: int) -> Any:
-        """Nothing: the row is deleted."""
+        """Return None, which deletes the lock's row."""
         return None
 
 
 Condition = IfEqual | IfFree | IfOwner
 
-# by what a client asks: from its value to the condition
+# a client's operation -> the function that builds the condition from the operation's value
 CONDITIONS: dict[str, Callable[[Any], Condition]] = {
     "cas": lambda value: IfEqual(*value),
     "acquire": lambda value: IfFree(*value),
@@ -84,7 +86,9 @@ CONDITIONS: dict[str, Callable[[Any], Condition]] = {
 
 
 def with_expiry(asked: Any, now: int) -> tuple[Any, int, str]:
-    """The stored form of a write with USING TTL; `asked`: the value, and for how long. A TTL is of
-    whole seconds."""
+    """Return the stored form of a write with a TTL. `asked` is (value, TTL in microseconds).
+
+    Cassandra counts a TTL in whole seconds.
+    """
     value, ttl_us = asked
     return value, (now // SECOND_US + max(1, ttl_us // SECOND_US)) * SECOND_US, ENDS

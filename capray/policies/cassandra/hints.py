@@ -1,23 +1,21 @@
-"""Apache Cassandra 5.0's hinted handoff (package hints): writes kept for a replica that did not
-acknowledge them, and their replay.
+"""Cassandra's hinted handoff, which stores the writes that a replica missed and delivers them
+later.
 
-Decides: when a hint reaches the disk, when a file of hints is sent, and how sending goes on after a
-failure.
-May not know: why a replica was silent, links, faults.
+The rules come from the package `hints` of Cassandra 5.0:
 
-- Buffers are flushed each hints_flush_period, 10 s (HintsService).
-- Each 10 s the files of each live endpoint are sent. A file that is being written is closed then,
-  and sent by the next run (HintsDispatchTrigger).
-- Two targets are sent to at a time, the others wait in line (max_hints_delivery_threads: 2).
-- A file goes page by page, and each hint is awaited for the write time-out. On a failure the file
-  is kept from that page on, "partially" (HintsDispatchExecutor, HintsDispatcher).
-- The throttle is shared out over the other nodes.
-- No hint is kept beyond the window, which counts from the conviction and, since 4.1, from the
-  opening of the oldest file kept (StorageProxy.shouldHint, HintsStore.findOldestHintTimestamp).
+- Buffered hints are flushed to files every `hints_flush_period` (HintsService).
+- Every 10 s, the closed files of each live node are sent. The open file is closed at that moment,
+  so the next run sends it (HintsDispatchTrigger).
+- Hints go to two nodes at a time, and other nodes wait (max_hints_delivery_threads).
+- A file is sent page by page. If a page is not acknowledged within the write timeout, the next run
+  resumes at that page (HintsDispatchExecutor, HintsDispatcher).
+- The throttle is divided among the other nodes.
+- No hint is stored after the hint window. The window starts when the node is marked down, and since
+  version 4.1 also when the oldest stored file was created (StorageProxy.shouldHint,
+  HintsStore.findOldestHintTimestamp).
 
-Simplified: a page is 64 KiB, sent at once, and the throttle's pause follows it. The real one
-(HintsReader.PAGE_SIZE) is 512 KiB, sent hint by hint at the throttle's pace, and awaited at its
-end.
+A page here is 64 KiB and is sent at once, followed by the throttle's pause. A real page is 512 KiB
+(HintsReader.PAGE_SIZE), and is sent hint by hint at the throttle's pace.
 """
 
 from __future__ import annotations
@@ -31,25 +29,28 @@ from capray.policies.cassandra.gossip import Host as HintHost
 from capray.policies.cassandra.messages import HintMessage
 from capray.policies.common.lww_cells import Cell
 
-PAGE_BYTES = 64 << 10  # a quarter of a second at the default throttle among five nodes
+PAGE_BYTES = 64 << 10  # This takes 0.25 s at the default throttle with five nodes.
 DISPATCH_US = 10_000_000  # HintsService.startDispatch
 DELIVERY_THREADS = 2  # max_hints_delivery_threads
 Hint = tuple[str, Cell, int]  # key, cell, when the hint was made
 
 
 class Dispatch(msgspec.Struct, eq=False):
-    """One file under way to its target."""
+    """The progress of sending one hint file to its target node."""
 
-    offset: int  # first hint of the page under way
-    end: int = 0  # the first one after it
+    offset: int  # the index of the current page's first hint
+    end: int = 0  # the index after the current page's last hint
     page: int = 0
     started: int = 0
     unacknowledged: set[int] = set()
 
 
 class Store(msgspec.Struct, eq=False):
-    """The hints for one target (HintsStore): the file being written, closed files (number, hints),
-    where the first one's sending stands."""
+    """The hints for one target node (HintsStore).
+
+    `files` holds (file number, hints) pairs, `writer` is the open file, and `offset` is where
+    sending the first file resumes.
+    """
 
     writer: list[Hint] = []
     files: list[tuple[int, list[Hint]]] = []
@@ -58,7 +59,7 @@ class Store(msgspec.Struct, eq=False):
 
 
 class Hints:
-    """One node's hints service. `downtime(peer)` and `alive[peer]` are the failure detector's."""
+    """One node's hinted handoff service. `alive` and `downtime` come from the failure detector."""
 
     def __init__(
         self,
@@ -79,17 +80,16 @@ class Hints:
         self.next_file = 1
         self.next_page = 1
         self.ticking = False
-        self.line: list[int] = []  # targets with closed files, which wait for a thread
+        self.line: list[int] = []  # the targets whose closed files wait for a delivery thread
 
     def targets(self) -> tuple[int, ...]:
-        """The nodes that hints are kept for."""
+        """Return the nodes for which this node stores hints."""
         filed = {target for target, store in self.stores.items() if store.files}
         return tuple(sorted(filed | {target for target, _ in self.buffer}))
 
     # ---- writing ---------------------------------------------------------------------------------
     def should_hint(self, target: int) -> bool:
-        """Handoff is on, and neither the outage nor the oldest file of hints kept for the target is
-        older than the window."""
+        """Return whether hinted handoff is enabled and `target` is still within the hint window."""
         settings = self.host.settings
         if not settings.hinted_handoff or self.downtime(target) > settings.max_hint_window_us:
             return False
@@ -99,14 +99,17 @@ class Hints:
         return bool(self.host.now - oldest <= settings.max_hint_window_us)
 
     def _oldest(self, target: int) -> int | None:
-        """When the first file that waits was opened, be it the one that is written to; neither what
-        is in the buffer nor the file under way counts."""
+        """Return when the oldest waiting hint file for `target` was created, or None if there is
+        none.
+
+        The open file counts, but the buffer and the file that is being sent do not.
+        """
         store = self.stores.get(target)
         waiting = store.files[0 if store.dispatch is None else 1 :] if store else []
         return self.opened[waiting[0][0]] if waiting else None
 
     def write(self, target: int, key: str, cell: Cell) -> None:
-        """Store a hint: in memory until the next flush."""
+        """Store a hint for `target` in the memory buffer, where it stays until the next flush."""
         if not self.buffer:
             period = self.host.settings.hints_flush_period_us
             self.host.later(self._until(period, self.flush_phase), self.flush)
@@ -116,7 +119,9 @@ class Hints:
         return int(period - (self.host.elapsed + phase) % period)
 
     def flush(self) -> None:
-        """Buffers go to the files being written; these are synced when they are closed."""
+        """Append the buffered hints to their open files. A file is synced only when it is
+        closed.
+        """
         buffer, self.buffer = self.buffer, []
         for target, hint in buffer:
             store = self.stores.get(target)
@@ -137,8 +142,9 @@ class Hints:
             self.host.later(self._until(DISPATCH_US, self.dispatch_phase), self.trigger)
 
     def recover(self, journal: list[Any]) -> None:
-        """Files of an earlier life of the process, closed; what was sent of a file is forgotten,
-        and sent again."""
+        """Restore the hint files after a restart. A partly sent file is sent again from its
+        start.
+        """
         files: dict[tuple[int, int], list[Hint]] = {}
         for record in journal:
             if record[0] == "hint":
@@ -156,8 +162,10 @@ class Hints:
 
     # ---- sending ---------------------------------------------------------------------------------
     def trigger(self) -> None:
-        """HintsDispatchTrigger: for each live target that nothing is under way to, send its closed
-        files, and close the open one."""
+        """Queue the closed hint files of each idle live target, and close its open file.
+
+        This is the periodic run of HintsDispatchTrigger.
+        """
         self.ticking = False
         closed = False
         for target in sorted(self.stores):
@@ -176,7 +184,7 @@ class Hints:
             self.host.persist(("hints-closed",), sync=True)
 
     def _dispatch_next(self) -> None:
-        """Each thread that is free takes the first target in line."""
+        """Start to send hints to the next waiting targets while a delivery thread is free."""
         while self.line:
             if (
                 sum(store.dispatch is not None for store in self.stores.values())
@@ -208,15 +216,16 @@ class Hints:
         self.host.later(self.host.settings.write_request_timeout_us, self._page_due, target)
 
     def _give_up(self, store: Store) -> None:
-        """Finished partially: the next trigger goes on from the page that was not acknowledged."""
+        """Stop sending a hint file. The next trigger resumes at the unacknowledged page."""
         assert store.dispatch is not None
         store.offset = store.dispatch.offset
         store.dispatch = None
         self._dispatch_next()
 
     def acknowledged(self, target: int, page: int, index: int) -> None:
-        """A hint of the page under way was applied; after the last, the next page, the next file,
-        or the end."""
+        """Handle the acknowledgement of one hint, and continue once its whole page is
+        acknowledged.
+        """
         store = self.stores.get(target)
         if store is None or store.dispatch is None or store.dispatch.page != page:
             return
@@ -247,8 +256,7 @@ class Hints:
             self._send_page(target, store)
 
     def _throttled(self, sent_bytes: int) -> int:
-        """The time that so many bytes may take: hinted_handoff_throttle is shared out over the
-        other nodes; 0 is no throttle."""
+        """Return the microseconds that sending `sent_bytes` must take under the hint throttle."""
         throttle = self.host.settings.hinted_handoff_throttle_bytes
         return (
             0
@@ -257,8 +265,9 @@ class Hints:
         )
 
     def _page_due(self, target: int) -> None:
-        """The page was not acknowledged within the write timeout: finished partially; or the
-        throttle's pause is over: the next page."""
+        """Give up on a page of hints that timed out, or send the next page after the throttle's
+        pause.
+        """
         store = self.stores[target]
         if store.dispatch is None:
             return

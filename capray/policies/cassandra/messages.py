@@ -1,10 +1,9 @@
-"""Apache Cassandra 5.0, net.Verb: the messages of the `cassandra` policy, by the part that they are
-for.
+"""The messages between Cassandra nodes, named after net.Verb in version 5.0.
 
-Decides: what travels, and its nominal bytes: those of a row of one short text cell with its header.
-Each request carries `created`, the sender's clock when it was made. With internode_timeout a
-receiver drops what has expired by its own clock, so what TCP delivers after a cut, seconds late,
-has no effect (Message.Header.expiresAtNanos).
+Message sizes are nominal, and assume a row with one short text cell. Each request carries
+`created`, the sender's clock at its creation. With `internode_timeout`, a receiver drops a request
+that has expired by the receiver's clock (Message.Header.expiresAtNanos). A request that TCP
+delivers seconds late after a partition therefore has no effect.
 """
 
 from __future__ import annotations
@@ -15,18 +14,18 @@ from capray.policies.common.lww_cells import ABSENT, Cell
 from capray.replica import ACK, READ, RESPONSE, WRITE, Change, Message, messages_in
 
 PEERS = "system.peers"  # what a driver reads to learn the nodes
-REFUSED = "connection refused"  # the port for clients is not open
+REFUSED = "connection refused"  # the error while the port for clients is closed
 Row = tuple[str, Cell]
 Ballot = tuple[int, int]
 NO_BALLOT: Ballot = (0, -1)
 Heartbeat = tuple[int, int, int]  # endpoint, generation, version
-# of an endpoint that has moved: what it does, its place on the ring, who removes it (topology.py)
+# (node, status) for each node whose membership status has changed (see topology.py)
 Moves = tuple[tuple[int, tuple[int, int, int]], ...]
 
 
 # ---- writes, reads, hints ------------------------------------------------------------------------
 class Write(Message, frozen=True):
-    """A row for a replica."""
+    """The base class of messages that carry one cell for a replica to store."""
 
     kind = WRITE
     size = 180
@@ -37,7 +36,7 @@ class Write(Message, frozen=True):
 
 
 class Done(Message, frozen=True):
-    """The answer to the message of this number."""
+    """The base class of acknowledgements. `id` identifies the acknowledged message."""
 
     kind = ACK
     size = 40
@@ -45,15 +44,17 @@ class Done(Message, frozen=True):
 
 
 class Mutation(Write, frozen=True):
-    """MUTATION_REQ, a coordinator's write."""
+    """A coordinator's write to a replica (MUTATION_REQ)."""
 
 
 class MutationAck(Done, frozen=True):
-    """MUTATION_RSP: applied; the commit log syncs later."""
+    """A replica's acknowledgement of a write (MUTATION_RSP), which may not be synced to disk
+    yet.
+    """
 
 
 class ReadRequest(Message, frozen=True):
-    """READ_REQ: the row, or its digest only."""
+    """A coordinator's request for a row, or only for the row's digest (READ_REQ)."""
 
     kind = READ
     size = 110
@@ -64,7 +65,7 @@ class ReadRequest(Message, frozen=True):
 
 
 class ReadData(Message, frozen=True):
-    """READ_RSP with the row; cells.ABSENT where the replica holds none."""
+    """A replica's response with the full row (READ_RSP). The cell is ABSENT if there is no row."""
 
     kind = RESPONSE
     size = 170
@@ -73,7 +74,7 @@ class ReadData(Message, frozen=True):
 
 
 class ReadDigest(Message, frozen=True):
-    """READ_RSP with the row's digest."""
+    """A replica's response with the digest of a row (READ_RSP)."""
 
     kind = RESPONSE
     size = 70
@@ -82,16 +83,19 @@ class ReadDigest(Message, frozen=True):
 
 
 class ReadRepair(Write, frozen=True):
-    """READ_REPAIR_REQ: the merged row, to a replica whose own was older. Never hinted."""
+    """The newest row, sent to a stale replica (READ_REPAIR_REQ). No hint is ever stored for it."""
 
 
 class ReadRepairAck(Done, frozen=True):
-    """READ_REPAIR_RSP."""
+    """A replica's acknowledgement of a read repair (READ_REPAIR_RSP)."""
 
 
 class HintMessage(Message, frozen=True):
-    """HINT_REQ: a write that this replica missed. `page` and `index` name it to its sender;
-    `hinted` is when the hint was made."""
+    """A hinted write that the receiver missed (HINT_REQ).
+
+    `page` and `index` identify the hint for its sender, and `hinted` is the time at which the hint
+    was stored.
+    """
 
     kind = WRITE
     size = 200
@@ -104,7 +108,7 @@ class HintMessage(Message, frozen=True):
 
 
 class HintAck(Message, frozen=True):
-    """HINT_RSP."""
+    """A replica's acknowledgement of a hinted write (HINT_RSP)."""
 
     kind = ACK
     size = 40
@@ -114,8 +118,7 @@ class HintAck(Message, frozen=True):
 
 # ---- gossip --------------------------------------------------------------------------------------
 class GossipSyn(Message, frozen=True):
-    """GOSSIP_DIGEST_SYN: what the sender knows of every endpoint, by node number: its generation
-    and newest version."""
+    """The sender's newest generation and heartbeat version of every node (GOSSIP_DIGEST_SYN)."""
 
     generations: tuple[int, ...]
     versions: tuple[int, ...]
@@ -126,8 +129,11 @@ class GossipSyn(Message, frozen=True):
 
 
 class GossipAck(Message, frozen=True):
-    """GOSSIP_DIGEST_ACK: heartbeats that the sender of the SYN lacks, and (endpoint, generation,
-    version) after which more is wanted."""
+    """The response to a GossipSyn (GOSSIP_DIGEST_ACK).
+
+    `states` holds the heartbeats that the receiver lacks, and `wanted` names those that the sender
+    lacks.
+    """
 
     states: tuple[Heartbeat, ...]
     wanted: tuple[Heartbeat, ...]
@@ -139,7 +145,7 @@ class GossipAck(Message, frozen=True):
 
 
 class GossipAck2(Message, frozen=True):
-    """GOSSIP_DIGEST_ACK2: the heartbeats that were wanted."""
+    """The heartbeats that a GossipAck requested (GOSSIP_DIGEST_ACK2)."""
 
     states: tuple[Heartbeat, ...]
     moves: Moves = ()
@@ -150,21 +156,23 @@ class GossipAck2(Message, frozen=True):
 
 
 class Echo(Message, frozen=True):
-    """ECHO_REQ: are you there? Sent to an endpoint heard of again before it counts as alive."""
+    """A direct check that a peer must pass before it is marked as alive again (ECHO_REQ)."""
 
     size = 40
 
 
 class EchoReply(Message, frozen=True):
-    """ECHO_RSP."""
+    """The response to an `Echo` (ECHO_RSP)."""
 
     size = 40
 
 
 # ---- lightweight transactions --------------------------------------------------------------------
 class Register(msgspec.Struct, frozen=True, array_like=True, gc=False):
-    """An acceptor's row of one partition (system.paxos): the ballot that it has promised, its last
-    accepted proposal, its last commit."""
+    """A Paxos acceptor's state for one key (system.paxos).
+
+    The state is the promised ballot, the last accepted proposal and the last commit.
+    """
 
     promised: Ballot = NO_BALLOT
     accepted: Ballot = NO_BALLOT
@@ -174,7 +182,7 @@ class Register(msgspec.Struct, frozen=True, array_like=True, gc=False):
 
 
 class Prepare(Message, frozen=True):
-    """PAXOS_PREPARE_REQ."""
+    """A coordinator's request for a Paxos promise (PAXOS_PREPARE_REQ)."""
 
     kind = WRITE
     size = 120
@@ -185,7 +193,7 @@ class Prepare(Message, frozen=True):
 
 
 class Promise(Message, frozen=True):
-    """PAXOS_PREPARE_RSP: promised or not, and what the acceptor knows."""
+    """An acceptor's promise or refusal, with its Paxos state (PAXOS_PREPARE_RSP)."""
 
     kind = ACK
     size = 300
@@ -195,7 +203,7 @@ class Promise(Message, frozen=True):
 
 
 class Proposal(Message, frozen=True):
-    """A cell under a ballot."""
+    """The base class of Paxos messages that carry a cell and its ballot."""
 
     kind = WRITE
     size = 220
@@ -207,11 +215,11 @@ class Proposal(Message, frozen=True):
 
 
 class Propose(Proposal, frozen=True):
-    """PAXOS_PROPOSE_REQ."""
+    """A coordinator's request to accept a Paxos proposal (PAXOS_PROPOSE_REQ)."""
 
 
 class Accepted(Message, frozen=True):
-    """PAXOS_PROPOSE_RSP."""
+    """An acceptor's vote on a Paxos proposal (PAXOS_PROPOSE_RSP)."""
 
     kind = ACK
     size = 60
@@ -220,23 +228,23 @@ class Accepted(Message, frozen=True):
 
 
 class Commit(Proposal, frozen=True):
-    """PAXOS_COMMIT_REQ: learn the decision and apply it. `id` 0: no acknowledgement is awaited."""
+    """The order to apply a decided proposal (PAXOS_COMMIT_REQ). An `id` of 0 needs no response."""
 
 
 class Committed(Done, frozen=True):
-    """PAXOS_COMMIT_RSP."""
+    """A replica's acknowledgement that it has applied a Paxos commit (PAXOS_COMMIT_RSP)."""
 
 
 # ---- anti-entropy repair, and ranges that move ---------------------------------------------------
 class ValidationRequest(Message, frozen=True):
-    """VALIDATION_REQ: hash what you hold of the range that node `owner` owns."""
+    """A repair's request for the Merkle tree of the range that `owner` owns (VALIDATION_REQ)."""
 
     session: int
     owner: int
 
 
 class ValidationResponse(Message, frozen=True):
-    """VALIDATION_RSP: the tree."""
+    """A replica's Merkle tree for a repair session (VALIDATION_RSP)."""
 
     session: int
     tree: tuple[int, ...]
@@ -247,7 +255,7 @@ class ValidationResponse(Message, frozen=True):
 
 
 class SyncRequest(Message, frozen=True):
-    """SYNC_REQ: exchange the rows of these leaves of the range with `peer`."""
+    """A repair's order to exchange the rows of some Merkle leaves with `peer` (SYNC_REQ)."""
 
     owner: int
     leaves: tuple[int, ...]
@@ -255,7 +263,7 @@ class SyncRequest(Message, frozen=True):
 
 
 class Streamed(Message, frozen=True):
-    """A stream of rows."""
+    """The base class of messages that stream rows between nodes."""
 
     kind = WRITE
     rows: tuple[Row, ...]
@@ -266,7 +274,9 @@ class Streamed(Message, frozen=True):
 
 
 class StreamedRows(Streamed, frozen=True):
-    """The rows of some leaves; with `answer` the receiver streams its own back."""
+    """The rows of some Merkle leaves. If `answer` is true, the receiver streams its own rows
+    back.
+    """
 
     owner: int
     leaves: tuple[int, ...]
@@ -274,27 +284,31 @@ class StreamedRows(Streamed, frozen=True):
 
 
 class RangeRows(Streamed, frozen=True):
-    """The rows of the ranges that end at these places."""
+    """The rows of the token ranges that end at `places`, streamed during a membership change."""
 
     places: tuple[int, ...]
 
 
 class RangeRequest(Message, frozen=True):
-    """STREAM_INIT: send the rows of the ranges that end at these places."""
+    """A request to stream the token ranges that end at `places` (STREAM_INIT)."""
 
     places: tuple[int, ...]
 
 
 class RangeDone(Message, frozen=True):
-    """The receiver has the streamed ranges; to a removal's coordinator: REPLICATION_DONE_REQ."""
+    """The confirmation that streamed ranges have arrived (REPLICATION_DONE_REQ during a
+    removal).
+    """
 
     size = 60
     places: tuple[int, ...]
 
 
 class Order(Message, frozen=True):
-    """An administrator's command on another node: `nodetool decommission` on the one that leaves,
-    or the newcomer's -Dcassandra.replace_address."""
+    """An operator's command, forwarded to the node that must carry it out.
+
+    Examples are `nodetool decommission` and -Dcassandra.replace_address.
+    """
 
     size = 60
     change: Change

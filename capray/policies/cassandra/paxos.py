@@ -1,27 +1,23 @@
-"""Lamport, "The part-time parliament" (1998), as Apache Cassandra 5.0's lightweight transactions
-run it (paxos_variant v1): SERIAL, LOCAL_SERIAL.
+"""Cassandra's lightweight transactions, which run Paxos (Lamport 1998) separately for each key.
 
-Decides: what a compare-and-set and a serial read do, as coordinator and as acceptor: prepare,
-(repair what was left over), read, propose, commit.
-May not know: other keys. Each partition is a Paxos register of its own.
-Sources: service.StorageProxy (legacyCas, legacyReadWithPaxos, doPaxos, beginAndRepairPaxos,
-proposePaxos, commitPaxos), service.paxos.v1 (callbacks), service.paxos.PaxosState.
+The module follows paxos_variant v1 of Cassandra 5.0: service.StorageProxy (legacyCas,
+legacyReadWithPaxos, doPaxos, beginAndRepairPaxos, proposePaxos, commitPaxos), service.paxos.v1 and
+service.paxos.PaxosState. A transaction prepares, finishes any proposal that an earlier transaction
+left behind, reads the row, proposes and commits.
 
-- Prepare waits for a quorum, propose for one or for all answers, and all of them until the write
-  time-out counted from the client's request.
-- Serial reads propose an empty update since 4.0 (CASSANDRA-12126), so that a later one cannot see
-  an earlier state. One that fails to reach a quorum fails.
-- The row is read as any other at QUORUM (LOCAL_QUORUM), by reads.py: from as many replicas as that
-  needs, in the dynamic snitch's order. So a transaction can hang on a cut-off replica although a
-  quorum of others has promised.
-- A write at SERIAL stands for `UPDATE ... IF <condition that holds>`: it reads, as any conditional
-  update must, and then sets the value.
-- LOCAL_SERIAL has only the replicas of the coordinator's data centre as participants.
-- Commits go to all replicas. The client is answered once as many have applied it as the statement's
-  ordinary consistency level needs. What a serial read finishes for another is committed at QUORUM
-  (LOCAL_QUORUM).
-- A ballot is (microseconds, a number of its own). As TimeUUIDs are, it is ordered by time (whole
-  milliseconds of the coordinator's clock) and unique.
+- The prepare phase waits for a quorum. The propose phase waits for a quorum or for all responses.
+  Every phase ends at the write timeout, counted from the client's request.
+- A serial read proposes an empty update, so that a later read cannot see an older state
+  (CASSANDRA-12126, since 4.0).
+- The row is read like any QUORUM or LOCAL_QUORUM read, in the dynamic snitch's order. A transaction
+  can therefore wait for an unreachable replica although a quorum has promised.
+- A plain write at SERIAL stands for a conditional update whose condition holds, so it also reads
+  the row first.
+- With LOCAL_SERIAL, only the replicas in the coordinator's data centre participate.
+- A commit goes to all replicas, and the client's response waits for the statement's ordinary
+  consistency level. A serial read commits an unfinished proposal at QUORUM or LOCAL_QUORUM.
+- A ballot is (time in microseconds, unique number). Like a TimeUUID, it is unique and ordered by
+  the coordinator's clock.
 """
 
 from __future__ import annotations
@@ -52,41 +48,40 @@ from capray.policies.common.ring import EVERY, Needs
 from capray.replica import majority
 
 NONE = NO_BALLOT
-NOTHING = ABSENT  # an empty update: what a serial read proposes
-CONTENTION_SLEEP_US = 100_000  # StorageProxy: a random sleep up to 100 ms before the next ballot
+NOTHING = ABSENT  # the empty update that a serial read proposes
+CONTENTION_SLEEP_US = 100_000  # the longest random pause before a new ballot (StorageProxy)
 
 PREPARE, READING, PROPOSE, COMMIT = range(4)
 
 
 class Transaction(msgspec.Struct, eq=False):
-    """One lightweight transaction under way at its coordinator."""
+    """An unfinished lightweight transaction on its coordinator."""
 
     id: int
     request: int
     key: str
     value: Any
     read: bool
-    condition: Condition | None  # None: one that holds
-    started: int  # by `elapsed`
+    condition: Condition | None  # None for an unconditional write
+    started: int  # on the monotonic clock
     participants: list[int]  # the replicas among which a quorum is needed
-    replicas: list[int]  # those of them that were alive when it began
-    needs: Needs  # what reading the row needs
-    commit: Needs  # how many must have applied it
+    replicas: list[int]  # the participants that were alive at the start
+    needs: Needs  # the responses that reading the row needs
+    commit: Needs  # the acknowledgements that the commit needs
     phase: int = PREPARE
     ballot: Ballot = NONE
-    least: int = 0  # its next ballot would be refused below this time
+    least: int = 0  # the lowest time that its next ballot may have
     cell: Cell = NOTHING  # what is proposed
-    repairing: bool = False  # an earlier transaction's leftover is being finished first
+    repairing: bool = False  # whether it is finishing an earlier transaction's proposal
     promises: dict[int, Register] = {}
     votes: set[int] = set()  # replicas that have accepted the proposal
     refused: int = 0
     missing: list[list[int]] = []  # [data centre, acknowledgements of its commit still needed]
-    unmet: bool = False  # its condition does not hold
+    unmet: bool = False  # whether its condition turned out to be false
 
 
 class Paxos:
-    """One node's part in lightweight transactions: acceptor for its ranges, proposer for its
-    clients."""
+    """One node's Paxos roles, as acceptor for its token ranges and as proposer for its clients."""
 
     def __init__(self, host: Server, reads: Reads, writes: Writes) -> None:
         self.host = host
@@ -107,23 +102,25 @@ class Paxos:
         return register
 
     def recover(self, record: Any) -> None:
-        """A record of the commit log: the newest of a key stands."""
+        """Restore a key's Paxos state from a commit log record. A later record overwrites it."""
         self.registers[record[1]] = Register(*map(tuple, record[2:]))
 
     def on_prepare(self, src: int, m: Prepare) -> None:
-        """Promise to accept nothing older, unless something newer was promised or committed; tell
-        what is accepted and committed."""
+        """Promise a ballot unless a newer one is promised or committed, and report the Paxos
+        state.
+        """
         if self.host.expired(m.created, self.timeout_us):
             return
         r = self._register(m.key)
-        # by time alone (Commit.isAfter), since cells are stamped by it
+        # Ballots are compared by time alone (Commit.isAfter), because that time becomes the cell's
+        # timestamp.
         promised = m.ballot[0] > max(r.promised[0], r.committed[0])
         if promised:
             r = self._keep(m.key, replace(r, promised=m.ballot))
         self.host.send(src, Promise(m.id, promised, r))
 
     def on_propose(self, src: int, m: Propose) -> None:
-        """Accept unless something newer was promised."""
+        """Accept a proposal unless a newer ballot is promised or committed, and report the vote."""
         if self.host.expired(m.created, self.timeout_us):
             return
         r = self._register(m.key)
@@ -136,8 +133,7 @@ class Paxos:
         self.host.send(src, Accepted(m.id, accepted))
 
     def on_commit(self, src: int, m: Commit) -> None:
-        """Apply the decision; what was accepted up to its ballot is done with. One that comes late
-        has expired, as any message."""
+        """Apply a decided proposal, and clear any accepted proposal that is not newer."""
         if self.host.expired(m.created, self.timeout_us):
             return
         r = self._register(m.key)
@@ -162,10 +158,12 @@ class Paxos:
         condition: Condition | None = None,
         commit: Needs | None = None,
     ) -> None:
-        """A client's conditional write, or its serial read: refused if no quorum of the
-        participants is alive, or more than one is still to become a replica
-        (ReplicaPlans.forPaxos). `local`: LOCAL_SERIAL. `commit`: how many replicas must have
-        applied it; left out: a quorum of the participants."""
+        """Start a conditional write or a serial read.
+
+        The request is rejected as UNAVAILABLE if no quorum is alive, or if more than one replica is
+        pending (ReplicaPlans.forPaxos). `local` selects LOCAL_SERIAL. `commit` says how many
+        replicas must apply the result, and defaults to a quorum of the participants.
+        """
         host = self.host
         here = host.dc_of[host.node]
         pending = [n for n in host.pending(key) if not local or host.dc_of[n] == here]
@@ -196,9 +194,11 @@ class Paxos:
         return majority(len(t.participants))
 
     def _next_phase(self, t: Transaction, phase: int) -> None:
-        """All phases but the reading wait until the write timeout from the client's request
-        (RequestTime.computeTimeout); a phase's number is a new one, so that late answers to an
-        earlier one are ignored."""
+        """Move a transaction to `phase` under a new id, so that late responses are ignored.
+
+        Every phase except the read ends at the write timeout, counted from the client's request
+        (RequestTime.computeTimeout).
+        """
         self.open.pop(t.id, None)
         self.host.never(self._timed_out, t.id)
         t.id = self.host.new_id()
@@ -219,9 +219,11 @@ class Paxos:
             self.host.send(node, Prepare(t.id, t.key, t.ballot, self.host.now))
 
     def _ballot_time(self, least: int) -> int:
-        """ClientState.getTimestampForPaxos: the clock's milliseconds, but not before `least`, and
-        never twice the same here unless it is that: what a peer with a clock ahead has promised is
-        heeded this once and not remembered (CASSANDRA-11991)."""
+        """Return the time for a new ballot, which is at least `least` (getTimestampForPaxos).
+
+        The time is the clock's millisecond, made unique on this node. A `least` that comes from a
+        peer's faster clock is used once and not remembered (CASSANDRA-11991).
+        """
         now = self.host.now
         current = max(now - now % 1000, least)
         if self.last_ballot >= current:
@@ -231,7 +233,7 @@ class Paxos:
         return current
 
     def on_promise(self, src: int, m: Promise) -> None:
-        """Answers to a prepare: one refusal is enough to begin again with a higher ballot."""
+        """Count a response to a prepare. A single refusal restarts with a higher ballot."""
         t = self.open.get(m.id)
         if t is None or t.phase != PREPARE:
             return
@@ -243,8 +245,11 @@ class Paxos:
             self._promised(t)
 
     def _promised(self, t: Transaction) -> None:
-        """beginAndRepairPaxos: finish what another left accepted (an empty update needs no
-        finishing: it changes nothing); bring the newest commit to those without it; else go on."""
+        """Continue a transaction after a quorum has promised (beginAndRepairPaxos).
+
+        The coordinator first finishes a non-empty proposal that was accepted but not committed, and
+        sends the newest commit to the replicas that lack it.
+        """
         promises = list(t.promises.values())
         last = max(promises, key=lambda p: p.committed)
         pending = max(promises, key=lambda p: p.accepted)
@@ -266,14 +271,14 @@ class Paxos:
             self._read_row(t)
 
     def _read_row(self, t: Transaction) -> None:
-        """The state that the condition is tested on, or that a serial read answers: a read at
-        QUORUM, whose times count from the client's request."""
+        """Read the row at QUORUM or LOCAL_QUORUM, for the condition or for a serial read's
+        result.
+        """
         self._next_phase(t, READING)
         self.reads.begin(t.id, t.key, t.needs, t.started, not t.read, self.on_row)
 
     def on_row(self, number: int, cell: Cell, error: str = "") -> None:
-        """The row is here; or why it is not: too few replicas are alive (then nothing was
-        proposed), or they did not answer in time."""
+        """Continue a transaction with the row that it read, or end it with the read's error."""
         t = self.open.get(number)
         if t is None or t.phase != READING:
             return
@@ -283,7 +288,7 @@ class Paxos:
             self._finish(t, "fail" if t.read or error == "UNAVAILABLE" else "info", None, error)
         elif t.read:
             self._finish(t, "ok", cell[1], None)
-        elif t.unmet:  # [applied] false, once an empty update has been accepted
+        elif t.unmet:  # The client gets [applied] = false after an empty update is accepted.
             self._propose(t, NOTHING)
         else:
             value = t.value if t.condition is None else t.condition.value(now)
@@ -298,9 +303,12 @@ class Paxos:
             self.host.send(node, Propose(t.id, t.key, t.ballot, cell, self.host.now))
 
     def on_accepted(self, src: int, m: Accepted) -> None:
-        """A quorum has accepted: decided. All refused: begin again. Some accepted and some refused:
-        another transaction may finish what was accepted, so that to try again could apply it twice:
-        CasWriteUnknownResultException (proposePaxos, backoffIfPartial)."""
+        """Count a vote on a proposal, and commit once a quorum has accepted.
+
+        If all replicas refuse, the transaction restarts. If only some accept, the outcome is
+        unknown (CasWriteUnknownResultException), because another transaction may finish the
+        proposal and a retry could apply it twice (proposePaxos, backoffIfPartial).
+        """
         t = self.open.get(m.id)
         if t is None or t.phase != PROPOSE:
             return
@@ -324,9 +332,11 @@ class Paxos:
                 self._contended(t, 0)
 
     def _commit(self, t: Transaction) -> None:
-        """To all replicas: the living are asked, for those known to be down a hint is stored (not
-        of an earlier transaction's leftover: allowHints); those that stay silent get theirs from
-        the reaper, as with any write."""
+        """Send the commit to all live replicas, and store hints for the replicas that are down.
+
+        A commit that finishes an earlier transaction stores no such hints (allowHints). A replica
+        that stays silent gets a hint later, as for any write.
+        """
         self._next_phase(t, COMMIT)
         host, waiting = self.host, []
         for node in host.replicas(t.key) + host.pending(t.key):
@@ -341,15 +351,16 @@ class Paxos:
             self._committed(t)
 
     def on_committed(self, src: int, m: Committed) -> None:
-        """A replica has applied it."""
+        """Count a replica's acknowledgement of a commit."""
         self.writes.on_ack(src, m.id)
         t = self.open.get(m.id)
         if t is not None and t.phase == COMMIT and count_answer(t.missing, self.host.dc_of[src]):
             self._committed(t)
 
     def _committed(self, t: Transaction) -> None:
-        """Enough replicas have applied it: an earlier transaction's, and this one begins; or this
-        one's, and the client is told."""
+        """Tell the client that its write succeeded, or restart after finishing an earlier
+        proposal.
+        """
         if t.repairing:
             t.repairing = False
             self._again(t.id)
@@ -357,8 +368,7 @@ class Paxos:
             self._finish(t, "ok", None, None)
 
     def _contended(self, t: Transaction, least: int) -> None:
-        """Another ballot is ahead: sleep up to 100 ms and try a higher one, from `least` on, until
-        the contention timeout."""
+        """Retry after a random pause of up to 100 ms, with a ballot time of at least `least`."""
         t.least = least
         t.repairing = False
         self._next_phase(t, PREPARE)
@@ -366,8 +376,7 @@ class Paxos:
         self.host.never(self._timed_out, t.id)
 
     def _again(self, number: int) -> None:
-        """The sleep is over, or an earlier transaction is finished: prepare anew, if
-        cas_contention_timeout is not over."""
+        """Prepare a transaction again, or fail it if `cas_contention_timeout` has passed."""
         t = self.open.get(number)
         if t is None:
             return
@@ -377,14 +386,15 @@ class Paxos:
             self._fail(t, "CasWriteTimeout (contention)")
 
     def _timed_out(self, number: int) -> None:
-        """No quorum has answered a phase in time."""
+        """Fail a transaction whose current phase got no quorum in time."""
         t = self.open.get(number)
         if t is not None:
             self._fail(t, "ReadTimeout (SERIAL)" if t.read else "CasWriteTimeout")
 
     def _fail(self, t: Transaction, error: str) -> None:
-        """A read has failed; a write may be accepted somewhere and be finished by a later
-        transaction: unknown."""
+        """End a transaction with an error. A write's outcome is unknown, as it may still be
+        finished.
+        """
         self._finish(t, "fail" if t.read else "info", None, error)
 
     def _finish(self, t: Transaction, outcome: str, result: Any, error: str | None) -> None:
@@ -392,6 +402,6 @@ class Paxos:
         del self.open[t.id]
         host.never(self._timed_out, t.id)
         if t.read:
-            # legacyReadWithPaxos: coordinatorReadLatency is all of it
+            # In legacyReadWithPaxos, the whole transaction counts as read latency.
             self.reads.percentile.add(host.elapsed, max(1, host.elapsed - t.started))
         host.reply(t.request, outcome, unexpired_value(result, host.now), error)

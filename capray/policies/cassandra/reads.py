@@ -1,17 +1,15 @@
-"""Apache Cassandra 5.0, package service.reads: how a coordinator reads.
+"""The coordinator of Cassandra's reads, with speculative retry and read repair (5.0,
+service.reads).
 
-Decides: which replicas a read asks, when it asks one more, when it is answered, what is written
-back to stale replicas.
-May not know: links, faults. A replica's silence is all that it sees.
-
-- The snitch orders all replicas, dead ones too. Then the living are asked, as many as the level
-  needs (locator.ReplicaLayout.forTokenReadLiveSorted, ReplicaPlans.contactForRead).
-- The first sends the row, the others a digest; one more is asked after the 99th percentile
-  (service.reads.AbstractReadExecutor).
-- Where digests differ, all that were asked send the row. The newest is written back, and the answer
-  waits for as many as the level needs (service.reads.repair.AbstractReadRepair,
+- The snitch sorts all replicas, including those that are down. The read then asks as many live
+  replicas as its consistency level needs (locator.ReplicaLayout.forTokenReadLiveSorted,
+  ReplicaPlans.contactForRead).
+- The first replica sends the row, and the others send a digest. If the read takes longer than the
+  p99 latency, it asks one more replica (service.reads.AbstractReadExecutor).
+- If the digests differ, all contacted replicas send the row. The coordinator writes the newest row
+  back and waits for enough acknowledgements (service.reads.repair.AbstractReadRepair,
   BlockingPartitionRepair).
-- A reaper, each half of the smallest time-out, tells the dynamic snitch of silences
+- A periodic check reports replicas that never responded to the dynamic snitch
   (net.RequestCallbacks).
 """
 
@@ -32,30 +30,30 @@ from capray.policies.common.lww_cells import ABSENT, Cell, digest, is_same_write
 from capray.policies.common.ring import EVERY, Needs
 from capray.replica import NEVER_US, majority
 
-# Stages of a read: digests are awaited; full rows are, after a mismatch; repaired replicas are; it
-# is answered.
+# A read waits for digests, then for full rows after a mismatch, then for read repairs, and is then
+# done.
 DIGESTS, ROWS, REPAIRS, DONE = range(4)
 DRIVER_READ_MS = 1  # see driver_own_reads
 
 
 class PendingRead(msgspec.Struct, eq=False):
-    """One read under way at its coordinator."""
+    """An unfinished read on its coordinator."""
 
     id: int
-    request: int  # the client's; or the number of the transaction that needs the row
+    request: int  # the id of the client's request, or of the transaction that needs the row
     key: str
-    started: int  # when the client's request came, by `elapsed`
-    counted: int  # since when its latency is, for the percentile; -1: it does not count
+    started: int  # the monotonic time at which the client's request arrived
+    counted: int  # the start time for the latency histogram, or -1 if this read does not count
     needs: Needs
-    candidates: list[int]  # the living replicas, best first
-    answer: Any = None  # a transaction's: called with `request`, the row, and why there is none
+    candidates: list[int]  # the live replicas, best first
+    answer: Any = None  # a transaction's callback, which takes `request`, the row and an error
     stage: int = DIGESTS
     contacts: list[int] = []
-    missing: list[list[int]] = []  # [data centre, answers still needed]
+    missing: list[list[int]] = []  # [data centre, responses still needed]
     sent: set[int] = set()  # replicas that were asked and have not answered
-    # replica -> digest, or the row where it was asked for
+    # replica -> (digest, row), with only the requested one filled in
     answers: dict[int, tuple[int, Cell | None]] = {}
-    row: Cell | None = None  # the first that came
+    row: Cell | None = None  # the first full row that arrived
     stale: list[int] = []
     best: Cell = ABSENT
 
@@ -63,7 +61,7 @@ class PendingRead(msgspec.Struct, eq=False):
         self.missing = list(map(list, self.needs))
 
     def agree(self) -> bool:
-        """DigestResolver.responsesMatch."""
+        """Return whether all responses have the same digest (DigestResolver.responsesMatch)."""
         digests = {
             its_digest if cell is None else digest(cell)
             for its_digest, cell in self.answers.values()
@@ -71,7 +69,9 @@ class PendingRead(msgspec.Struct, eq=False):
         return len(digests) == 1
 
     def enough(self) -> bool:
-        """Whether as many as needed have answered, among them one with the row."""
+        """Return whether enough replicas have responded, and at least one of them with the full
+        row.
+        """
         return self.row is not None and all(need[1] <= 0 for need in self.missing)
 
 
@@ -110,16 +110,17 @@ class Reads:
         )
         self.asks_all = settings.reads_sent_to == "all"
         self.always_speculates = settings.speculative_retry == "always"
-        # how many are asked for the row; the others for a digest
+        # The number of replicas that are asked for the full row. The others send a digest.
         self.rows = host.nodes if self.asks_all else 2 if self.always_speculates else 1
 
     def driver_connects(self) -> None:
-        """A client's driver reads this node's system tables, through StorageProxy as any client's
-        read: the snitch learns of its own replica first."""
+        """Give the dynamic snitch the local latencies of a connecting driver's system table
+        reads.
+        """
         for _ in range(self.settings.driver_own_reads):
             self.snitch.sample(self.host.elapsed, self.host.node, DRIVER_READ_MS)
 
-    # ---- asking ----------------------------------------------------------------------------------
+    # ---- Sending requests ------------------------------------------------------------------------
     def begin(
         self,
         request: int,
@@ -129,9 +130,12 @@ class Reads:
         counted: bool = True,
         answer: Any = None,
     ) -> None:
-        """Refuse it if too few replicas are alive, else ask as many as the level needs, best first.
-        `started`: when the client asked, by `elapsed`; `counted`: for the percentile; `answer`: a
-        transaction's."""
+        """Start a read at the best replicas, or reject it as UNAVAILABLE if too few are alive.
+
+        `started` is the monotonic time of the client's request. `counted` says whether the read
+        enters the latency histogram. `answer` is a transaction's callback, which then gets the row
+        instead of a client.
+        """
         host, now = self.host, self.host.elapsed
         replicas = host.replicas(key)
         candidates = host.living(replicas)
@@ -153,13 +157,12 @@ class Reads:
         self._await(read)
 
     def _ask_first(self, read: PendingRead) -> None:
-        """The row from the first (from two, if always speculating; from all, if all are to be
-        asked), digests from the others."""
+        """Choose the replicas for a read's first round, and send them the requests."""
         read.contacts = list(read.candidates) if self.asks_all else self._contacts(read)
         self._ask(read, self.rows)
 
     def _ask(self, read: PendingRead, rows: int) -> None:
-        """All its contacts, the first `rows` of them for the row; this node's own replica last."""
+        """Ask the first `rows` contacts for the row and the others for a digest, this node last."""
         here = -1
         for index, node in enumerate(read.contacts):
             if node == self.host.node:
@@ -170,9 +173,11 @@ class Reads:
             self._read_here(read, here >= rows)
 
     def _contacts(self, read: PendingRead) -> list[int]:
-        """As many of the candidates, in their order, as each data centre (or the whole) must
-        answer, and one more if always speculating."""
-        if len(read.needs) == 1:  # all candidates are of that data centre
+        """Return the best candidates that satisfy the consistency level in each data centre.
+
+        With `speculative_retry=always`, one more candidate is added.
+        """
+        if len(read.needs) == 1:  # All candidates are in the required data centre.
             return read.candidates[: read.needs[0][1] + self.always_speculates]
         chosen: list[int] = []
         left = [list(need) for need in read.missing]
@@ -196,8 +201,9 @@ class Reads:
         self.host.send(node, ReadRequest(read.id, read.key, only_digest, created))
 
     def _read_here(self, read: PendingRead, only_digest: bool) -> None:
-        """Read the coordinator's own replica, within the process; the snitch learns of that,
-        too."""
+        """Read the coordinator's own replica without a message, and report the latency to the
+        snitch.
+        """
         host, now = self.host, self.host.elapsed
         cell = host.cells.get(read.key, ABSENT)
         took = now + self._stage_latency(self.settings.local_stage_latency_us) - read.started
@@ -208,8 +214,9 @@ class Reads:
             self._answer(read, host.node, 0, cell)
 
     def _await(self, read: PendingRead) -> None:
-        """Unless it was answered on the spot: when it times out, and when one more is asked. The
-        reaper looks after its callbacks either way."""
+        """Schedule the timeout and the speculative retry of a read that has not finished at
+        once.
+        """
         host, timeout = self.host, self.timeout_us
         if read.stage == DONE:
             if read.sent:
@@ -225,9 +232,12 @@ class Reads:
                 host.deadline(at, self.pending, self._speculate, read.id)
 
     def _speculates(self, read: PendingRead) -> bool:
-        """Whether one more replica may be asked in time: never at EACH_QUORUM (CASSANDRA-11980);
-        for rows, after a mismatch, at levels that wait for at least a quorum
-        (AbstractReadRepair.shouldSpeculate, ConsistencyLevel.satisfies)."""
+        """Return whether a slow read may ask one more replica.
+
+        A read at EACH_QUORUM never does (CASSANDRA-11980). After a digest mismatch, only a read
+        that needs at least a quorum does (AbstractReadRepair.shouldSpeculate,
+        ConsistencyLevel.satisfies).
+        """
         settings, host = self.settings, self.host
         if settings.speculative_retry == "never" or (
             settings.read_consistency == "EACH_QUORUM" and read.needs is host.read_needs
@@ -240,9 +250,9 @@ class Reads:
         there = replicas if dc == EVERY else [n for n in replicas if host.dc_of[n] == dc]
         return needed >= majority(len(there))
 
-    # ---- answers ---------------------------------------------------------------------------------
+    # ---- Handling responses ----------------------------------------------------------------------
     def on_answer(self, src: int, read_id: int, its_digest: int, cell: Cell | None) -> None:
-        """A replica's row, or its digest."""
+        """Handle a replica's response to a read, which is a full row or a digest."""
         read = self.pending.get(read_id)
         if read is None or src not in read.sent:
             return
@@ -257,9 +267,13 @@ class Reads:
             del self.pending[read_id]
 
     def _remote_latency(self, read: PendingRead, src: int, now: int) -> int:
-        """Whole milliseconds, towards zero, from the start of the client's request (a speculative
-        or second round's answer counts the wait before it) to the last tick of the sampled clock:
-        below zero where a request starts and is answered within one tick."""
+        """Return the latency that the dynamic snitch records for a peer's response, in
+        milliseconds.
+
+        The latency runs from the start of the client's request to the last tick of the sampled
+        clock, and is rounded toward zero. It is negative if the request starts and ends within one
+        tick.
+        """
         ended = now + self._stage_latency(self.settings.stage_latency_us)
         if src in self.unread:
             self.unread.remove(src)
@@ -268,8 +282,11 @@ class Reads:
         return took // 1000 if took >= 0 else -(-took // 1000)
 
     def _stage_latency(self, mean: int) -> int:
-        """Half of the mean, and a nearly exponential rest: the number of heads before the first
-        tail, and a fraction, in units of ln 2."""
+        """Sample a thread pool's delay, which is half of `mean` plus a nearly exponential part.
+
+        To avoid a logarithm, the exponential part is a geometric count of random bits plus a
+        uniform fraction, in units of ln 2.
+        """
         if not mean:
             return 0
         word: int = self.host.stream.word()
@@ -292,7 +309,7 @@ class Reads:
             self._read_rows(read)
 
     def _finish(self, read: PendingRead, cell: Cell, error: str = "") -> None:
-        """Answered, or given up."""
+        """End a read with a row or an error, and report the result."""
         if read.stage != REPAIRS:
             self._count(read)
         read.stage = DONE
@@ -301,7 +318,7 @@ class Reads:
             self.pending.pop(read.id, None)
 
     def _tell(self, read: PendingRead, cell: Cell, error: str) -> None:
-        """The client, or the transaction that needs the row."""
+        """Deliver a read's result to the client, or to the transaction that needs the row."""
         if read.answer is not None:
             read.answer(read.request, cell, error)
         elif error:
@@ -310,17 +327,21 @@ class Reads:
             self.host.reply(read.request, "ok", unexpired_value(cell[1], self.host.now))
 
     def _count(self, read: PendingRead) -> None:
-        """StorageProxy.readRegular: coordinatorReadLatency ends when the rows are there (what
-        repairs take after that is not counted), or with the time-out: enough of those, and the
-        percentile exceeds the time-out, which ends speculation."""
+        """Add a read's latency to the histogram for speculative retry (StorageProxy.readRegular).
+
+        The latency ends when the rows have arrived or the read has timed out, so it excludes read
+        repair. Enough timeouts push the p99 above the timeout, which stops speculative retries.
+        """
         if read.counted >= 0:
             now = self.host.elapsed
             self.percentile.add(now, now - read.counted if now > read.counted else 1)
 
     # ---- digest mismatch -------------------------------------------------------------------------
     def _read_rows(self, digests: PendingRead) -> None:
-        """AbstractReadRepair.startRepair: full rows from all that were contacted, under a number of
-        its own."""
+        """Ask all contacted replicas for full rows after a digest mismatch.
+
+        As in AbstractReadRepair.startRepair, the second round is a request with a new number.
+        """
         read = replace(
             digests,
             id=self.host.new_id(),
@@ -339,8 +360,9 @@ class Reads:
         self._await(read)
 
     def _merge(self, read: PendingRead) -> None:
-        """DataResolver: the newest row answers; those that returned an older one are repaired
-        first, if that is asked for."""
+        """Pick the newest row, and repair the stale replicas if read repair is on
+        (DataResolver).
+        """
         best = ABSENT
         for _, cell in read.answers.values():
             if cell is not None and wins(cell, best):
@@ -357,9 +379,12 @@ class Reads:
         self._repair(read)
 
     def _repair(self, read: PendingRead) -> None:
-        """BlockingPartitionRepair: wait for as many writes as the level needs, less those of the
-        replicas that answered which need none (one asked in vain is not known to hold the row:
-        DataResolver.resolveWithReadRepair, withContacts), until the read's own timeout is over."""
+        """Write the newest row to the stale replicas, and wait for them (BlockingPartitionRepair).
+
+        The read waits until as many replicas as its level needs are known to have the row, or until
+        it times out. A replica that did not respond does not count
+        (DataResolver.resolveWithReadRepair, withContacts).
+        """
         host = self.host
         self._count(read)
         read.stage = REPAIRS
@@ -383,21 +408,23 @@ class Reads:
             host.deadline(at, self.pending, self._repair_more, read.id)
 
     def on_repaired(self, read_id: int) -> None:
-        """READ_REPAIR_RSP."""
+        """Count the acknowledgement of a read repair (READ_REPAIR_RSP), and finish if it is the
+        last.
+        """
         read = self.pending.get(read_id)
         if read is not None and read.stage == REPAIRS:
             read.missing[0][1] -= 1
             if read.missing[0][1] <= 0:
                 self._finish(read, read.best)
 
-    # ---- time ------------------------------------------------------------------------------------
+    # ---- Timeouts --------------------------------------------------------------------------------
     def _timed_out(self, read_id: int) -> None:
         read = self.pending[read_id]
         if read.stage != DONE:
             self._finish(read, ABSENT, "ReadTimeout")
 
     def _repair_more(self, read_id: int) -> None:
-        """The repairs take long: write to the other replicas, too."""
+        """Send a slow read repair to the replicas that have not responded to the read, too."""
         read = self.pending[read_id]
         if read.stage == REPAIRS:
             message = ReadRepair(read.id, read.key, read.best, self.host.now)
@@ -405,7 +432,9 @@ class Reads:
                 self.host.send(node, message)
 
     def _speculate(self, read_id: int) -> None:
-        """One more replica: for a digest if some row is here already, else for the row."""
+        """Ask one more replica, for a digest if a full row has arrived and for the row
+        otherwise.
+        """
         read = self.pending[read_id]
         extra = self._uncontacted(read, read.contacts)
         if not extra or read.stage in (REPAIRS, DONE):
@@ -421,8 +450,12 @@ class Reads:
             self._send(read, node, only_digest)
 
     def reap(self, now: int) -> int:
-        """RequestCallbacks.expire: a replica that has not answered within the timeout counts, for
-        the snitch, as having taken that long. Returns when the next expires."""
+        """Expire reads that have timed out, and return the next expiry time
+        (RequestCallbacks.expire).
+
+        The dynamic snitch records the whole timeout as the latency of each replica that stayed
+        silent.
+        """
         timeout, until = self.timeout_us, NEVER_US
         for read in list(self.pending.values()):
             if read.started + timeout >= now:

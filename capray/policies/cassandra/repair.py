@@ -1,16 +1,9 @@
-"""Apache Cassandra 5.0's anti-entropy repair (package repair): `nodetool repair -pr` on every node,
-at an interval.
+"""Cassandra's anti-entropy repair, as if every node ran `nodetool repair -pr` at an interval.
 
-Decides: when replicas of a range compare Merkle trees, and which rows they then exchange.
-May not know: which writes were missed, or why.
-
-- All replicas of the range hash it, trees are compared pair by pair, and each pair that differs
-  exchanges rows (repair.RepairJob), both ways (repair.SymmetricRemoteSyncTask).
-- It does not begin while a neighbour is dead (repair.RepairSession).
-
-Simplified: one tree depth for all ranges; no snapshots, no incremental repair. A session that hears
-nothing more is abandoned when the node's next one begins; a real one waits for the participant's
-conviction.
+All replicas of a token range build a Merkle tree. The range's owner compares the trees in pairs
+(repair.RepairJob), and each pair that differs exchanges rows in both directions
+(repair.SymmetricRemoteSyncTask). A repair does not start while one of the replicas is marked down
+(repair.RepairSession). The class names are those of Cassandra 5.0.
 """
 
 from __future__ import annotations
@@ -25,13 +18,13 @@ from capray.policies.cassandra.messages import (
 from capray.policies.cassandra.shared_node_state import Server
 from capray.policies.common import merkle
 
-# 256 leaves to a tree of the whole ring; the real repair goes to 2**20 in all, by memory
-# (repair_session_space)
+# A tree has 256 leaves for the whole ring. A real repair has up to 2**20 leaves, depending on
+# repair_session_space.
 DEPTH = 8
 
 
 class Repair:
-    """One node's part in repairs: it leads those of its own range, and takes part in others'."""
+    """One node's repair service, which coordinates repairs of its own range and joins others."""
 
     def __init__(self, host: Server, interval_us: int) -> None:
         self.host = host
@@ -41,12 +34,12 @@ class Repair:
         self.participants: tuple[int, ...] = ()
 
     def start(self) -> None:
-        """Schedule this node's repairs, at a phase of its own."""
+        """Schedule this node's first repair at a random offset, if repairs are enabled."""
         if self.interval_us:
             self.host.later(1 + self.host.stream.below(self.interval_us), self.begin)
 
     def begin(self) -> None:
-        """Ask all replicas of the own range for their trees, if all of them are alive."""
+        """Ask every replica of this node's range for its Merkle tree, unless a replica is down."""
         host = self.host
         host.later(self.interval_us, self.begin)
         if host.node >= host.settings.ring_nodes(host.nodes):
@@ -60,7 +53,7 @@ class Repair:
             host.send(node, ValidationRequest(self.session, host.node))
 
     def on_validation(self, src: int, message: ValidationRequest) -> None:
-        """Hash what is held."""
+        """Respond with the Merkle tree of this node's rows in the requested range."""
         tree = merkle.build(self._rows(message.owner), DEPTH)
         self.host.send(src, ValidationResponse(message.session, tree))
 
@@ -68,7 +61,9 @@ class Repair:
         return self.host.rows((owner,))
 
     def on_tree(self, src: int, message: ValidationResponse) -> None:
-        """With all trees here, have each pair that differs exchange what differs."""
+        """Collect a Merkle tree. Once all have arrived, tell each differing pair to exchange
+        rows.
+        """
         if message.session != self.session or src in self.trees:
             return
         self.trees[src] = message.tree
@@ -81,7 +76,7 @@ class Repair:
                     self.host.send(one, SyncRequest(self.host.node, leaves, other))
 
     def on_sync(self, src: int, message: SyncRequest) -> None:
-        """Stream to the peer what is held in those leaves, and ask for the peer's."""
+        """Stream the rows of the differing leaves to the peer, and ask for the peer's rows."""
         self._stream(message.peer, message.owner, message.leaves, True)
 
     def _stream(self, peer: int, owner: int, leaves: tuple[int, ...], answer: bool) -> None:
@@ -89,7 +84,9 @@ class Repair:
         self.host.send(peer, StreamedRows(rows, owner, leaves, answer))
 
     def on_rows(self, src: int, message: StreamedRows) -> None:
-        """Stream back what is held, if asked, and take in what came."""
+        """Apply streamed rows, after sending back this node's own rows if the sender asked for
+        them.
+        """
         if message.answer:
             self._stream(src, message.owner, message.leaves, False)
         for key, cell in message.rows:

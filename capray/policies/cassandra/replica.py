@@ -1,33 +1,33 @@
-"""Lakshman and Malik, "Cassandra: a decentralized structured storage system" (LADIS 2009), as
-Apache Cassandra 5.0 does it: the `cassandra` policy.
+"""Apache Cassandra 5.0, after its source code and Lakshman and Malik, "Cassandra: a decentralized
+structured storage system" (LADIS 2009), checked against recorded runs of version 5.0.4.
 
-This file is the server: what it does with each message, timer and request.
+Each key has several replicas on a token ring, and the client's own node coordinates its requests. A
+write goes to all live replicas, and a read asks as many replicas as its consistency level needs.
+The value with the highest timestamp wins a conflict. Hinted handoff, read repair and optional
+anti-entropy repair make the replicas converge. Lightweight transactions use Paxos.
 
-    shared_node_state.py           what a node keeps, whatever it coordinates
-    writes.py                      a coordinator's writes
-    reads.py                       a coordinator's reads, with read repair
-    snitch.py                      which replicas a read asks first
-    paxos.py                       SERIAL
-    hints.py                       writes kept for silent replicas
-    gossip.py                      which nodes are alive
-    repair.py                      Merkle trees
-    bootstrap_and_decommission.py  nodes that join and leave, and topology.py the ring meanwhile
-    ../common/ring.py              which nodes hold a key
+During a network partition, a coordinator first keeps sending requests to unreachable replicas. A
+request that lacks enough responses ends in a WriteTimeout after 2 s or a ReadTimeout after 5 s. The
+failure detector marks a peer as down after about 18.4 mean heartbeat intervals, which is about 20
+s. From then on, the coordinator rejects such a request at once as UNAVAILABLE.
 
-No part knows whether a peer is reachable.
-Before its failure detector convicts a silent peer nothing is refused: that takes about 18.4 x the
-mean heartbeat interval, so some 20 s.
-Until then a request that lacks replicas hangs until WriteTimeout (2 s) or ReadTimeout (5 s).
-Sources: the LADIS paper's sections 5 and 6; the 5.0 sources that each part names;
-net.RequestCallbacks; recorded runs of 5.0.4 servers.
+Simplifications:
 
-Simplified:
-- There is one table of one text column.
-- The commit log is the only thing on disk: memtables are not flushed.
-- Writes to another data centre go to each replica, not through one forwarder.
-- A node has one connection with each peer, where Cassandra has six (three each way: urgent, small,
-  large). So a large hint can delay gossip, and repair's streams have none of their own (nor
-  internode_streaming_tcp_user_timeout, 300 s).
+- There is one table with one text column.
+- Each node has one token, and the tokens are evenly spaced.
+- Only the commit log and the hints are on disk. Memtables are never flushed.
+- A write to another data centre goes to each replica directly instead of through one forwarder.
+- Two nodes share one connection, whereas Cassandra has three in each direction. A large hint can
+  therefore delay gossip, and repair streams have no connection or timeout of their own.
+- Gossip carries only heartbeats and membership status, and no schema. A restarted node skips the
+  shadow round.
+- Hints are sent in pages of 64 KiB instead of 512 KiB.
+- The dynamic snitch takes the median of all samples instead of a reservoir of 100 samples.
+- Repair uses one tree depth for all ranges, and has no snapshots and no incremental mode. A stalled
+  repair session ends when the next session begins.
+- Streaming takes no longer than other messages, and a failed stream resumes after `ring_delay`.
+- A decommissioned node drops its hints instead of transferring them.
+- A node that returns after it was removed or replaced shuts down instead of rejoining the ring.
 """
 
 from __future__ import annotations
@@ -57,7 +57,7 @@ from capray.replica.status_text import node_placeholder
 
 @mypyc_attr(allow_interpreted_subclasses=True)
 class Cassandra(Server):
-    """One Cassandra node: coordinator for its clients, and replica of its ranges."""
+    """A Cassandra node, which coordinates its clients' requests and replicates its token ranges."""
 
     name = "cassandra"
     claims = (
@@ -79,7 +79,7 @@ class Cassandra(Server):
         self.repair = Repair(self, settings.anti_entropy_interval_us)
         self.membership = Membership(self)
 
-    # ---- where data lives ------------------------------------------------------------------------
+    # ---- Placement and status --------------------------------------------------------------------
     @classmethod
     def needs(cls, nodes: int, settings: Any) -> tuple[int | str, int | str] | None:
         levels = settings.read_consistency, settings.write_consistency
@@ -122,9 +122,9 @@ class Cassandra(Server):
             says += f"; keeps what {' and '.join(map(node_placeholder, missed))} missed"
         return Doing(says, missed, alive, reads=reads, writes=writes, copies=copies)
 
-    # ---- life ------------------------------------------------------------------------------------
+    # ---- Start, restart and requests -------------------------------------------------------------
     def on_start(self) -> None:
-        """A cluster that has been up: all nodes know each other."""
+        """Start as a member of a running cluster, in which all nodes already know each other."""
         self.persist(("generation", 1), sync=True)
         self.gossiper.start(1)
         self.membership.start()
@@ -139,7 +139,7 @@ class Cassandra(Server):
             self.membership.join()
 
     def on_join(self, wiped: bool) -> None:
-        self._boot([], self.now // 1_000_000)  # a first generation is the time in seconds
+        self._boot([], self.now // 1_000_000)  # A node's first generation is the time in seconds.
         if wiped:
             self.exit(
                 "A node with this address already exists, cancelling join. Use "
@@ -150,8 +150,10 @@ class Cassandra(Server):
             self.membership.join()
 
     def _boot(self, journal: list[Any], generation: int) -> None:
-        """Replay the commit log and the hint files; gossip under a higher generation
-        (SystemKeyspace.incrementAndGetGeneration)."""
+        """Replay the commit log and the hint files, and start to gossip with a higher generation.
+
+        The generation follows SystemKeyspace.incrementAndGetGeneration.
+        """
         for record in journal:
             if record[0] == "write":
                 cell = tuple(record[2])
@@ -164,7 +166,7 @@ class Cassandra(Server):
             elif record[0] == "generation":
                 generation = max(generation, record[1])
         self.hints.recover(journal)
-        self.applied("", None, (0,))  # what follows is all that the commit log kept
+        self.applied("", None, (0,))  # The record learns that only the following cells survived.
         for key, cell in self.cells.items():
             self.applied(key, written_value(cell[1]), lww_cells.cell_sort_key(cell))
         self.persist(("generation", generation + 1), sync=True)
@@ -185,7 +187,7 @@ class Cassandra(Server):
         return tuple(level for level in get_args(ReadLevel) if level != "EACH_QUORUM")
 
     def needs_at(self, level: str) -> ring.Needs:
-        """How many replicas a request with a level of its own needs."""
+        """Return the responses that a request at the consistency level `level` needs."""
         factors = self.settings.factors(self.nodes)
         return ring.requirements(level, factors, self.dc_of[self.node])
 
@@ -199,8 +201,7 @@ class Cassandra(Server):
         self.membership.convicted(peer)
 
     def on_request(self, request: Request) -> None:
-        """A client of this node asks; this node coordinates. A write of null is a `delete`, which
-        leaves a tombstone."""
+        """Coordinate a client's request. A write of None is a delete, which stores a tombstone."""
         reads, own = request.f == "read", request.level
         settings = self.settings
         level = own or (settings.read_consistency if reads else settings.write_consistency)
@@ -224,7 +225,7 @@ class Cassandra(Server):
             self.writes.begin(request, needs, level == "ANY")
 
     def on_call(self, client: int, request: Request) -> None:
-        """A driver asks for the nodes (system.peers), or whether this one is there (OPTIONS)."""
+        """Handle a remote driver's request, which may ask for the list of nodes (system.peers)."""
         if request.f == "read" and request.key == PEERS and self.serves:
             self.reply(request.id, "ok", self.membership.peers())
         else:
@@ -241,27 +242,32 @@ class Cassandra(Server):
         return bool(level == "LOCAL_SERIAL")
 
     def _commit_needs(self, own: str) -> ring.Needs:
-        """How many replicas must have applied a lightweight transaction before its client is
-        answered; at ANY none (StorageProxy.commitPaxos). `own`: the request's level."""
+        """Return how many replicas must apply a lightweight transaction before the client's
+        response.
+
+        `own` is the request's consistency level, if it has one. At ANY, no replica is awaited
+        (StorageProxy.commitPaxos).
+        """
         settings = self.settings
         levels = own, settings.write_consistency, settings.commit_consistency
         level = next(one for one in levels if one and one not in SERIAL_LEVELS)
         return () if level == "ANY" else self.needs_at(level)
 
     def on_message(self, src: int, message: Any) -> None:
-        """To the method of the message's type."""
+        """Dispatch a message to the handler for its type."""
         self.HANDLERS[type(message)](self, src, message)
 
     def on_connected(self, peer: int) -> None:
-        """This node's dial, or the peer's, has succeeded."""
+        """Tell the gossiper that a connection to `peer` is open, whichever side initiated it."""
         self.gossiper.connected(peer)
 
     def on_disconnected(self, peer: int) -> None:
-        """The peer dropped the connection or its process died: dial again. Whether it is down, only
-        its silence will tell."""
+        """Reconnect to `peer`. Only missing heartbeats, not a closed connection, mark a peer as
+        down.
+        """
         self.gossiper.disconnected(peer)
 
-    # ---- as replica ------------------------------------------------------------------------------
+    # ---- Requests from coordinators --------------------------------------------------------------
     def _on_mutation(self, src: int, m: verb.Mutation) -> None:
         if not self.expired(m.created, self.settings.write_request_timeout_us):
             self.apply(m.key, m.cell)

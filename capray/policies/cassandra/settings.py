@@ -1,8 +1,6 @@
-"""Apache Cassandra 5.0, conf/cassandra.yaml and the CQL table options: the settings of the
-`cassandra` policy, with their defaults' sources.
+"""The settings of the `cassandra` policy, and the checks that they fit the cluster.
 
-Decides: names, units, defaults of settings, and which are refused for a cluster.
-May not know: protocol, messages.
+The defaults come from conf/cassandra.yaml and the CQL table options of Apache Cassandra 5.0.
 """
 
 from __future__ import annotations
@@ -31,115 +29,140 @@ Time = Annotated[int, Meta(ge=1000)]  # microseconds
 
 
 class CassandraSettings(Settings, frozen=True):
-    """Cassandra's settings, by the field's own names; times in microseconds.
+    """The settings of a Cassandra cluster, its table and its clients. Defaults are those of version
+    5.0.
 
-    read_consistency: replicas that must answer a read; SERIAL, LOCAL_SERIAL: a Paxos read; default
-        of cqlsh: ONE
-    write_consistency: replicas that must acknowledge a write; ANY: a stored hint is enough; SERIAL,
-        LOCAL_SERIAL: a lightweight transaction. Conditional writes and locks use LOCAL_SERIAL if
-        it is set here, and otherwise SERIAL; cqlsh: ONE
-    commit_consistency: replicas that must have applied a lightweight transaction before its client
-        is answered, where write_consistency is SERIAL or LOCAL_SERIAL (else it is that level);
-        cqlsh: ONE
-    replication_factor: replicas of each key, in each data centre; 0: 3, or all its nodes if fewer
-    strategy: SimpleStrategy: the next nodes clockwise; NetworkTopologyStrategy: the factor in every
-        data centre, racks apart
-    datacenters: data centres, node i in number i mod this; only `network_topology` tells them
-        apart; 0: a link's regions, one where it has none (as the cloud providers' snitches name a
-        data centre by the region that a node runs in: Ec2Snitch)
-    racks: racks of each data centre, dealt round; 5.0's cassandra-rackdc.properties: 1
-    coordinator_only: how many of the last nodes own no range (join_ring=false), so that their
-        clients' coordinator is no replica; 0
-    partitioner: murmur3: Murmur3Partitioner, 5.0's default; key_number: k0, k1, ... in successive
-        ranges, as if picked one for each range
-    timestamps: who stamps a write, always by the coordinator's node's clock: the driver beside it,
-        in microseconds (drivers' default since protocol 3), or the coordinator, in milliseconds x
-        1000 (ClientState.getTimestamp, 5.0), which can tie two coordinators' writes of one
-        millisecond
+    read_consistency: The consistency level of reads, which is the number of replicas that must
+        respond. SERIAL and LOCAL_SERIAL read through Paxos. The default is ONE, as in cqlsh.
+    write_consistency: The consistency level of writes, which is the number of replicas that must
+        acknowledge. At ANY, a stored hint is enough. SERIAL and LOCAL_SERIAL make each write a
+        lightweight transaction. Conditional writes and locks use LOCAL_SERIAL if it is set here,
+        and otherwise SERIAL. The default is ONE, as in cqlsh.
+    commit_consistency: The number of replicas that must apply a lightweight transaction before the
+        client gets a response. This setting applies only if write_consistency is SERIAL or
+        LOCAL_SERIAL. The default is ONE, as in cqlsh.
+    replication_factor: The number of replicas of each key in each data centre. The default of 0
+        means 3, or all nodes of a smaller data centre, and is chosen for capray.
+    strategy: The keyspace's replication strategy. The default, simple (SimpleStrategy), uses the
+        next nodes on the ring. With network_topology (NetworkTopologyStrategy), every data centre
+        has the full replication factor, spread over its racks.
+    datacenters: The number of data centres, to which the nodes are assigned in turn. Only the
+        strategy network_topology distinguishes data centres. The default of 0 means one data centre
+        for each region of the link, as with Ec2Snitch.
+    racks: The number of racks in each data centre, to which the nodes are assigned in turn. The
+        default is 1, as in cassandra-rackdc.properties.
+    coordinator_only: The number of nodes, counted from the last node, that store no data and only
+        coordinate requests (join_ring=false). The default is 0.
+    partitioner: How keys are placed on the ring. The default is murmur3 (Murmur3Partitioner). With
+        key_number, the keys k0, k1 and so on fall into successive token ranges.
+    timestamps: Who assigns a write's timestamp. With client, the default since protocol version 3,
+        the driver uses microseconds. With coordinator, the server uses whole milliseconds
+        (ClientState.getTimestamp), so the writes of two coordinators can tie. Both use the clock of
+        the coordinator's node.
 
-    hinted_handoff: keep writes for silent replicas; cassandra.yaml hinted_handoff_enabled: true
-        (5.0)
-    max_hint_window: no hints for a replica down for longer; max_hint_window: 3h (5.0)
-    hint_window_persistent: the window also counts from the opening of the oldest file of hints
-        kept; hint_window_persistent_enabled: true (since 4.1)
-    hints_flush_period: hint buffers to files; hints_flush_period: 10000ms (5.0)
-    hinted_handoff_throttle_bytes: bytes/s of hints to one node, from all others together;
-        hinted_handoff_throttle: 1024KiB (5.0); 0: none
-    gc_grace: age after which tombstones and hints go; table option gc_grace_seconds: 864000 (5.0)
+    hinted_handoff: Whether a coordinator stores the writes that a replica missed and delivers them
+        later. Cassandra calls it hinted_handoff_enabled. The default is true, as in cassandra.yaml.
+    max_hint_window: How long a replica may be down before coordinators stop storing hints for it.
+        The default is 3 h, as in cassandra.yaml.
+    hint_window_persistent: Whether the hint window also counts from the creation of the oldest hint
+        file that is still stored. Cassandra calls it hint_window_persistent_enabled. The default is
+        true since version 4.1.
+    hints_flush_period: How often buffered hints are written to their files. The default is 10 s, as
+        in cassandra.yaml.
+    hinted_handoff_throttle_bytes: The rate at which all other nodes together send hints to one
+        node, in bytes per second. The value 0 means no limit. Cassandra calls it
+        hinted_handoff_throttle. The default is 1024 KiB per second, as in cassandra.yaml.
+    gc_grace: The age at which tombstones and hints are discarded. Cassandra calls this table option
+        gc_grace_seconds. The default is 10 days.
 
-    read_repair: on a digest mismatch, write the merged row back and wait; table option read_repair:
-        BLOCKING (since 4.0)
-    speculative_retry: ask one more replica after this percentile of recent reads; table option: 99p
-        (5.0)
-    reads_sent_to: needed: as many replicas as the level needs (Cassandra); all: full reads at all,
-        the first that suffice answer (Dynamo, PBS)
-    read_request_timeout: ReadTimeout after; read_request_timeout: 5000ms (5.0)
-    write_request_timeout: WriteTimeout after; write_request_timeout: 2000ms (5.0)
-    cas_contention_timeout: SERIAL gives up after; cas_contention_timeout: 1000ms (5.0; 1800ms where
-        cassandra.yaml has no such line)
-    internode_timeout: receivers drop requests that expired on the way; internode_timeout: true
-        (since 4.0)
-    internode_tcp_connect_timeout: an attempt to connect to a node is given up after;
-        internode_tcp_connect_timeout: 2000ms (since 4.0)
-    internode_tcp_user_timeout: how long what was sent to a node may stay unacknowledged before the
-        connection is thrown out and dialled anew (TCP_USER_TIMEOUT, where conviction has not done
-        so before); internode_tcp_user_timeout: 30000ms (since 4.0); 0: the system's own 924.6 s
+    read_repair: Whether a read that finds differing replicas writes the newest value back and waits
+        for that write. This is the table option read_repair, and its default is blocking since
+        version 4.0.
+    speculative_retry: When a slow read asks one more replica. This is the table option
+        speculative_retry. Its default, 99p, waits for the p99 latency of recent reads.
+    reads_sent_to: Which replicas a read asks. With needed, the default, a read asks as many
+        replicas as its consistency level needs, as Cassandra does. With all, a read asks every
+        replica and uses the first responses, as Dynamo and the PBS paper do.
+    read_request_timeout: How long a coordinator waits for replicas before it reports a ReadTimeout.
+        The default is 5 s, as in cassandra.yaml.
+    write_request_timeout: How long a coordinator waits for replicas before it reports a
+        WriteTimeout. The default is 2 s, as in cassandra.yaml.
+    cas_contention_timeout: How long a lightweight transaction retries under contention. The default
+        is 1 s, as in cassandra.yaml. Without that line in the file, Cassandra uses 1.8 s.
+    internode_timeout: Whether a replica drops a request that has timed out before it arrives. The
+        default is true since version 4.0.
+    internode_tcp_connect_timeout: How long an attempt to connect to another node may take. The
+        default is 2 s since version 4.0.
+    internode_tcp_user_timeout: How long sent data may stay unacknowledged before the connection to
+        a node is closed and opened again (TCP_USER_TIMEOUT). The default is 30 s since version 4.0.
+        The value 0 means Linux's own limit of 924.6 s.
 
-    endpoint_snitch: order below the dynamic snitch: the ring's (SimpleSnitch, 5.0's default), or
-        itself, then its rack, then its data centre, first
-    dynamic_snitch: order replicas by measured latency; dynamic_snitch: true (5.0)
-    dynamic_snitch_update_interval: dynamic_snitch_update_interval: 100ms (5.0)
-    dynamic_snitch_reset_interval: forget all latencies; dynamic_snitch_reset_interval: 600000ms
-        (5.0)
-    dynamic_snitch_badness_percent: leave the static order if worse by this, percent;
-        dynamic_snitch_badness_threshold: 1.0 since 4.0 (0.1 before)
-    clock_tick: grain of the clock that latencies are measured by; approximate_time_precision_ms: 2
-        (MonotonicClock.SampledClock)
-    stage_latency: mean of what two servers' thread pools add to a remote read AS THE DYNAMIC SNITCH
-        MEASURES IT, exponential beyond its half; it delays nothing (service_us does). 5.0.4 servers
-        that had been up for an hour or more had timed others' answers as 800us does (JMX): a peer
-        that answers within the millisecond ties with the coordinator's own replica, or comes before
-        it, so that reads are sent into a cut. Five busy ones on two cores were slower (2ms), and
-        read themselves more often; 0: the network's time alone
-    local_stage_latency: the same for a read of the coordinator's own replica, which waits for no
-        thread pool: 5.0.4 servers, asked over JMX, had timed more than nine in ten of theirs below
-        2 ms, five in six below 1 ms
-    first_read_latency: mean of what the first read that a process makes of each peer takes longer,
-        again only as the dynamic snitch measures it: the connection is not dialled before, nor
-        the code compiled; of fresh 5.0.4 servers seven such had taken 3, 5, 6, 6, 40, 111 and 124
-        ms (JMX). The peer is then not read again while another replica answers sooner, until the
-        snitch's reset: the order hangs on the first reads, and hardly on how slow they were. 0:
-        peers were read before
-    driver_own_reads: reads of its own system tables (system.local, system.peers) that a client's
-        driver has a coordinator do when it connects, timed 1 ms each by the dynamic snitch: of 36
-        coordinators of 5.0.4 asked over JMX in the seconds between their snitch's reset and the
-        first request each had timed 3, with a median of 1 ms in 33, 0 in 2, 2 in 1. So a replica
-        elsewhere that answers within the millisecond is preferred to the coordinator's own until
-        that one is read again; 0: none
-    past_reads: reads of 5 ms in each coordinator's latency histogram from before the trial, which
-        speculative retry goes by; 0: a fresh cluster
-    past_read_timeouts: the same for reads that timed out in an earlier cut, by node; each draws 0
-        to twice as many (cuts differ in length); weighing more than 1 % they end speculation;
-        empty: none
-    past_age: how long before the trial those were: the histogram halves their weight each minute;
-        above 0 the dynamic snitch's reset too may fall at any time
+    endpoint_snitch: The static order of replicas that the dynamic snitch starts from. The default,
+        simple (SimpleSnitch), is the ring's order. With gossiping_property_file, a coordinator
+        prefers itself, then its rack, and then its data centre.
+    dynamic_snitch: Whether a coordinator orders the replicas by their measured latency. The default
+        is true, as in Cassandra.
+    dynamic_snitch_update_interval: How often the dynamic snitch recomputes its scores. The default
+        is 100 ms, as in cassandra.yaml.
+    dynamic_snitch_reset_interval: How often the dynamic snitch forgets all latencies. The default
+        is 10 min, as in cassandra.yaml.
+    dynamic_snitch_badness_percent: How much slower a replica must be, in percent, before the
+        dynamic snitch overrides the static order. Cassandra calls it
+        dynamic_snitch_badness_threshold. The default of 100 is the threshold 1.0 of version 4.0 and
+        later. Earlier versions used 0.1.
+    clock_tick: The resolution of the clock that measures latencies for the dynamic snitch.
+        Cassandra calls it approximate_time_precision_ms (MonotonicClock.SampledClock). The default
+        is 2 ms.
+    stage_latency: The mean time that the servers' thread pools add to a remote read in the dynamic
+        snitch's measurements. This setting delays no request. Half of the time is constant and half
+        is exponential. The default of 800 us matches Cassandra 5.0.4 servers that had run for at
+        least an hour (measured over JMX). With that value, a peer can tie with the coordinator's
+        own replica, so some reads are sent into a partition. Five busy servers on two cores
+        measured 2 ms.
+    local_stage_latency: The counterpart of stage_latency for a read of the coordinator's own
+        replica. The default is 500 us. Cassandra 5.0.4 servers measured more than nine in ten such
+        reads below 2 ms, and five in six below 1 ms (over JMX).
+    first_read_latency: The mean extra time that the dynamic snitch measures for a process's first
+        read from each peer, because of connecting and JIT compilation. The snitch then avoids that
+        peer until its next reset. Seven such reads on fresh Cassandra 5.0.4 servers took 3, 5, 6,
+        6, 40, 111 and 124 ms (over JMX). The default of 0 assumes servers that have read from their
+        peers before.
+    driver_own_reads: The number of system table reads (system.local, system.peers) that a driver
+        makes when it connects. The dynamic snitch counts each as a local read of 1 ms, so it may
+        then prefer a faster remote replica. The default is 3, which all 36 measured Cassandra 5.0.4
+        coordinators showed over JMX, with a median of 1 ms on 33 of them.
+    past_reads: The number of 5 ms reads in each coordinator's latency histogram at the start of the
+        trial. Speculative retry uses that histogram. The default of 0 is a fresh cluster.
+    past_read_timeouts: The mean number of read timeouts in each node's latency histogram at the
+        start of the trial, for example from an earlier partition. Each trial samples between 0 and
+        twice this number. If timeouts exceed 1% of the histogram, speculative retry stops. The
+        default is none.
+    past_age: How long before the trial the past reads happened. The histogram halves their weight
+        every minute. With a value above 0, the dynamic snitch's reset also falls at a random time.
+        The default is 0.
 
-    phi_convict_threshold: a peer is down when phi exceeds it; phi_convict_threshold: 8 (5.0; 5 to
-        16)
-    gossip_interval: a round of gossip each; Gossiper.intervalInMillis: 1000 (5.0)
-    fd_initial_value: first interval of a window; cassandra.fd_initial_value_ms: 2000 (5.0)
-    fd_max_interval: longer intervals are not kept; 2 s is meant, but 5.0.4 was seen to keep the
-        gaps of cuts (its default is nanoseconds taken for milliseconds), so each cut delays the
-        next conviction: 2e9 ms
-    ring_delay: how long a change of members is gossiped before ranges move;
-        cassandra.ring_delay_ms: 30000 (5.0)
-    seeds: how many nodes, evenly spread, are seeds; the recorded runs had 2 of 5
+    phi_convict_threshold: The value of phi above which the failure detector marks a peer as down.
+        It ranges from 5 to 16. The default is 8, as in cassandra.yaml.
+    gossip_interval: The time between two rounds of gossip. The default is 1 s, as in
+        Gossiper.intervalInMillis.
+    fd_initial_value: The heartbeat interval that the failure detector assumes for a new peer.
+        Cassandra calls it cassandra.fd_initial_value_ms. The default is 2 s.
+    fd_max_interval: The longest heartbeat interval that the failure detector remembers. Cassandra
+        intends 2 s, but version 5.0.4 reads its default in the wrong unit and effectively uses 2e9
+        ms, which is the default here. Each partition therefore delays the detection of the next
+        partition.
+    ring_delay: How long a membership change is gossiped before data starts to move. Cassandra calls
+        it cassandra.ring_delay_ms. The default is 30 s.
+    seeds: The number of seed nodes, which are spread evenly over the cluster. The default is 2, as
+        in the runs measured on five real servers.
 
-    commitlog_sync: periodic: acknowledge, sync later; batch: sync first; commitlog_sync: periodic
-        (5.0)
-    commitlog_sync_period: commitlog_sync_period: 10000ms (5.0)
-    anti_entropy_interval: each node repairs its ranges (nodetool repair -pr, Merkle trees) so
-        often; 0: never, as Cassandra does unless told
+    commitlog_sync: When the commit log is synced to disk. With periodic, the default in
+        cassandra.yaml, a replica acknowledges a write before the sync. With batch, the replica
+        syncs first.
+    commitlog_sync_period: How often a periodic commit log is synced. The default is 10 s, as in
+        cassandra.yaml.
+    anti_entropy_interval: How often each node repairs its own token range, as `nodetool repair -pr`
+        does. The default of 0 means never, because Cassandra does not repair by itself.
     """
 
     usual: ClassVar = {
@@ -212,22 +235,24 @@ class CassandraSettings(Settings, frozen=True):
     anti_entropy_interval_us: Count = 0
 
     def in_regions(self, regions: int) -> CassandraSettings:
-        """A data centre in each region, where their number was left open."""
+        """Return these settings with one data centre per region, unless `datacenters` is set."""
         if self.datacenters:
             return self
         return replace(self, datacenters=regions if regions and self.strategy != "simple" else 1)
 
     @property
     def centres(self) -> int:
-        """How many data centres there are: one, unless the settings say more."""
+        """The number of data centres, which is at least 1."""
         return self.datacenters or 1
 
     def ring_nodes(self, nodes: int) -> int:
-        """How many of the cluster's nodes own a range: all but the last `coordinator_only`."""
+        """Return how many of the cluster's `nodes` own a token range."""
         return nodes - self.coordinator_only
 
     def sizes(self, nodes: int) -> tuple[int, ...]:
-        """Nodes on the ring in each data centre that placement tells apart."""
+        """Return the number of ring nodes in each data centre. SimpleStrategy sees one data
+        centre.
+        """
         ring = self.ring_nodes(nodes)
         if self.strategy == "simple":
             return (ring,)
@@ -237,12 +262,15 @@ class CassandraSettings(Settings, frozen=True):
         )
 
     def factors(self, nodes: int) -> tuple[int, ...]:
-        """Replicas of a key in each data centre; one entry with SimpleStrategy."""
+        """Return the replication factor of each data centre. SimpleStrategy sees one data
+        centre.
+        """
         return tuple(self.replication_factor or min(3, size) for size in self.sizes(nodes))
 
     def problems(self, nodes: int) -> list[str]:
-        """Settings that contradict each other, a factor above the number of nodes, a level above
-        the factor."""
+        """Return an error message for each setting that does not fit the cluster or other
+        settings.
+        """
         contradiction = self._contradiction(nodes)
         if contradiction:
             return [contradiction]
@@ -259,7 +287,9 @@ class CassandraSettings(Settings, frozen=True):
         return problems
 
     def _contradiction(self, nodes: int) -> str:
-        """The first setting that contradicts another one, or the number of nodes; "": none."""
+        """Return the error for the first setting that contradicts the cluster, or an empty
+        string.
+        """
         on_ring, past = self.ring_nodes(nodes), self.past_read_timeouts
         if on_ring < 1:
             return (

@@ -1,8 +1,7 @@
-"""The state of one Cassandra server that all its coordinators share: its cells, its place on the
-ring, its view of its peers, its hints, its deadlines.
+"""The state of a Cassandra node that its read, write and Paxos coordinators share.
 
-Decides: what a replica holds, and which of two cells stands.
-May not know: how a coordinator writes, reads or agrees. Those are parts, which are given this.
+`Server` holds the node's cells and commit log, its view of the ring, its gossiper, its hints and
+the timers for request deadlines. The coordinators in the other modules receive it as `host`.
 """
 
 from __future__ import annotations
@@ -36,13 +35,15 @@ from capray.replica import (
     Stream,
 )
 
-# Gossiper.waitToSettle: 5 s, then three looks a second apart
+# Gossiper.waitToSettle waits 5 s and then checks three times, one second apart.
 SETTLE_US = 8_000_000
 
 
 def count_answer(missing: list[list[int]], dc: int) -> bool:
-    """A replica of that data centre has answered: one less is `missing`, as [data centre, answers
-    still needed]. Returns whether that is all."""
+    """Count a response from data centre `dc`, and return whether the request now has enough.
+
+    `missing` holds [data centre, responses still needed] pairs, and is updated in place.
+    """
     enough = True
     for need in missing:
         if need[0] == EVERY or need[0] == dc:
@@ -54,7 +55,7 @@ def count_answer(missing: list[list[int]], dc: int) -> bool:
 
 @mypyc_attr(allow_interpreted_subclasses=True)
 class Server(Replica):
-    """The part of a node that all its coordinators share."""
+    """The base class of a Cassandra node, with the storage and services that coordinators share."""
 
     def __init__(self, node: int, nodes: int, settings: CassandraSettings, stream: Stream) -> None:
         super().__init__(node, nodes, settings, stream)
@@ -62,29 +63,30 @@ class Server(Replica):
         self.cells: dict[str, Cell] = {}
         self.placed: dict[str, tuple[int, ...]] = {}
         self.topology = Topology(s, nodes, range(nodes))  # the ring as this node knows it
-        # when, the number of the deadline, the requests under way, what to call, the request
+        # a heap of (time, sequence number, pending requests, callback, request number)
         self.deadlines: list[tuple[int, int, dict[int, Any], Callable[[int], None], int]] = []
         self.deadline_count = 0
         self.next_deadline = NEVER_US
-        # of each coordinator's part: ends what has expired by a time, and gives the next expiry
+        # Each coordinator's function that ends its expired requests and returns the next expiry
+        # time.
         self.reapers: list[Callable[[int], int]] = []
         self.reaper_armed = False
         self.next_id = 0
         self.unsynced = False
         read, write = s.read_request_timeout_us, s.write_request_timeout_us
-        # for how long a message of each kind may be of use
+        # message kind -> how long such a message stays valid
         self.lasts_us = {WRITE: write, ACK: write, READ: read, RESPONSE: read, CONTROL: NEVER_US}
-        # the data centre of each node; SimpleStrategy knows one
+        # The data centre of each node. SimpleStrategy sees only one data centre.
         self.dc_of = [
             0 if s.strategy == "simple" else ring.datacenter(n, s.centres) for n in range(nodes)
         ]
         self.read_needs = ring.requirements(s.read_consistency, s.factors(nodes), self.dc_of[node])
         self.gossiper = Gossiper(self, nodes, stream, s)
-        self.held = self.gossiper.held  # for each peer, what waits for a connection with it
+        self.held = self.gossiper.held  # for each peer, the messages that wait for a connection
         below = stream.below
-        # A server starts its hints' flush and, seconds later, their dispatch, and the nodes of a
-        # cluster are started within seconds of each other, so these ticks are not at random: in the
-        # recorded runs hints arrived 5 to 9.5 s after heal, with most of the cut's own among them.
+        # A server starts the dispatch and the flush of hints seconds apart, and a cluster's nodes
+        # start within seconds of each other. The phases are therefore not uniformly random. In the
+        # recorded runs, most hints arrived 5 to 9.5 s after the partition healed.
         dispatch_phase = 1_000_000 + below(4_000_000)
         flush_phase = dispatch_phase + 1_000_000 + below(2_000_000)
         self.hints = Hints(
@@ -97,7 +99,7 @@ class Server(Replica):
 
     @classmethod
     def placement(cls, key: str, nodes: int, settings: Any) -> tuple[int, ...]:
-        """The replicas of `key`, its range's owner first."""
+        """Return the replicas of `key`, with the owner of its token range first."""
         return cls.placement_after(key, nodes, settings, {node: node for node in range(nodes)})
 
     @classmethod
@@ -109,27 +111,32 @@ class Server(Replica):
         return topology.natural(topology.place(key))
 
     def pending(self, key: str) -> tuple[int, ...]:
-        """The nodes that will hold the key once a change of members is done: writes go there too,
-        and wait for as many more (ReplicaPlans.forWrite, ConsistencyLevel.blockForWrite)."""
+        """Return the nodes that become replicas of `key` when a membership change completes.
+
+        A write also goes to these nodes and waits for as many more acknowledgements
+        (ReplicaPlans.forWrite, ConsistencyLevel.blockForWrite).
+        """
         topology = self.topology
         moves = topology.joining or topology.leaving
         return topology.pending(topology.place(key)) if moves else ()
 
     def replicas(self, key: str) -> tuple[int, ...]:
-        """The nodes that hold the key now, its range's owner first."""
+        """Return the current replicas of `key`, with the owner of its token range first."""
         placed = self.placed.get(key)
         if placed is None:
             placed = self.placed[key] = self.topology.natural(self.topology.place(key))
         return placed
 
     def rows(self, places: Container[int]) -> list[Row]:
-        """The rows held here of the ranges that end at these places."""
+        """Return this node's rows in the token ranges that end at `places`, sorted by key."""
         place = self.topology.place
         return [row for row in sorted(self.cells.items()) if place(row[0]) in places]
 
     def distance(self, node: int) -> int:
-        """AbstractNetworkTopologySnitch.compareEndpoints(): 0 in the own rack, 1 in the own data
-        centre, 2 elsewhere."""
+        """Return 0 for a node in this rack, 1 for a node in this data centre, and 2 otherwise.
+
+        The order is that of AbstractNetworkTopologySnitch.compareEndpoints.
+        """
         if self.dc_of[node] != self.dc_of[self.node]:
             return 2
         settings = self.settings
@@ -137,19 +144,21 @@ class Server(Replica):
         return int(settings.strategy != "simple" and there != here)
 
     def peek(self, key: str) -> Any:
-        """The value held here; None for nothing and for a tombstone."""
+        """Return this node's value of `key`, or None if the key is missing or deleted."""
         return written_value(self.cells.get(key, ABSENT)[1])
 
     def send(self, dst: int, message: Message) -> None:
-        """At once, or when this node's own connection to the peer, which was lost, stands again, if
-        it has not expired by then (net.Verb)."""
+        """Send a message, or hold it until this node has reconnected to `dst`.
+
+        A held message is dropped if it expires first (net.Verb).
+        """
         if self.held[dst] is None:
             self.effects.append((SEND, dst, message))
         else:
             self.gossiper.hold(dst, message, self.lasts_us[message.kind])
 
     def send_all(self, dsts: tuple[int, ...], message: Message) -> None:
-        """`send` to each, which may be this node itself."""
+        """Send a message to each node in `dsts`, which may include this node."""
         if len(dsts) > 1 and self.node not in dsts and self.held.count(None) == self.nodes:
             self.effects.append((SEND_ALL, dsts, message))
         else:
@@ -157,13 +166,12 @@ class Server(Replica):
                 self.send(dst, message)
 
     def living(self, replicas: tuple[int, ...]) -> tuple[int, ...]:
-        """The `replicas` that the failure detector takes for alive."""
+        """Return the `replicas` that the failure detector has not marked as down."""
         alive = self.gossiper.alive
         return tuple([n for n in replicas if alive[n]]) if False in alive else replicas
 
     def enough(self, needs: tuple[tuple[int, int], ...], living: tuple[int, ...]) -> bool:
-        """Whether the failure detector leaves as many replicas as needed
-        (assureSufficientLiveReplicas)."""
+        """Return whether the live replicas can satisfy `needs` (assureSufficientLiveReplicas)."""
         for dc, count in needs:
             if len(living) < count:
                 return False
@@ -172,7 +180,7 @@ class Server(Replica):
         return True
 
     def new_id(self) -> int:
-        """A number for a request, unique in this life of the process."""
+        """Return a request number that is unique since this process started."""
         self.next_id += 1
         return self.next_id
 
@@ -180,8 +188,11 @@ class Server(Replica):
     def deadline(
         self, at: int, pending: dict[int, Any], method: Callable[[int], None], number: int
     ) -> None:
-        """Call `method(number)` at that time of `elapsed`, unless the request of that number is no
-        more `pending` then. One timer serves all."""
+        """Call `method(number)` at monotonic time `at`, unless the request has left `pending` by
+        then.
+
+        All deadlines share one timer.
+        """
         self.deadline_count += 1
         heappush(self.deadlines, (at, self.deadline_count, pending, method, number))
         if at < self.next_deadline:
@@ -189,7 +200,9 @@ class Server(Replica):
             self.later(max(0, at - self.elapsed), self._deadlines_due)
 
     def _deadlines_due(self) -> None:
-        """Up to the first that is still to come and whose request is still under way."""
+        """Run the callbacks of expired deadlines, and set the timer for the next pending
+        request.
+        """
         deadlines, elapsed = self.deadlines, self.elapsed
         while deadlines:
             at, _, pending, method, number = deadlines[0]
@@ -205,8 +218,10 @@ class Server(Replica):
             self.later(deadlines[0][0] - elapsed, self._deadlines_due)
 
     def arm_reaper(self) -> None:
-        """Callbacks are looked through each half of the smallest timeout (RequestCallbacks), while
-        there are any."""
+        """Schedule the periodic check for expired requests, unless the check is already scheduled.
+
+        Like RequestCallbacks, the check runs at intervals of half the smallest request timeout.
+        """
         if not self.reaper_armed:
             self._set_reaper(self.elapsed + min(self.lasts_us.values()))
 
@@ -216,8 +231,9 @@ class Server(Replica):
         self.later(at - self.elapsed + late, self._reap)
 
     def _reap(self) -> None:
-        """Callbacks that expired: each replica silent in a write gets a hint; reads tell the
-        snitch."""
+        """End expired requests. Writes store hints for silent replicas, and reads inform the
+        snitch.
+        """
         self.reaper_armed = False
         elapsed = self.elapsed
         next_expiry = min(reap(elapsed) for reap in self.reapers)
@@ -225,18 +241,22 @@ class Server(Replica):
             self._set_reaper(max(next_expiry, elapsed))
 
     def wall_clock(self, elapsed: int) -> int:
-        """A time of `elapsed` as the clock that can be set shows it now: other nodes know no other
-        (MonotonicClock.translate)."""
+        """Convert a monotonic time to wall-clock time for other nodes
+        (MonotonicClock.translate).
+        """
         return elapsed + self.clock_set_us
 
     def expired(self, created: int, timeout: int) -> bool:
-        """Whether a message made at `created`, by its sender's clock, is too old to be heeded."""
+        """Return whether a message that its sender created at `created` is older than `timeout`."""
         return self.now - created > timeout and bool(self.settings.internode_timeout)
 
     # ---- storage ---------------------------------------------------------------------------------
     def apply(self, key: str, cell: Cell) -> None:
-        """Write to the commit log, then to the memtable. With a batch commit log the disk has it
-        before it can be read or acknowledged (Keyspace.applyInternal, CommitLog.add)."""
+        """Write a cell to the commit log and to the memtable (Keyspace.applyInternal,
+        CommitLog.add).
+
+        With a batch commit log, the cell can be read or acknowledged only after the sync.
+        """
         if not self.periodic:
             self.persist(("write", key, cell), sync=True)
             self.when_synced(self._write, key, cell)
@@ -252,12 +272,12 @@ class Server(Replica):
         self.persist(("commitlog",), sync=True)
 
     def _write(self, key: str, cell: Cell) -> None:
-        """To the memtable: the newest cell wins."""
+        """Store a cell in the memtable if it wins by timestamp, and report it to the record."""
         old = self.cells.get(key, ABSENT)
         newer = cell[0] > old[0]
         if not newer and is_same_write(cell, old):
             return
-        # the record is told what was written, without when it ends
+        # The record gets the written value without its expiry time.
         value = written_value(cell[1]) if isinstance(cell[1], ENDING) else cell[1]
         if newer or wins(cell, old):
             self.cells[key] = cell
@@ -269,34 +289,36 @@ class Server(Replica):
             self.applied(key, value, cell_sort_key(cell), (), True)
 
     def expect_purge(self, key: str, cell: Cell) -> None:
-        """A tombstone is kept for gc_grace_seconds from its deletion, so that every replica can
-        learn of it."""
+        """Schedule the removal of a tombstone for gc_grace_seconds after the deletion."""
         self.later(max(0, cell[2] + self.settings.gc_grace_us - self.now), self._purge, key)
 
     def _purge(self, key: str) -> None:
-        """Compaction drops the tombstone: a replica that missed it can now bring the deleted value
-        back."""
+        """Drop an expired tombstone, as compaction does.
+
+        A replica that missed the deletion can then bring the deleted value back.
+        """
         cell = self.cells.get(key)
         if cell is None or cell[1] is not None:
             return
         if cell[2] + self.settings.gc_grace_us > self.now:
-            self.expect_purge(key, cell)  # another one has replaced it, or the clock was set back
+            self.expect_purge(key, cell)  # A newer tombstone replaced it, or the clock went back.
             return
         del self.cells[key]
         self.purged(key, cell_sort_key(cell))
 
     # ---- members ---------------------------------------------------------------------------------
     def settle(self) -> None:
-        """Booted, and a member: clients are served once gossip has settled
-        (CassandraDaemon.setup)."""
+        """Open the port for clients after gossip has settled (CassandraDaemon.setup)."""
         self.later(SETTLE_US, self.open_port)
 
     def open_port(self) -> None:
-        """From now on clients are served."""
+        """Start to accept requests from clients."""
         self.serves = True
 
     def has_moved(self, node: int, status: tuple[int, int, int]) -> None:
-        """Gossip says that a node joins, has joined, leaves or has left."""
+        """Handle gossip that a node is joining, has joined, is leaving or has left (a subclass
+        hook).
+        """
 
     def convicted(self, peer: int) -> None:
-        """A peer is taken for dead."""
+        """Handle that the failure detector has marked `peer` as down (a subclass hook)."""

@@ -1,23 +1,18 @@
-"""Apache Cassandra 5.0's DynamicEndpointSnitch, and the latency percentile behind its speculative
-retry.
+"""Cassandra's dynamic snitch, and the latency percentile that triggers a speculative retry.
 
-Decides: in which order a coordinator asks replicas, and after how long it asks one more.
-May not know: which nodes are alive, keys, messages. It sees a peer only through the latencies that
-the coordinator measured.
+The snitch orders a read's replicas by the latencies that the coordinator has measured. The rules
+come from these classes of Cassandra 5.0:
 
-- A score is a replica's median latency over the worst median, updated each 100 ms; the badness
-  threshold decides whether scores count (locator.DynamicEndpointSnitch).
-- Latencies fade as in codahale's ExponentiallyDecayingReservoir(100, 0.75).
-- The percentile's buckets grow by a factor of 1.2 and halve their weight each 60 s
-  (metrics.DecayingEstimatedHistogramReservoir).
-- It is 99p (schema.speculativeRetry), worked out each read time-out, 5 s
-  (ColumnFamilyStore.updateSpeculationThreshold).
+- A replica's score is its median latency, updated every 100 ms. The badness threshold decides
+  whether the scores override the static order (locator.DynamicEndpointSnitch).
+- Old latencies lose weight as in Codahale's ExponentiallyDecayingReservoir(100, 0.75). The median
+  here covers all samples, whereas the real reservoir keeps 100 of them.
+- The percentile's histogram has buckets that grow by a factor of 1.2, and halves its weights every
+  60 s (metrics.DecayingEstimatedHistogramReservoir).
+- The p99 is recomputed once per read timeout (ColumnFamilyStore.updateSpeculationThreshold).
 
-All is in integers: e**(0.75 t) is 2**(t / half-life) with half-life ln 2 / 0.75 s = 924,196 us,
-through a table of 64 steps. t is in whole seconds of the clock, as the reservoir has it, so samples
-of one second weigh alike.
-Simplified: the weighted median is over all samples. The real reservoir draws by priority which 100
-of them stand for all.
+All arithmetic uses integers, to be identical on every CPU. The weight e**(0.75 t) is computed as
+2**(t / half-life) from a table of 64 steps. As in the real reservoir, t counts whole seconds.
 """
 
 from __future__ import annotations
@@ -37,8 +32,10 @@ HALF_LIFE_US = 924_196  # ln 2 / DynamicEndpointSnitch.ALPHA, in microseconds
 
 
 def _halving(steps: int, scale: int) -> tuple[int, ...]:
-    """scale * 2**(-i / steps) for i in 0..steps-1 (steps a power of two), rounded down, by repeated
-    integer square roots."""
+    """Return scale * 2**(-i / steps) for each i below `steps`, using only integer square roots.
+
+    `steps` must be a power of two.
+    """
     table = [scale]
     while len(table) < steps:
         following = [*table[1:], scale // 2]
@@ -53,27 +50,28 @@ RESCALE_AT = 64  # half-lives
 
 @lru_cache(maxsize=1024)
 def _growth(second: int) -> tuple[int, int]:
-    """How many whole half-lives have passed by that second of the clock, and what a weight of
-    2**40 has grown to since the last of them."""
+    """Return the whole half-lives up to `second`, and the growth of 2**40 in the remaining time."""
     whole, step = divmod(second * 1_000_000 * STEPS // HALF_LIFE_US, STEPS)
     return whole, GROWTH[step]
 
 
 class Reservoir:
-    """One replica's latencies in whole milliseconds; a sample weighs e**(0.75 t), t the whole
-    seconds of the clock when it came."""
+    """One replica's latencies in milliseconds, weighted so that recent samples count more.
+
+    A sample from second t of the clock has the weight e**(0.75 t).
+    """
 
     __slots__ = ("base", "below", "middle", "total", "weights")
 
     def __init__(self) -> None:
         self.weights: dict[int, int] = {}  # milliseconds -> weight of all samples of that latency
-        self.total = 0  # all weight
+        self.total = 0  # the sum of all weights
         self.middle = 0  # the last median
-        self.below = 0  # the weight of what is less than that
+        self.below = 0  # the weight of the samples below that median
         self.base = NEVER_US  # the half-life at which a weight is 2**40
 
     def add(self, at: int, milliseconds: int) -> None:
-        """A latency measured at `at` (microseconds)."""
+        """Add a latency sample that was measured at time `at`, in microseconds."""
         whole, growth = _growth(at // 1_000_000)
         age = whole - self.base
         if not 0 <= age <= RESCALE_AT:
@@ -86,8 +84,10 @@ class Reservoir:
             self.below += weight
 
     def _rebase(self, whole: int) -> None:
-        """Halve all weights for each half-life since the base, which then is `whole`; what is
-        nothing by then goes. A clock that was set back, or shows less than 0, changes nothing."""
+        """Rescale the weights to the half-life number `whole`, and drop those that become zero.
+
+        A clock that was set back or is negative changes nothing.
+        """
         if self.base == NEVER_US:
             self.base = whole if whole >= 0 else NEVER_US
         elif whole > self.base:
@@ -100,8 +100,10 @@ class Reservoir:
             self.base = whole
 
     def median(self) -> int:
-        """The weighted median (WeightedSnapshot: the first value with more than half of the weight
-        at or below it). It is seldom far from the last one."""
+        """Return the weighted median latency, as WeightedSnapshot defines it.
+
+        The previous median is checked first, because the median rarely changes.
+        """
         weights, total, middle = self.weights, self.total, self.middle
         if 2 * self.below <= total < 2 * (self.below + weights.get(middle, 0)):
             return middle
@@ -119,7 +121,10 @@ class Reservoir:
 def _by_score(
     replicas: tuple[int, ...], scores: tuple[int, ...], badness_percent: int
 ) -> tuple[int, ...]:
-    """DynamicEndpointSnitch.sortedByProximityWithBadness."""
+    """Sort replicas by score if one is worse than the badness threshold allows for its position.
+
+    This follows DynamicEndpointSnitch.sortedByProximityWithBadness.
+    """
     for score, best in zip(scores, sorted(scores), strict=True):
         if score * 100 > best * (100 + badness_percent):
             score_of = dict(zip(replicas, scores, strict=True))
@@ -129,8 +134,10 @@ def _by_score(
 
 @mypyc_attr(allow_interpreted_subclasses=True)
 class DynamicSnitch:
-    """Sorts replicas by how they answered. Scores change at multiples of `update_us` only; all
-    samples go at multiples of `reset_us`."""
+    """A coordinator's ranking of replicas by their measured read latency.
+
+    Scores are recomputed every `update_us`, and all samples are discarded every `reset_us`.
+    """
 
     def __init__(
         self,
@@ -143,9 +150,12 @@ class DynamicSnitch:
         phase_us: int,
         reset_phase_us: int = 0,
     ) -> None:
-        """nearest_first: the snitch below puts the coordinator itself first, then its data centre
-        (GossipingPropertyFileSnitch); otherwise it keeps the ring's order (SimpleSnitch). The
-        phases say how long ago the last update and the last reset were due."""
+        """Create a snitch without samples.
+
+        With `nearest_first`, the static order prefers this node and its data centre
+        (GossipingPropertyFileSnitch). Otherwise the static order is the ring's order
+        (SimpleSnitch). The two phases say how long ago the last update and the last reset were due.
+        """
         self.node = node
         self.nearest_first = nearest_first
         self.enabled = enabled
@@ -155,15 +165,18 @@ class DynamicSnitch:
         self.phase_us = phase_us
         self.reset_phase_us = reset_phase_us
         self.reservoirs: dict[int, Reservoir] = {}
-        self.changed: dict[int, Reservoir] = {}  # those with samples since the last update
-        # medians in milliseconds: all are divided by the same maximum, which changes no order
+        self.changed: dict[int, Reservoir] = {}  # the reservoirs with new samples
+        # The scores are medians in milliseconds. Cassandra divides them all by the largest, which
+        # does not change their order.
         self.scores: defaultdict[int, int] = defaultdict(int)
         self.slot = 0
         self.epoch = 0
-        self.since = self.until = 0  # between these, neither update nor reset is due
+        self.since = self.until = 0  # No update or reset is due between these two times.
 
     def sample(self, now: int, peer: int, milliseconds: int) -> None:
-        """The peer answered a read after so long, or did not within it."""
+        """Record that `peer` took `milliseconds` to respond to a read, or timed out after that
+        long.
+        """
         if self.enabled:
             if not self.since <= now < self.until:
                 self._tick(now)
@@ -174,8 +187,7 @@ class DynamicSnitch:
             self.changed[peer] = reservoir
 
     def _tick(self, now: int) -> None:
-        """Catch up with the updates that were due: between two samples all of them compute the
-        same."""
+        """Apply the score update and the reset that have become due since the last call."""
         slot = (now + self.phase_us) // self.update_us
         if slot != self.slot:
             self.slot = slot
@@ -199,9 +211,11 @@ class DynamicSnitch:
     def order(
         self, now: int, replicas: Sequence[int], distance: dict[int, int] | None = None
     ) -> list[int]:
-        """The replicas, best first. Order by score only if some replica is worse, by more than the
-        badness threshold, than the one that the scores would put in its place. `distance` is the
-        proximity that the snitch below goes by (0 near), if it does."""
+        """Return the replicas in the order in which a read should ask them.
+
+        The static order applies unless the scores differ by more than the badness threshold.
+        `distance` gives each node's distance for the static order, where 0 is nearest.
+        """
         if len(replicas) < 2:
             return list(replicas)
         if self.nearest_first:
@@ -216,8 +230,7 @@ class DynamicSnitch:
 
 
 def _offsets() -> tuple[int, ...]:
-    """EstimatedHistogram's bucket bounds, here in microseconds: each 1.2 times the one before, at
-    least one more."""
+    """Return the bucket bounds of Cassandra's EstimatedHistogram, which grow by a factor of 1.2."""
     bounds = [1]
     while bounds[-1] < 100_000_000_000:
         bounds.append(max(bounds[-1] + 1, (bounds[-1] * 12 + 5) // 10))
@@ -231,14 +244,18 @@ LANDMARK_RESET_US = 1_800_000_000
 
 @lru_cache(maxsize=2048)
 def _weight(step: int) -> int:
-    """Of a latency measured so many 64ths of a minute after the landmark: the half-life is a
-    minute, so a weight doubles in one."""
+    """Return the weight of a latency that was measured `step` 64ths of a minute after the landmark.
+
+    The weight doubles every minute.
+    """
     return ((GROWTH[step % 64] << (step // 64)) + (1 << 39)) >> 40
 
 
 class LatencyPercentile:
-    """The 99th percentile of recent latencies, refreshed each `update_us`; what a coordinator waits
-    before it asks one more replica. The latencies are weighed when it is asked for."""
+    """The p99 of recent request latencies, after which a coordinator asks one more replica.
+
+    The value is refreshed every `update_us`, but computed only when it is needed.
+    """
 
     def __init__(self, initial_us: int, update_us: int, phase_us: int) -> None:
         self.value_us = initial_us
@@ -248,17 +265,18 @@ class LatencyPercentile:
         self.landmark = 0
         self.latencies: list[tuple[int, int]] = []  # (when, microseconds), not yet weighed
         self.slot = 0
-        self.since = self.until = 0  # the slot's time
-        self.refreshed = -1  # how many of them the last refresh saw; -1: it has been worked out
+        self.since = self.until = 0  # the start and end of the current refresh period
+        # the number of latencies that the last refresh covers, or -1 if already computed
+        self.refreshed = -1
 
     def add(self, now: int, latency_us: int) -> None:
-        """An operation took so long, answered or not."""
+        """Record the latency of a request, whether the request succeeded or not."""
         if not self.since <= now < self.until:
             self._tick(now)
         self.latencies.append((now, latency_us))
 
     def _tick(self, now: int) -> None:
-        """Another refresh was due since the last look at the clock."""
+        """Note which latencies the newest refresh covers, if a refresh has become due."""
         slot = (now + self.phase_us) // self.update_us
         self.since = slot * self.update_us - self.phase_us
         self.until = self.since + self.update_us
@@ -267,7 +285,7 @@ class LatencyPercentile:
             self.refreshed = len(self.latencies)
 
     def _weigh(self, count: int) -> None:
-        """Put the first `count` latencies into their buckets."""
+        """Move the first `count` recorded latencies into the histogram's buckets."""
         for at, latency_us in self.latencies[:count]:
             age = at - self.landmark
             if age > LANDMARK_RESET_US:
@@ -278,32 +296,33 @@ class LatencyPercentile:
 
     @property
     def total(self) -> int:
-        """The weight of all latencies."""
+        """The total weight of all recorded latencies."""
         self.threshold(self.since)
         self._weigh(len(self.latencies))
         return sum(self.buckets)
 
     def past(self, age_us: int, counts: dict[int, int]) -> None:
-        """Latencies (microseconds -> how many) measured `age_us` before the clock's start."""
+        """Add latencies from `age_us` before the trial. `counts` maps microseconds to a count."""
         self.landmark = -age_us
         for latency_us, count in counts.items():
             self.buckets[bisect_left(OFFSETS, latency_us)] += count
 
     def _rescale(self, now: int) -> None:
-        """Old weights are divided by what a weight has grown to, 2**(minutes since the
-        landmark)."""
+        """Move the landmark to `now`, and halve all weights once for each minute that has
+        passed.
+        """
         halvings = (now - self.landmark) // 60_000_000
         self.buckets = [(count + (1 << halvings >> 1)) >> halvings for count in self.buckets]
         self.landmark = now
 
     def _percentile(self) -> int:
-        """getValue(0.99): the bound of the bucket in which 99 % of the weight is reached."""
+        """Return the upper bound of the histogram bucket that contains the p99 (getValue(0.99))."""
         reached = list(accumulate(self.buckets))
         index = bisect_left(reached, -(-reached[-1] * 99 // 100))
         return OFFSETS[min(index, len(OFFSETS) - 1)]
 
     def threshold(self, now: int) -> int:
-        """Microseconds to wait, as of the last refresh."""
+        """Return the p99 latency in microseconds, as of the last refresh."""
         if not self.since <= now < self.until:
             self._tick(now)
         if self.refreshed >= 0:

@@ -1,16 +1,13 @@
-"""Apache Cassandra 5.0, locator.TokenMetadata: which node owns which place on the ring while
-members come and go, as one node has heard of it.
+"""One Cassandra node's view of the token ring while nodes join and leave (5.0, TokenMetadata).
 
-Decides: the replicas of a place now, and those that it will have once all moves are done (pending).
-May not know: messages, time, which nodes are alive.
+The ring has evenly spaced positions, which the code calls places. Node i takes place i unless
+another node already has that place.
 
-- A newcomer is no replica until it has joined. Until then it is pending where it will be one
-  (TokenMetadata.calculatePendingRanges).
-- A node that leaves stays a replica until it has left. Those that take over from it are pending.
-- A node that replaces another takes its place.
-
-Simplified: node i's place is the i-th of an even ring, also before it joins, unless another has
-taken it.
+- A joining node is not a replica until it has joined. Until then it is a pending replica of its
+  future ranges (TokenMetadata.calculatePendingRanges).
+- A leaving node stays a replica until it has left, and the nodes that take over its ranges are
+  pending replicas.
+- A node that replaces another node takes that node's place.
 """
 
 from __future__ import annotations
@@ -22,12 +19,13 @@ from typing import Any
 from capray.policies.common import ring
 
 NORMAL, JOINING, LEAVING, LEFT = range(4)
-# what a node does, its place, and who removes it (-1: it does so itself)
+# A node's status: (state, place on the ring, the node that removes it or -1 if it leaves by
+# itself).
 Status = tuple[int, int, int]
 
 
 class Topology:
-    """One node's view of the ring."""
+    """One node's view of which node owns each place on the token ring."""
 
     def __init__(self, settings: Any, nodes: int, members: Iterable[int]) -> None:
         self.settings = settings
@@ -38,20 +36,22 @@ class Topology:
         self.leaving: set[int] = set()
 
     def place(self, key: str) -> int:
-        """The end of the range that a key falls into."""
+        """Return the place on the ring at which the token range of `key` ends."""
         return ring.owner(key, self.places, self.settings.partitioner)
 
     def place_of(self, node: int) -> int:
-        """A member's place on the ring; -1: it is no member."""
+        """Return a node's place on the ring, or -1 if the node is not a member."""
         return next((place for place, owner in self.normal.items() if owner == node), -1)
 
     def place_for(self, newcomer: int) -> int:
-        """Its own place, or where that is another's by now, the first that is free."""
+        """Return the place for a joining node, which is its own place or else the first free
+        place.
+        """
         free = [place for place in range(self.places) if place not in self.normal]
         return newcomer if newcomer in free or not free else free[0]
 
     def learn(self, node: int, status: Status) -> None:
-        """Take in a node's status."""
+        """Update the ring with a node's new status from gossip."""
         what, place, _ = status
         self.joining.pop(node, None)
         self.leaving.discard(node)
@@ -65,7 +65,9 @@ class Topology:
             self.normal = {at: owner for at, owner in self.normal.items() if owner != node}
 
     def natural(self, place: int, owners: dict[int, int] | None = None) -> tuple[int, ...]:
-        """The replicas of the range that ends at a place, its owner first."""
+        """Return the replicas of the token range that ends at `place`, with the range's owner
+        first.
+        """
         owners = self.normal if owners is None else owners
         settings, places = self.settings, self.places
         clockwise = (
@@ -82,18 +84,22 @@ class Topology:
         return {at: owner for at, owner in self.normal.items() if owner not in self.leaving}
 
     def heirs(self, place: int) -> tuple[int, ...]:
-        """The members that take over what those who leave hold of it."""
+        """Return the nodes that become replicas of the range at `place` because other nodes
+        leave.
+        """
         now = self.natural(place)
         return tuple(node for node in self.natural(place, self._staying()) if node not in now)
 
     def later(self, place: int) -> tuple[int, ...]:
-        """Its replicas once all that is under way is done."""
+        """Return the replicas that the range at `place` will have after all joins and
+        departures.
+        """
         owners = self._staying()
         owners.update((at, node) for node, at in self.joining.items())
         return self.natural(place, owners)
 
     def pending(self, place: int) -> tuple[int, ...]:
-        """The nodes that will be replicas and are none yet: writes go there too."""
+        """Return the future replicas of the range at `place`, which already receive its writes."""
         if not self.joining and not self.leaving:
             return ()
         now = self.natural(place)

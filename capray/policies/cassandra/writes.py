@@ -1,13 +1,11 @@
-"""Apache Cassandra 5.0, service.StorageProxy.mutate: how a coordinator writes.
+"""The coordinator of Cassandra's writes (5.0, service.StorageProxy.mutate).
 
-Decides: which replicas a write is sent to, when it is answered, for which of them a hint is kept.
-May not know: links, faults. A replica's silence is all that it sees.
-
-- All living replicas are asked (locator.ReplicaPlans.forWrite, StorageProxy.sendToHintedReplicas).
-- The reaper writes a silent replica's hint after the time-out, at every level
-  (net.RequestCallbacks, service.AbstractWriteResponseHandler.onFailure).
-- At ANY a stored hint is enough (StorageProxy.hintMutations).
-- A coordinator's timestamps never repeat (service.ClientState.getTimestamp).
+- A write goes to all live replicas (locator.ReplicaPlans.forWrite,
+  StorageProxy.sendToHintedReplicas).
+- At every consistency level, the coordinator stores a hint for a replica that has not responded by
+  the timeout (net.RequestCallbacks, service.AbstractWriteResponseHandler.onFailure).
+- At the level ANY, a stored hint counts as an acknowledgement (StorageProxy.hintMutations).
+- A coordinator never uses a timestamp twice (service.ClientState.getTimestamp).
 """
 
 from __future__ import annotations
@@ -24,17 +22,17 @@ from capray.replica import NEVER_US, Request
 
 
 class PendingWrite(msgspec.Struct, eq=False):
-    """One write under way at its coordinator."""
+    """An unfinished write on its coordinator."""
 
     id: int
     request: int
     key: str
     cell: Cell
-    started: int  # by `elapsed`
+    started: int  # on the monotonic clock
     missing: list[list[int]]  # [data centre, acknowledgements still needed]
-    waiting: list[int] = []  # replicas asked and silent
+    waiting: list[int] = []  # the replicas that were asked and have not responded
     answered: bool = False
-    at_any: bool = False  # a stored hint is enough
+    at_any: bool = False  # whether a stored hint counts as an acknowledgement
 
 
 @mypyc_attr(allow_interpreted_subclasses=True)
@@ -54,8 +52,11 @@ class Writes:
         )
 
     def timestamp(self) -> int:
-        """A write's timestamp, never twice the same here: the coordinator's are milliseconds x 1000
-        (ClientState), a driver's microseconds."""
+        """Return a timestamp in microseconds that is higher than all earlier ones of this node.
+
+        With `timestamps=coordinator`, the clock is first rounded down to milliseconds
+        (ClientState).
+        """
         now = self.host.now
         if self.host.settings.timestamps == "coordinator":
             now -= now % 1000
@@ -63,8 +64,9 @@ class Writes:
         return self.last_timestamp
 
     def begin(self, request: Request, needs: Needs, at_any: bool) -> None:
-        """A client's write or delete: refuse it if too few replicas are alive, else send it to all
-        of them."""
+        """Send a write or delete to all replicas, or reject it as UNAVAILABLE if too few are
+        alive.
+        """
         host, now, started = self.host, self.host.now, self.host.elapsed
         replicas = host.replicas(request.key)
         pending = host.pending(request.key)
@@ -72,7 +74,7 @@ class Writes:
             replicas += pending
             needs = needs if at_any else self.with_pending(needs, pending)
         if not at_any and not host.enough(needs, host.living(replicas)):
-            self.percentile.add(started, 1)  # StorageProxy.mutate counts every outcome's latency
+            self.percentile.add(started, 1)  # StorageProxy.mutate counts failed writes too.
             host.reply(request.id, "fail", None, "UNAVAILABLE")
             return
         cell = (self.timestamp(), request.value, now if request.value is None else 0)
@@ -90,16 +92,18 @@ class Writes:
             host.deadline(started + self.timeout_us, self.pending, self._timed_out, write.id)
 
     def with_pending(self, needs: Needs, pending: tuple[int, ...]) -> Needs:
-        """One more acknowledgement for each node that will be a replica and is none yet."""
+        """Return `needs` with one more acknowledgement for each pending replica."""
         dcs = [self.host.dc_of[node] for node in pending]
         return tuple(
             (dc, count + (len(dcs) if dc == EVERY else dcs.count(dc))) for dc, count in needs
         )
 
     def _send(self, write: PendingWrite, replicas: tuple[int, ...]) -> None:
-        """sendToHintedReplicas: the living are asked, for those known to be down a hint is stored
-        at once; the own replica comes last. With a batch commit log the own replica is asked by
-        message too, so that it acknowledges when its sync is complete."""
+        """Send a write to the live replicas, and store hints for the others (sendToHintedReplicas).
+
+        The coordinator's own replica comes last. With a batch commit log, that replica also gets a
+        message, so that it acknowledges only after its sync.
+        """
         host = self.host
         message = Mutation(write.id, write.key, write.cell, host.now)
         at_once = host.periodic and host.node in replicas
@@ -122,7 +126,9 @@ class Writes:
             self._count(write, host.dc_of[host.node])
 
     def _count(self, write: PendingWrite, dc: int) -> None:
-        """One more acknowledgement (for ANY also a hint stored); answer when there are enough."""
+        """Count an acknowledgement from data centre `dc`, and tell the client once there are
+        enough.
+        """
         if not count_answer(write.missing, dc) or write.answered:
             return
         write.answered = True
@@ -131,7 +137,7 @@ class Writes:
         self.host.reply(write.request, "ok")
 
     def on_ack(self, src: int, number: int) -> None:
-        """A replica has applied it."""
+        """Handle a replica's acknowledgement of a write."""
         write = self.pending.get(number)
         if write is None or src not in write.waiting:
             return
@@ -142,17 +148,21 @@ class Writes:
             del self.pending[number]
 
     def follow(self, number: int, key: str, cell: Cell, waiting: list[int]) -> None:
-        """A commit of Paxos's was sent under this number: those of `waiting` that do not
-        acknowledge it get a hint (AbstractWriteResponseHandler.onFailure)."""
+        """Track a Paxos commit like a write, so that replicas that stay silent get a hint.
+
+        The hints follow AbstractWriteResponseHandler.onFailure.
+        """
         if waiting:
             now = self.host.elapsed
             self.pending[number] = PendingWrite(number, 0, key, cell, now, [], waiting, True)
             self.host.arm_reaper()
 
     def _timed_out(self, number: int) -> None:
-        """WriteTimeout: it may still take effect. At ANY, hints for all other replicas are stored
-        in its place, and that is success (hintMutations; the reaper stores those of the silent ones
-        once more)."""
+        """Report a WriteTimeout, after which the write may still take effect.
+
+        At the level ANY, the coordinator instead stores hints for all other replicas and reports
+        success (hintMutations).
+        """
         write = self.pending[number]
         if write.answered:
             return
@@ -166,7 +176,9 @@ class Writes:
             host.reply(write.request, "info", None, "WriteTimeout")
 
     def _hint(self, write: PendingWrite, nodes: list[int]) -> bool:
-        """Store hints for those of these nodes that get any. Returns whether one did."""
+        """Store a hint for each of `nodes` that is within the hint window. Return whether any
+        was.
+        """
         hints = self.host.hints
         hinted = [node for node in nodes if hints.should_hint(node)]
         for node in hinted:
@@ -174,8 +186,9 @@ class Writes:
         return bool(hinted)
 
     def reap(self, now: int) -> int:
-        """Callbacks that expired: each silent replica gets a hint, whether the write was answered
-        or not. Returns when the next will."""
+        """Expire old writes, store hints for their silent replicas, and return the next expiry
+        time.
+        """
         waiting = list(self.pending.values())
         for write in waiting:
             if write.started + self.timeout_us >= now:
