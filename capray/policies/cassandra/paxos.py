@@ -165,12 +165,12 @@ class Paxos:
         replicas must apply the result, and defaults to a quorum of the participants.
         """
         host = self.host
-        here = host.dc_of[host.node]
-        pending = [n for n in host.pending(key) if not local or host.dc_of[n] == here]
-        participants = [n for n in host.replicas(key) if not local or host.dc_of[n] == here]
+        local_dc = host.dc_of[host.node]
+        pending = [n for n in host.pending(key) if not local or host.dc_of[n] == local_dc]
+        participants = [n for n in host.replicas(key) if not local or host.dc_of[n] == local_dc]
         participants += pending
         living = [n for n in participants if host.gossiper.alive[n]]
-        needs = ((here if local else EVERY, majority(len(participants))),)
+        needs = ((local_dc if local else EVERY, majority(len(participants))),)
         t = Transaction(
             host.new_id(),
             request,

@@ -206,8 +206,8 @@ class Reads:
         """
         host, now = self.host, self.host.elapsed
         cell = host.cells.get(read.key, ABSENT)
-        took = now + self._stage_latency(self.settings.local_stage_latency_us) - read.started
-        self.snitch.sample(now, host.node, took // 1000)
+        latency_us = now + self._stage_latency(self.settings.local_stage_latency_us) - read.started
+        self.snitch.sample(now, host.node, latency_us // 1000)
         if only_digest:
             self._answer(read, host.node, digest(cell), None)
         else:
@@ -247,8 +247,8 @@ class Reads:
             return not self.always_speculates and len(read.contacts) < len(read.candidates)
         dc, needed = read.needs[0]
         replicas = host.replicas(read.key)
-        there = replicas if dc == EVERY else [n for n in replicas if host.dc_of[n] == dc]
-        return needed >= majority(len(there))
+        eligible = replicas if dc == EVERY else [n for n in replicas if host.dc_of[n] == dc]
+        return needed >= majority(len(eligible))
 
     # ---- Handling responses ----------------------------------------------------------------------
     def on_answer(self, src: int, read_id: int, its_digest: int, cell: Cell | None) -> None:
@@ -278,8 +278,10 @@ class Reads:
         if src in self.unread:
             self.unread.remove(src)
             ended += self._stage_latency(self.settings.first_read_latency_us)
-        took: int = ended - (ended + self.tick_phase) % self.settings.clock_tick_us - read.started
-        return took // 1000 if took >= 0 else -(-took // 1000)
+        latency_us: int = (
+            ended - (ended + self.tick_phase) % self.settings.clock_tick_us - read.started
+        )
+        return latency_us // 1000 if latency_us >= 0 else -(-latency_us // 1000)
 
     def _stage_latency(self, mean: int) -> int:
         """Sample a thread pool's delay, which is half of `mean` plus a nearly exponential part.

@@ -69,11 +69,11 @@ class Repair:
         self.trees[src] = message.tree
         if len(self.trees) < len(self.participants):
             return
-        for index, one in enumerate(self.participants):
-            for other in self.participants[index + 1 :]:
-                leaves = merkle.difference(self.trees[one], self.trees[other])
+        for index, first in enumerate(self.participants):
+            for second in self.participants[index + 1 :]:
+                leaves = merkle.difference(self.trees[first], self.trees[second])
                 if leaves:
-                    self.host.send(one, SyncRequest(self.host.node, leaves, other))
+                    self.host.send(first, SyncRequest(self.host.node, leaves, second))
 
     def on_sync(self, src: int, message: SyncRequest) -> None:
         """Stream the rows of the differing leaves to the peer, and ask for the peer's rows."""

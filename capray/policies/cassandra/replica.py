@@ -106,21 +106,21 @@ class Cassandra(Server):
         for write in reversed(self.writes.pending.values()):
             if not write.answered:
                 more = sum(max(0, missing) for _, missing in write.missing)
-                says = f"writes {write.key}: waits for {more} more to acknowledge it"
-                return Doing(says, tuple(write.waiting), alive, more=more)
+                status = f"writes {write.key}: waits for {more} more to acknowledge it"
+                return Doing(status, tuple(write.waiting), alive, more=more)
         for read in reversed(self.reads.pending.values()):
             if not read.enough():
                 more = sum(max(0, missing) for _, missing in read.missing)
-                says = f"reads {read.key}: waits for {more} more to answer"
-                return Doing(says, tuple(sorted(read.sent)), alive, more=more)
+                status = f"reads {read.key}: waits for {more} more to answer"
+                return Doing(status, tuple(sorted(read.sent)), alive, more=more)
         copies = sum(self.settings.factors(self.nodes))
         writes, reads = (sum(n for _, n in needs) for needs in (self.writes.needs, self.read_needs))
         have = "has" if writes == 1 else "have"
-        says = f"answers a write when {writes} of {copies} nodes {have} it, a read from {reads}"
+        status = f"answers a write when {writes} of {copies} nodes {have} it, a read from {reads}"
         missed = self.hints.targets()
         if missed:
-            says += f"; keeps what {' and '.join(map(node_placeholder, missed))} missed"
-        return Doing(says, missed, alive, reads=reads, writes=writes, copies=copies)
+            status += f"; keeps what {' and '.join(map(node_placeholder, missed))} missed"
+        return Doing(status, missed, alive, reads=reads, writes=writes, copies=copies)
 
     # ---- Start, restart and requests -------------------------------------------------------------
     def on_start(self) -> None:
@@ -202,26 +202,28 @@ class Cassandra(Server):
 
     def on_request(self, request: Request) -> None:
         """Coordinate a client's request. A write of None is a delete, which stores a tombstone."""
-        reads, own = request.f == "read", request.level
+        is_read, request_level = request.f == "read", request.level
         settings = self.settings
-        level = own or (settings.read_consistency if reads else settings.write_consistency)
+        level = request_level or (
+            settings.read_consistency if is_read else settings.write_consistency
+        )
         if not self.serves:
             self.reply(request.id, "fail", None, REFUSED)
         elif request.f in CONDITIONS:
             condition = CONDITIONS[request.f](request.value)
-            local, commit = self._is_local_serial(own), self._commit_needs(own)
+            local, commit = self._is_local_serial(request_level), self._commit_needs(request_level)
             self.paxos.begin(request.id, request.key, None, False, local, condition, commit)
         elif level in SERIAL_LEVELS and request.f != "write-for":
             local = level == "LOCAL_SERIAL"
-            commits = None if reads else self._commit_needs(own)
-            self.paxos.begin(request.id, request.key, request.value, reads, local, None, commits)
-        elif reads:
-            needs = self.needs_at(own) if own else self.read_needs
+            commits = None if is_read else self._commit_needs(request_level)
+            self.paxos.begin(request.id, request.key, request.value, is_read, local, None, commits)
+        elif is_read:
+            needs = self.needs_at(request_level) if request_level else self.read_needs
             self.reads.begin(request.id, request.key, needs, self.elapsed)
         else:
             if request.f == "write-for":
                 request = replace(request, value=with_expiry(request.value, self.now))
-            needs = self.needs_at(own) if own else self.writes.needs
+            needs = self.needs_at(request_level) if request_level else self.writes.needs
             self.writes.begin(request, needs, level == "ANY")
 
     def on_call(self, client: int, request: Request) -> None:
@@ -241,7 +243,7 @@ class Cassandra(Server):
         level = own if own in SERIAL_LEVELS else self.settings.write_consistency
         return bool(level == "LOCAL_SERIAL")
 
-    def _commit_needs(self, own: str) -> ring.Needs:
+    def _commit_needs(self, request_level: str) -> ring.Needs:
         """Return how many replicas must apply a lightweight transaction before the client's
         response.
 
@@ -249,8 +251,10 @@ class Cassandra(Server):
         (StorageProxy.commitPaxos).
         """
         settings = self.settings
-        levels = own, settings.write_consistency, settings.commit_consistency
-        level = next(one for one in levels if one and one not in SERIAL_LEVELS)
+        levels = request_level, settings.write_consistency, settings.commit_consistency
+        level = next(
+            candidate for candidate in levels if candidate and candidate not in SERIAL_LEVELS
+        )
         return () if level == "ANY" else self.needs_at(level)
 
     def on_message(self, src: int, message: Any) -> None:

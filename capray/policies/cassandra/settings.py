@@ -278,10 +278,10 @@ class CassandraSettings(Settings, frozen=True):
         for field in ("read_consistency", "write_consistency", "commit_consistency"):
             level = getattr(self, field)
             for dc, count in requirements(level, factors, 0):
-                have = sum(factors) if dc == EVERY else factors[dc]
-                if count > have:
+                replicas = sum(factors) if dc == EVERY else factors[dc]
+                if count > replicas:
                     problems.append(
-                        f"{field}: {level} is not accepted with {have} replicas of a key; "
+                        f"{field}: {level} is not accepted with {replicas} replicas of a key; "
                         f"it needs {block_for(level, factors)}"
                     )
         return problems

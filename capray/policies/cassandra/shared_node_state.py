@@ -140,8 +140,10 @@ class Server(Replica):
         if self.dc_of[node] != self.dc_of[self.node]:
             return 2
         settings = self.settings
-        there, here = (ring.rack(n, settings.centres, settings.racks) for n in (node, self.node))
-        return int(settings.strategy != "simple" and there != here)
+        peer_rack, own_rack = (
+            ring.rack(n, settings.centres, settings.racks) for n in (node, self.node)
+        )
+        return int(settings.strategy != "simple" and peer_rack != own_rack)
 
     def peek(self, key: str) -> Any:
         """Return this node's value of `key`, or None if the key is missing or deleted."""

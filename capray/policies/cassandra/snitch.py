@@ -39,7 +39,9 @@ def _halving(steps: int, scale: int) -> tuple[int, ...]:
     table = [scale]
     while len(table) < steps:
         following = [*table[1:], scale // 2]
-        table = [one for a, b in zip(table, following, strict=True) for one in (a, isqrt(a * b))]
+        table = [
+            entry for a, b in zip(table, following, strict=True) for entry in (a, isqrt(a * b))
+        ]
     return tuple(table)
 
 
