@@ -6,6 +6,7 @@ of MARKS.
 """
 
 import ast
+import os
 import re
 import sys
 import textwrap
@@ -251,7 +252,10 @@ def written(page: Path, found: re.Match[str], measure: bool) -> str:
 
 
 # what `capray choose` prints is held by tests/choose/test_choose.py, which runs it anyway
-HELD = [one for one in MARKED if not one[1].startswith("capray choose")]
+SKIPPED = ("capray choose",)
+if not os.environ.get("CAPRAY_FULL"):
+    SKIPPED += ("capray run --config",)  # This command takes about 8 s of CPU time.
+HELD = [one for one in MARKED if not one[1].startswith(SKIPPED)]
 
 
 @pytest.mark.parametrize(("page", "mark", "sealed", "text"), HELD, ids=[one[1] for one in HELD])
