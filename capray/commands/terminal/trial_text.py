@@ -29,7 +29,8 @@ Measurement = Mapping[str, Any]
 LONG_US = 1_000_000  # A shorter outage or lag is not worth a line.
 MOST_FAULTS = 3  # Further faults are only counted, and --all lists them.
 MOST_SIDES = 4  # The sides of a partition into more parts are only counted.
-PRIMARY_POLICIES = ("redis", "postgres", "patroni", "mongodb")  # Their leader is called a primary.
+# The policies whose leader is called a primary.
+PRIMARY_POLICIES = ("redis", "postgres", "patroni", "mongodb", "mysql")
 
 
 def _details(record: Record, scenario: Scenario | None) -> FaultDetails:

@@ -2,6 +2,66 @@
 
 from __future__ import annotations
 
+from typing import NamedTuple
+
+
+class Difference(NamedTuple):
+    """The reason for a difference in `metrics`, in the runs whose name contains `run`."""
+
+    run: str
+    metrics: tuple[str, ...]
+    reason: str
+
+
+_BACKLOG = (
+    "The real server needed time to work off the writes that had queued up. Simulated statements "
+    "take no CPU time."
+)
+DIFFERENCES = (
+    Difference(
+        "no fault",
+        ("deadlocks_per_1000", "lost_per_1000", "nobody_pct", "done_pct"),
+        "The value depends on how long transactions overlap, which varied with the load on the real "
+        "machine. The real runs themselves differ by more than this gap.",
+    ),
+    Difference(
+        "async, promote_after",
+        ("lost", "errant"),
+        "Every write in the partition is lost in both cases. By chance, two of the three real runs "
+        "sent only about 265 writes, where 300 are expected.",
+    ),
+    Difference(
+        "source restarted while partitioned for 20 s",
+        ("fresh_s", "stalest_s"),
+        "The real kernel sends the killed source's FIN behind data that has waited since the start "
+        "of the partition. The simulated network counts the retransmissions from the kill, 5 s later.",
+    ),
+    Difference("no timeout", ("write_gap_s", "stalest_s"), _BACKLOG),
+    Difference("source killed", ("write_gap_s",), _BACKLOG),
+    Difference("primary partitioned for 8 s", ("write_gap_s",), _BACKLOG),
+    Difference("consistency=AFTER", ("write_gap_s",), _BACKLOG),
+    Difference(
+        "consistency=BEFORE",
+        ("write_gap_s", "expelled_s"),
+        "The real group asked for the expulsion after 20 s, but decided it 40 s later, presumably "
+        "behind the messages of all waiting reads. The model has no such queue.",
+    ),
+    Difference(
+        "secondary partitioned",
+        ("write_gap_s", "expelled_s"),
+        "Real XCom sometimes stalls for seconds on the slots of a silent member, which can also delay "
+        "the expulsion. The model has only the typical delay of a commit.",
+    ),
+    Difference(
+        "primary paused",
+        ("stalest_s",),
+        "The paused member recovered within 5 s in all real runs. The model samples from the recovery "
+        "times after all faults, which are mostly longer.",
+    ),
+)
+
 
 def explain_difference(run: str, metric: str) -> str:
-    return "Not explained."
+    """Return why the real median of `metric` in the run named `run` differs from the trials."""
+    reasons = (one.reason for one in DIFFERENCES if one.run in run and metric in one.metrics)
+    return next(reasons, "Not explained.")
