@@ -14,8 +14,8 @@ from typing import Any
 
 from capray.configs.cluster import ClusterConfig, Draft
 from capray.configs.entries import Entry, Section, is_secret_key, normalize
-from capray.configs.loader import Loader
-from capray.configs.parse_file import parse_file
+from capray.configs.parsing.loader import Loader
+from capray.configs.parsing.parse_file import parse_file
 from capray.configs.products import PRODUCTS
 from capray.configs.set_options import translate_set_options
 from capray.configs.values import (

@@ -116,6 +116,8 @@ def complete_patroni(draft: Draft) -> None:
 def patroni_ignores(entry: Entry, section: Section, setting: str) -> str:
     """Return why Patroni does not read a key at this place, or "" if it does."""
     cluster_wide = ("ttl", "loop_wait", "retry_timeout", "primary_start_timeout", "failsafe_mode")
+    if entry.parents[:1] == ("bootstrap",) and "dcs" not in entry.parents:
+        return "it is outside bootstrap.dcs, where Patroni does not read it"
     if entry.parent == "postgresql" and setting.startswith(("synchronous_commit", "wal_", "hot_")):
         return "it is outside postgresql.parameters, where Patroni does not read it"
     if not setting.startswith((*cluster_wide, "synchronous_mode", "maximum_lag_on_failover")):

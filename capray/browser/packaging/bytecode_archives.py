@@ -22,7 +22,7 @@ SAMPLE = HOME / "capray/browser/exercises/sample.py"
 # Of these only what was loaded goes along; of all else the whole.
 NEEDLESS = """
     capray/benchmarks capray/choose capray/commands capray/rendering capray/report capray/studies
-    capray/sweep capray/why capray/browser/exercises capray/browser/web mpmath/tests
+    capray/configs capray/sweep capray/why capray/browser/exercises capray/browser/web mpmath/tests
     _pyrepl argparse asyncio concurrent curses dbm doctest email encodings ftplib http imaplib
     logging mailbox multiprocessing optparse pdb pickletools poplib pydoc smtplib sqlite3 tarfile
     unittest urllib venv wsgiref xml xmlrpc _pydecimal _pyio

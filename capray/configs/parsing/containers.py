@@ -10,11 +10,15 @@ import re
 from pathlib import PurePosixPath
 
 from capray.configs.cluster import ASSUMED_NODES
-from capray.configs.embedded import parse_client_code, parse_flags, parse_sentinel_directives
 from capray.configs.entries import Entry, Section, last_value, normalize
-from capray.configs.loader import Loader
+from capray.configs.parsing.embedded import (
+    parse_client_code,
+    parse_flags,
+    parse_sentinel_directives,
+)
+from capray.configs.parsing.loader import Loader
+from capray.configs.parsing.yaml_files import Tree, as_mapping, flatten, scalars
 from capray.configs.products import PRODUCTS, product_by_keys, product_by_name, product_of_file
-from capray.configs.yaml_files import Tree, as_mapping, flatten, scalars
 
 # A service or an image with one of these words in its name is a tool or a client, not a server.
 _NOT_A_SERVER = re.compile(

@@ -11,9 +11,9 @@ import re
 from collections.abc import Iterator
 from pathlib import Path
 
-from capray.configs.embedded import holds_flags, parse_flags, parse_sentinel_directives
 from capray.configs.entries import Entry, apply_placeholder_defaults, blank_out_templates, unquote
-from capray.configs.loader import Loader
+from capray.configs.parsing.embedded import holds_flags, parse_flags, parse_sentinel_directives
+from capray.configs.parsing.loader import Loader
 
 _PAIR = re.compile(
     r"(?:(?:export|ENV|(?i:ALTER SYSTEM SET|CONFIG SET))\s+|Environment=\"?)?"

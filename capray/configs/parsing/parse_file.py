@@ -4,18 +4,18 @@ from __future__ import annotations
 
 import re
 
-from capray.configs.containers import compose_sections, is_compose, resource_sections
-from capray.configs.embedded import parse_client_code
 from capray.configs.entries import (
     Entry,
     Section,
     apply_placeholder_defaults,
     blank_out_templates,
 )
-from capray.configs.line_files import parse_lines
-from capray.configs.loader import Loader
+from capray.configs.parsing.containers import compose_sections, is_compose, resource_sections
+from capray.configs.parsing.embedded import parse_client_code
+from capray.configs.parsing.line_files import parse_lines
+from capray.configs.parsing.loader import Loader
+from capray.configs.parsing.yaml_files import InvalidYaml, load_documents, looks_like_yaml, scalars
 from capray.configs.products import product_by_name, product_of_file
-from capray.configs.yaml_files import InvalidYaml, load_documents, looks_like_yaml, scalars
 from capray.policies.common.render_config_files import FILES, config_keys
 
 _YAML_NAME = re.compile(r"(?i)\.ya?ml\b")

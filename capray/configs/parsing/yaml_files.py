@@ -13,15 +13,15 @@ from typing import Any, TypeAlias
 
 import yaml
 
-from capray.configs.embedded import holds_flags, parse_flags
 from capray.configs.entries import (
     Entry,
     apply_placeholder_defaults,
     blank_out_templates,
     is_secret_key,
 )
-from capray.configs.line_files import parse_lines
-from capray.configs.loader import MAX_DEPTH, Loader
+from capray.configs.parsing.embedded import holds_flags, parse_flags
+from capray.configs.parsing.line_files import parse_lines
+from capray.configs.parsing.loader import MAX_DEPTH, Loader
 
 Tree: TypeAlias = "str | list[Tree] | dict[str, Tree]"
 _SAFE_LOADER = getattr(yaml, "CSafeLoader", yaml.SafeLoader)
