@@ -91,6 +91,8 @@ def folder(tmp_path, monkeypatch):
     (tmp_path / "tests").symlink_to(ROOT / "tests")
     (tmp_path / "docs").symlink_to(ROOT / "docs")
     (tmp_path / "experiments").mkdir()
+    for sweep in (ROOT / "experiments").glob("*.toml"):
+        shutil.copy(sweep, tmp_path / "experiments")
     monkeypatch.chdir(tmp_path)
     return tmp_path
 

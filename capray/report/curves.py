@@ -217,7 +217,9 @@ def add_real_trials(curves: Curves, rows: Sequence[Row]) -> Curves:
         points = {label: real_points(panel, line) for label, line in panel.points.items()}
         return panel._replace(real_points=points)
 
-    caption = f"Lines: {curves.caption} Markers: Each is one trial. {describe_real_servers(rows)}"
+    of_lines = curves.caption.replace("The trials are simulated", "The lines are simulated")
+    of_lines = of_lines.replace("Points are means", "The lines join means")
+    caption = f"{of_lines} Each marker is one real trial. {describe_real_servers(rows)}"
     panels = [[with_real_points(panel) for panel in row] for row in curves.panels]
     return curves._replace(panels=panels, caption=caption)
 

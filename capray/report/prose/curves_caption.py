@@ -52,7 +52,9 @@ def describe_real_servers(rows: Sequence[Row]) -> str:
         return ""
     sentence = f"The real trials ran on {join_names(servers)}."
     if busy := sum(bool(row.get("machine_busy")) for row in rows):
-        sentence += f" The machine was too busy in {busy} of {len(rows)}, so do not trust them."
+        sentence += (
+            f" The machine was too busy in {busy} of {len(rows)} trials, which are unreliable."
+        )
     return sentence
 
 
