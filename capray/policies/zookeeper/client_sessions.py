@@ -1,34 +1,31 @@
-"""The clients of one ZooKeeper server: ZooKeeper Programmer's Guide 3.8, "ZooKeeper Sessions" and
-"Consistency Guarantees"; kazoo 2.8; of 3.8, NIOServerCnxn, LearnerSessionTracker, CommitProcessor.
+"""The client sessions of one ZooKeeper server.
 
-Decides: what clients are told: answered, refused, or connection lost.
-May not know: quorums, leaders; how a client elsewhere chooses its server
-(capray/clients/zookeeper.py).
+The sources are "ZooKeeper Sessions" and "Consistency Guarantees" in the Programmer's Guide,
+NIOServerCnxn, LearnerSessionTracker and CommitProcessor of version 3.8, and kazoo 2.8.
 
-A session is created and closed by a transaction.
-- It is first in, first out: a read waits for the writes before it on its session, not for another
-  session's.
-- The leader closes it when nothing was heard of its client for its time-out. Its server closes the
-  connection as soon as it has applied that.
-- A session that comes back is shown to the leader, which knows whether it lives.
-- A lock is asked for once, and answered when the session is first in its line
+Transactions create and close sessions:
+
+- A session is FIFO, so a read waits for earlier writes of the same session.
+- The leader closes a session whose client was silent for the session timeout. The client's server
+  closes the connection when it applies that transaction.
+- When a client reconnects, its server asks the leader whether the session is still alive.
+- A lock request gets its response when the session is first in the lock's queue
   (policies/common/distributed_locks.py).
 
-A node's own application has a client library beside its server, and speaks to that server only.
-- Before the first connection it waits, as kazoo's start() does. Later, what is asked without a
-  connection fails at once, and the library tries again each 0.1 to 0.3 s.
-- When its server stops serving, a write on its way is of unknown outcome (CONNECTIONLOSS) and a
-  read has failed.
-- The measured clients had one session for reads and one for writes, or one for both. All operations
-  of a node share them, so `Request.session` plays no part.
-- Simplified, and why: its heart-beats are not messages of their own. A connected client's session
-  counts as heard of in each of its server's answers to the leader's ping, which differs from a
-  third of its time-out by less than expiry is rounded to.
+The client on a server's own node talks only to that server:
 
-A client on another machine begins its connection with `connect`, and is told its session, or 0
-where that has expired. One that asks with [session, time-out] is told the time-out that it is
-granted, too (processConnectRequest); 0 asks for the settings'. A server that does not serve
-closes the connection at once.
+- Requests wait for the first connection, as in kazoo's start(). Later, a request without a
+  connection fails at once, and the client reconnects every 0.1 to 0.3 s.
+- If the server stops serving, a pending write has an unknown outcome (CONNECTIONLOSS), and a
+  pending read fails.
+- All operations of the node share one or two sessions, so `Request.session` is not used.
+- The client sends no heartbeats. While it is connected, its server reports the session as alive in
+  each response to the leader's ping. The difference is smaller than the rounding of expiry times.
+
+A remote client (capray/clients/zookeeper.py) starts with a `connect` request. The response is the
+session id, or 0 if the session has expired. A client that sends [session, timeout] also receives
+the granted timeout (processConnectRequest). A server that is not serving closes the connection at
+once.
 """
 
 from __future__ import annotations
@@ -59,7 +56,7 @@ if TYPE_CHECKING:
     from capray.policies.zookeeper.replica import ZooKeeper
 
 DOWN, CONNECTING, CONNECTED = range(3)
-OWN = -1  # this node's own application
+OWN = -1  # the client number of the application on this node
 NOT_SERVING = "not serving"
 LOST = "connection loss"
 EXPIRED = "session expired"
@@ -69,49 +66,51 @@ UPDATES = {"write": SET, "cas": CHECK_AND_SET, "release": RELEASE}
 
 
 class QueuedOperation:
-    """An operation that waits on its session."""
+    """A client request in a session's FIFO queue."""
 
     def __init__(self, session: Session, request: Request, done: bool) -> None:
         self.session = session
         self.request = request
-        self.done = done  # it may be answered as soon as it is first in line
-        self.error = ""  # why the leader refused it; "": it did not
+        self.done = done  # whether the response can be sent once it is first in the queue
+        self.error = ""  # the leader's error, or an empty string
 
 
 class Session:
-    """A client's connection to this server."""
+    """A client's session and its connection to this server."""
 
     def __init__(self, client: int = OWN, starting: bool = False) -> None:
-        self.client = client  # its machine
-        self.id = 0  # 0: none yet, or expired
-        self.asked_us: int | None = None  # the time-out that its client has named
+        self.client = client  # the client's host number, or OWN
+        self.id = 0  # 0 before the session is created and after it has expired
+        self.asked_us: int | None = None  # the timeout that the client requested
         self.state = DOWN
         self.queue: deque[QueuedOperation] = deque()
-        self.starting = starting  # before the first connection
-        self.waiting: list[Request] = []  # for that
+        self.starting = starting  # true until the first connection
+        self.waiting: list[Request] = []  # the requests that wait for the first connection
 
 
 @mypyc_attr(allow_interpreted_subclasses=True)
 class Clients:
-    """The requests that this server's clients have under way."""
+    """The sessions and the unfinished requests of one server's clients."""
 
     def __init__(self, peer: ZooKeeper, starting: bool) -> None:
         settings = peer.settings
         self.peer = peer
         own = 2 if settings.sessions == "split" else 1
         self.sessions = [Session(OWN, starting) for _ in range(own)]
-        self.visitors: dict[int, Session] = {}  # by the client's machine
+        self.visitors: dict[int, Session] = {}  # a remote client's host number -> its session
         self.syncs = settings.read_mode == "sync"
-        # request -> the entry of one that waits for the ensemble
+        # request id -> a request that waits for the leader
         self.entries: dict[int, QueuedOperation] = {}
-        self.opening: dict[int, Session] = {}  # by the request for it; an own one by its place
-        self.heard: set[int] = set()  # visitors' sessions heard of since the leader last asked
-        self.in_line: dict[tuple[int, str], int] = {}  # session, lock -> the request that waits
+        # The sessions that are connecting, by request id or, for the local client, by index.
+        self.opening: dict[int, Session] = {}
+        # remote sessions that were active since the leader's last ping
+        self.heard: set[int] = set()
+        self.in_line: dict[tuple[int, str], int] = {}  # (session, lock) -> the waiting request
         self.leader = -1
 
     # ---- operations ------------------------------------------------------------------------------
     def ask(self, request: Request) -> None:
-        """Take a request of the application on this node."""
+        """Handle a request from the client on this server's own node."""
         reads = request.f == "read"
         session = self.sessions[0 if reads else -1]
         if session.state == CONNECTED:
@@ -122,7 +121,7 @@ class Clients:
             self.peer.reply(request.id, "fail", None, NOT_SERVING)
 
     def call(self, client: int, request: Request) -> None:
-        """The next packet of a connection from another machine."""
+        """Handle a request from the remote client `client`."""
         peer, session = self.peer, self.visitors.get(client)
         if not peer.serving:
             peer.close(client)
@@ -147,7 +146,10 @@ class Clients:
                 peer.reply(request.id, "fail", None, NO_SUCH)
 
     def serve(self, session: Session, request: Request, update: int | None) -> None:
-        """Take what a connected session asks: an update of that kind, or (None) a read."""
+        """Forward a session's write to the leader, or serve its read in FIFO order.
+
+        `update` is the transaction's operation, or None for a read.
+        """
         peer = self.peer
         if update is not None:
             peer.send(
@@ -171,13 +173,14 @@ class Clients:
             self.peer.reply(request.id, "ok", value)
 
     def _wait(self, session: Session, request: Request) -> None:
-        """Put a request behind those of its session until the ensemble has answered."""
+        """Queue a request in its session until the leader's result arrives."""
         entry = self.entries[request.id] = QueuedOperation(session, request, False)
         session.queue.append(entry)
 
     def finished(self, request: int, error: str = "") -> None:
-        """A write has been applied here, or refused (`error`), or a sync has come back: answer it,
-        and what waited behind it."""
+        """Mark a write or a sync as complete, and respond to the requests that are now first in
+        line.
+        """
         entry = self.entries.pop(request, None)
         if entry is None:
             return
@@ -188,13 +191,15 @@ class Clients:
 
     # ---- sessions --------------------------------------------------------------------------------
     def start(self) -> None:
-        """Try to connect this node's application, again and again."""
+        """Schedule the local client's next connection attempt after a random pause."""
         settings = self.peer.settings
         pause = self.peer.stream.between(settings.client_retry_min_us, settings.client_retry_max_us)
         self.peer.later(pause, self.try_server)
 
     def try_server(self) -> None:
-        """The library tries its server."""
+        """Try to connect the local client's sessions, and schedule a retry while one is
+        disconnected.
+        """
         waiting = False
         for slot, session in enumerate(self.sessions):
             if session.state != CONNECTED:
@@ -205,7 +210,7 @@ class Clients:
             self.start()
 
     def _connect(self, request: int, session: Session) -> None:
-        """Ask the leader for a new session, or whether the old one is alive."""
+        """Ask the leader to create a session, or to confirm that an existing session is alive."""
         session.state = CONNECTING
         self.opening[request] = session
         if session.id:
@@ -214,7 +219,7 @@ class Clients:
             self.peer.send(self.leader, Forward(request, CREATE_SESSION, "", session.asked_us, 0))
 
     def _greet(self, request: int, session: Session, session_id: int) -> None:
-        """Answer another machine's `connect`."""
+        """Respond to a remote client's `connect` request with its session id."""
         if session.asked_us is None:
             self.peer.reply(request, "ok", session_id)
         else:
@@ -234,7 +239,7 @@ class Clients:
             self.ask(one)
 
     def revalidated(self, session_id: int, valid: bool) -> None:
-        """The leader knows a session that has come back, or has closed it."""
+        """Complete a reconnection after the leader has said whether the session is still alive."""
         for request, session in list(self.opening.items()):
             if session.id != session_id:
                 continue
@@ -248,7 +253,9 @@ class Clients:
                 self._greet(request, session, 0)
 
     def applied(self, txn: Proposal, grants: list[Grant]) -> None:
-        """A transaction about a lock or a session has been applied here."""
+        """Notify the clients that wait for an applied transaction about a session, lock or
+        error.
+        """
         if txn.op == CLOSE_SESSION:
             self._expired(txn.session)
         elif txn.node == self.peer.node and txn.op == RELEASE:
@@ -266,7 +273,9 @@ class Clients:
                 self.peer.reply(request, "ok", grant.token)
 
     def _refused(self, txn: Proposal) -> None:
-        """A request came to nothing; one for a lock waits in no session's queue."""
+        """Report an error transaction to its client. A lock request is not in the session's
+        queue.
+        """
         if self.in_line.get((txn.session, txn.key)) == txn.id:
             del self.in_line[txn.session, txn.key]
             self.peer.reply(txn.id, "fail", None, txn.value)
@@ -286,7 +295,7 @@ class Clients:
             self.left(client)
 
     def disconnect(self) -> None:
-        """The server stops serving: every connection is closed."""
+        """Close all client connections, because this server has stopped serving."""
         for session in self.sessions:
             self._drop(session, LOST)
         self.start()
@@ -295,14 +304,16 @@ class Clients:
             self.left(client)
 
     def left(self, client: int) -> None:
-        """The connection with another machine is gone; its session lives on at the leader."""
+        """Forget a remote client's closed connection. Its session stays alive on the leader."""
         session = self.visitors.pop(client, None)
         if session is not None:
             self._drop(session, "")
             self.in_line = {at: one for at, one in self.in_line.items() if at[0] != session.id}
 
     def _drop(self, session: Session, why: str) -> None:
-        """A connection is gone, with what waited on it; an own client is told why."""
+        """Disconnect a session and discard its queued requests, failing them with `why` if it is
+        set.
+        """
         session.state = DOWN
         self.opening = {at: one for at, one in self.opening.items() if one is not session}
         queue, session.queue = session.queue, deque()
@@ -313,8 +324,9 @@ class Clients:
                 self.peer.reply(entry.request.id, outcome, None, why)
 
     def live(self) -> tuple[int, ...]:
-        """The own sessions that are connected, and the others that were heard of since this was
-        last asked (the touch table)."""
+        """Return the connected local sessions and the remote sessions active since the last
+        call.
+        """
         heard, self.heard = self.heard, set()
         own = [session.id for session in self.sessions if session.state == CONNECTED]
         return (*own, *sorted(heard))

@@ -1,26 +1,21 @@
-"""Members of an ensemble that come and go (ZooKeeper 3.8, "Dynamic Reconfiguration"; Leader.java,
-isQuorumSynced and tryToCommit; PrepRequestProcessor, OpCode.reconfig).
+"""Adding and removing the servers of a ZooKeeper ensemble.
 
-Decides: what an administrator does, and when a server goes by another ensemble.
-May not know: how votes are counted, what a leader proposes.
+The sources are "Dynamic Reconfiguration" in the manual of version 3.8, Leader.isQuorumSynced,
+Leader.tryToCommit and PrepRequestProcessor. With `reconfig_enabled`, which is off by default, a
+change is a transaction:
 
-With `reconfig_enabled`, which is off in 3.8 as it comes:
-- A newcomer finds the leader by the others' votes, follows it without a vote, and is brought in
-  step.
-- The change is a transaction. A leader refuses it where no quorum of the new ensemble is in step
-  with it ("No quorum of new config is connected and up-to-date"), and while another is under way.
-- From its proposal on a quorum of the old ensemble and one of the new must have each transaction.
+- A joining server learns the leader from the others' votes, and catches up without having a vote.
+- The leader rejects the change if no quorum of the new ensemble is synchronized with it, or while
+  another change is in progress.
+- From the proposal on, every transaction needs a quorum of both the old and the new ensemble.
 
-Without it, as most still do: every server is restarted with another configuration file, one after
-another, the leader last.
+Without `reconfig_enabled`, the operator restarts the servers one by one with a new configuration
+file, and restarts the leader last.
 
-An empty disk under the old name is taken without a question: nothing tells it from a server that
-has just been founded, and it votes with the history that it has, which is none.
+ZooKeeper accepts a server that returns with an empty disk under its old name. That server looks
+like a new one, and votes with an empty history.
 
-The administrator, who is no part of ZooKeeper, tries a refused change again each second, for 10 s,
-and stops who was removed.
-Simplified: a leader that is removed stops, and there is an election (a real one names its
-successor); a restart takes no time of its own.
+The simulated operator retries a rejected change every second for 10 s, and stops a removed server.
 """
 
 from __future__ import annotations
@@ -35,33 +30,33 @@ if TYPE_CHECKING:
 
 TRY_US = 1_000_000
 TRIES = 10
-STOP_US = 1_000_000  # until who was removed is stopped
+STOP_US = 1_000_000  # the delay before the operator stops a removed server
 NO_LEADER = "no leader answered"
 STOPPED = "stopped: it is no member any more"
 
 
 def members_to_mask(members: tuple[int, ...]) -> int:
-    """The members as a mask."""
+    """Return a bit mask in which the bit of each member is set."""
     return sum(1 << member for member in members)
 
 
 def mask_to_members(mask: int) -> tuple[int, ...]:
-    """The members whose bits are set."""
+    """Return the numbers of the servers whose bits are set in `mask`."""
     return tuple(member for member in range(mask.bit_length()) if mask >> member & 1)
 
 
 class Members:
-    """The changes of members that an administrator has under way at one server."""
+    """The membership changes that an operator is carrying out through one server."""
 
     def __init__(self, peer: ZooKeeper) -> None:
         self.peer = peer
-        self.asked: dict[int, Change] = {}  # by its number
+        self.asked: dict[int, Change] = {}  # the fault's number -> the requested change
         self.tries = 0
         self.refusal = NO_LEADER
-        self.planned = 0  # the ensemble of the configuration file that this server restarts with
+        self.planned = 0  # the ensemble in the configuration file for the next restart
 
     def on_change(self, change: Change) -> None:
-        """An administrator asks for a change at this server."""
+        """Start an operator's membership change, as a transaction or as a rolling restart."""
         if not self.peer.settings.reconfig_enabled:
             self.restart_all(change)
             return
@@ -69,9 +64,11 @@ class Members:
         self.tries, self.refusal = 0, NO_LEADER
         self.ask()
 
-    # ---- by a transaction ------------------------------------------------------------------------
+    # ---- Reconfiguration by a transaction --------------------------------------------------------
     def ask(self) -> None:
-        """Have the leader propose what is asked, again and again."""
+        """Send the oldest requested change to the leader, and schedule a retry until TRIES is
+        reached.
+        """
         if not self.asked:
             return
         fault, change = next(iter(self.asked.items()))
@@ -85,12 +82,14 @@ class Members:
             self.peer.send(self.peer.clients.leader, Reconfig(fault, joining, leaving))
 
     def wanted(self, change: Change) -> tuple[int, int]:
-        """The servers that join and those that leave, as masks."""
+        """Return the bit masks of the servers that join and of the servers that leave in
+        `change`.
+        """
         joining = 1 << change.newcomer if change.newcomer >= 0 else 0
         return joining, 0 if change.what == "add" else 1 << change.node
 
     def on_reconfig(self, src: int, message: Reconfig) -> None:
-        """As leader: propose it, or say why not."""
+        """On the leader, propose a reconfiguration or send back the reason for rejecting it."""
         leader = self.peer.leader
         if leader is not None:
             why = leader.reconfigure(src, message)
@@ -101,7 +100,9 @@ class Members:
         self.refusal = message.why
 
     def committed(self, txn: Proposal) -> None:
-        """Another ensemble is in force. An administrator stops who is not of it."""
+        """Adopt the ensemble of a committed reconfiguration, and stop this server if it was
+        removed.
+        """
         peer = self.peer
         peer.adopt(txn.value)
         if txn.node == peer.node and txn.id in self.asked:
@@ -111,7 +112,7 @@ class Members:
             self.planned = peer.ensemble
             peer.later(STOP_US, self.restart)
 
-    # ---- by a restart of all ---------------------------------------------------------------------
+    # ---- Reconfiguration by a rolling restart ----------------------------------------------------
     def restart_all(self, change: Change) -> None:
         """Restart every server with another configuration file, the leader last."""
         peer = self.peer
@@ -125,15 +126,16 @@ class Members:
         peer.changed(change)
 
     def find_configuration(self) -> None:
-        """An administrator copies the others' configuration file to a machine without one."""
+        """Ask the initial members for their configuration, as an operator would copy their file."""
         if not self.peer.settings.reconfig_enabled:
             for member in self.peer.first_members:
                 if member != self.peer.node:
                     self.peer.send(member, Configure(0, 0))
 
     def on_configure(self, src: int, message: Configure) -> None:
-        """This server's configuration file is another from its next start on; with no ensemble
-        named, it is copied."""
+        """Schedule a restart with a new ensemble, or send this server's ensemble if none is
+        named.
+        """
         if not message.ensemble:
             self.peer.send(src, Configure(self.planned or self.peer.ensemble, 0))
             return
@@ -143,7 +145,7 @@ class Members:
         self.peer.later(message.wait_us, self.restart)
 
     def restart(self) -> None:
-        """The administrator restarts this server, or stops it for good."""
+        """Restart this server with the planned ensemble, or stop it if it is no longer a member."""
         if self.planned >> self.peer.node & 1:
             self.peer.adopt(self.planned)
             self.peer.look()

@@ -1,8 +1,7 @@
-"""ZooKeeper's settings: Administrator's Guide 3.8 ("Configuration Parameters"), and the constants
-of its source where the guide is silent.
+"""The settings of the `zookeeper` policy.
 
-Decides: names, units, defaults and what is refused.
-May not know: what they do.
+The defaults come from "Configuration Parameters" in the Administrator's Guide of version 3.8, and
+from constants in the source code.
 """
 
 from __future__ import annotations
@@ -16,58 +15,65 @@ from capray.replica import Settings
 
 Count = Annotated[int, Meta(ge=1)]
 Time = Annotated[int, Meta(ge=1)]  # microseconds
-Pause = Annotated[int, Meta(ge=0)]  # the same, or none
+Pause = Annotated[int, Meta(ge=0)]  # microseconds, and 0 is allowed
 
 
 class ZooKeeperSettings(Settings, frozen=True):
-    """ZooKeeper 3.8's configuration, and that of its clients as in the measured runs
-    (docs/measured-servers.md).
+    """The settings of ZooKeeper 3.8 and of its clients.
 
-    tick_time: tickTime, the unit of the limits; the leader pings each half of it; microseconds; 2
-        s, zoo_sample.cfg 3.8
-    tick_phase: how far into a tick the first leader is when it begins to serve; microseconds; none:
-        drawn for each trial, since it stands for one that has led for long; by choice
-    tick_phase_width: where tick_phase is given: it is drawn for each trial, up to so much later;
-        microseconds; 0, by choice
-    init_limit: initLimit: ticks in which a follower must have connected to its leader and be in
-        step; 10, zoo_sample.cfg 3.8
-    sync_limit: syncLimit: ticks of silence after which leader and follower give each other up; 5,
-        zoo_sample.cfg 3.8
-    finalize_wait: how long an elected server waits for a better vote; microseconds; 200 ms,
-        FastLeaderElection.finalizeWait 3.8
-    min_notification: first pause before votes are sent again; microseconds; 200 ms,
-        FastLeaderElection.minNotificationInterval 3.8
-    max_notification: the pause doubles up to this; microseconds; 60 s,
-        FastLeaderElection.maxNotificationInterval 3.8
-    connection_timeout: a dial of the election's connection is given up; microseconds; 5 s,
-        zookeeper.cnxTimeout 3.8
-    leader_connect_retry: pause after a leader's port refused; microseconds; 100 ms,
-        zookeeper.leaderConnectDelayDuringRetryMs 3.8
-    leader_port: a leader's port opens so long after its election; microseconds; 7 ms: in 15
-        elections of own servers 3.8.0 followers that came up to 6 ms after it were refused, and
-        none from 8 ms on
-    commit_log_count: committed transactions that a leader keeps to send as DIFF; 500,
-        zookeeper.commitLogCount 3.8 (a real server takes no fewer)
-    txn_log_sync: whether a leader also reads its newest log file to send DIFF; true, as
-        zookeeper.snapshotSizeFactor 3.8, 0.33, does (negative: false)
-    fails_on_early_commit: a learner that hears between NEWLEADER and UPTODATE that a proposal sent
-        before them is committed fails, unless another proposal came meanwhile, and looks for its
-        leader anew (NullPointerException in Learner.syncWithLeader, ZOOKEEPER-4394, mended in
-        3.9.3); true, as 3.8.0 does
-    read_mode: local: the connected server answers at once; sync: sync() before each read; local,
-        the client library's getData
-    sessions: a client's sessions, each first in, first out: split: one for reads and one for
-        writes; shared: one for both, on which a stuck write blocks the reads behind it; split, as
-        in the measured runs
-    session_timeout: time-out of the clients that name none of their own; the server grants 2 to 20
-        ticks; microseconds; 10 s, kazoo 2.8 and the measured runs
-    client_retry_min: a client without a connection tries again after at least this; microseconds;
-        0.1 s, the measured runs
-    client_retry_max: and at most this; microseconds; 0.3 s, the measured runs
-    reconfig_enabled: members change by a transaction; false: by a restart of all with other
-        configuration files; reconfigEnabled 3.8, false
-    restart_pause: between the restarts of two servers with another configuration file;
-        microseconds; 10 s, by choice
+    tick_time: The length of one tick, which is the unit of init_limit and sync_limit. The leader
+        pings its followers twice per tick. ZooKeeper calls it tickTime. The default is 2 s, as in
+        zoo_sample.cfg of version 3.8.
+    tick_phase: How far into a tick the first leader is when it starts to serve. By default, capray
+        samples this time for each trial, because the leader stands for one that has been running
+        for a long time.
+    tick_phase_width: The width of a random range that is added to tick_phase in each trial, if
+        tick_phase is set. The default of 0 is chosen for capray.
+    init_limit: The number of ticks within which a follower must connect to its leader and catch up.
+        ZooKeeper calls it initLimit. The default is 10, as in zoo_sample.cfg of version 3.8.
+    sync_limit: The number of ticks without a message after which a leader and a follower
+        disconnect. ZooKeeper calls it syncLimit. The default is 5, as in zoo_sample.cfg of version
+        3.8.
+    finalize_wait: How long a server waits for a better vote after a quorum has agreed on a leader.
+        The default is 200 ms, as in FastLeaderElection.finalizeWait.
+    min_notification: The first pause before a server repeats its vote in an election. The default
+        is 200 ms, as in FastLeaderElection.minNotificationInterval.
+    max_notification: The longest pause between repeated votes. The pause doubles until it reaches
+        this value. The default is 60 s, as in FastLeaderElection.maxNotificationInterval.
+    connection_timeout: How long an attempt to open an election connection may take. ZooKeeper calls
+        it zookeeper.cnxTimeout. The default is 5 s.
+    leader_connect_retry: How long a follower waits before it retries after the leader refused its
+        connection. ZooKeeper calls it zookeeper.leaderConnectDelayDuringRetryMs. The default is 100
+        ms.
+    leader_port: How long after its election a leader opens its port for followers. The default of 7
+        ms is measured. In 15 elections of real 3.8.0 servers, followers were refused for up to 6 ms
+        and never from 8 ms on.
+    commit_log_count: The number of committed transactions that a leader keeps in memory, so that a
+        follower can catch up without a snapshot (DIFF). ZooKeeper calls it
+        zookeeper.commitLogCount. The default is 500, which is also a real server's minimum.
+    txn_log_sync: Whether a leader also reads its newest log file so that a follower can catch up
+        without a snapshot. The default is true, which corresponds to the default
+        zookeeper.snapshotSizeFactor of 0.33. A negative factor corresponds to false.
+    fails_on_early_commit: Whether followers have the bug ZOOKEEPER-4394, which version 3.9.3 fixed.
+        With the bug, a follower restarts its election if an earlier proposal is committed between
+        NEWLEADER and UPTODATE and no newer proposal has arrived. The default is true, as in version
+        3.8.0.
+    read_mode: How clients read. With local, the default and the behaviour of getData, the connected
+        server responds at once. With sync, the client calls sync() before each read.
+    sessions: Whether a client has separate sessions for reads and writes (split) or one session for
+        both (shared). On a shared session, a stalled write blocks the reads behind it. The default
+        is split, as in the runs measured on real servers.
+    session_timeout: The session timeout of clients that do not request their own. The server limits
+        it to between 2 and 20 ticks. The default is 10 s, as in the client library kazoo 2.8.
+    client_retry_min: The shortest pause before a disconnected client tries to connect again. The
+        default is 100 ms, as in the runs measured on real servers.
+    client_retry_max: The longest pause before a disconnected client tries to connect again. The
+        default is 300 ms, as in the runs measured on real servers.
+    reconfig_enabled: Whether the membership changes through a transaction. If false, a change needs
+        a rolling restart with new configuration files. ZooKeeper calls it reconfigEnabled. The
+        default is false, as in version 3.8.
+    restart_pause: The pause between two servers in a rolling restart. The default of 10 s is chosen
+        for capray.
     """
 
     usual: ClassVar = {"tick_time": ("2s", "1s", "500ms"), "sync_limit": ("5", "10", "2")}
@@ -114,6 +120,9 @@ class ZooKeeperSettings(Settings, frozen=True):
         return describe_failed_checks(checks)
 
     def granted_session_timeout_us(self, asked_us: int = 0) -> int:
-        """minSessionTimeout 2 ticks, maxSessionTimeout 20 ticks (Administrator's Guide)."""
+        """Return the session timeout that the server grants, which is between 2 and 20 ticks.
+
+        The limits are minSessionTimeout and maxSessionTimeout in the Administrator's Guide.
+        """
         tick = self.tick_time_us
         return min(max(asked_us or self.session_timeout_us, 2 * tick), 20 * tick)

@@ -1,29 +1,28 @@
-"""Fast leader election: ZooKeeper 3.8, FastLeaderElection.lookForLeader and QuorumCnxManager;
-ZooKeeper Internals, "Leader Activation".
+"""ZooKeeper's fast leader election (3.8, FastLeaderElection.lookForLeader and QuorumCnxManager).
 
-Decides: for whom this server votes, when it sends its vote again, when it takes an election for
-decided.
-May not know: what a leader does, whether a peer is reachable.
+"Leader Activation" in ZooKeeper Internals describes the same rules. A server without a leader is
+said to be looking.
 
-- A vote is (epoch, zxid, server id), compared in this order. A server votes for itself, takes over
-  any better vote that it hears of, and says so to all.
-- When a quorum says the same it waits `finalize_wait` for a better vote, and then leads or follows.
-- Who is not looking answers a looking server with the vote that it settled on. A looking server
-  joins when a quorum of such answers names a leader that itself answered so.
-- Votes are sent again after a pause that doubles, from 200 ms to 60 s, and is counted from the last
-  notification.
+- Votes are compared by (epoch, zxid, server id). A server first votes for itself. It adopts any
+  better vote that it receives, and announces each new vote to all servers.
+- Once a quorum agrees, the server waits `finalize_wait` for a better vote, and then leads or
+  follows.
+- A server that has a leader tells a looking server which leader that is. The looking server joins
+  if a quorum names one leader and that leader confirms it.
+- A looking server repeats its vote after a pause that doubles from 200 ms to 60 s. Each received
+  vote restarts the pause.
 
-Votes have a connection of their own, which outlives a cut: what a server says in one comes when TCP
-sends it again. Only the last vote for each peer is kept, and it is sent again on a new connection, as
-QuorumCnxManager does. So the time until servers are back grows with the cut, in seconds (five servers
-3.8.0 in namespaces):
+Votes use a connection of their own, which stays open during a network partition. Votes sent during
+the partition arrive only at TCP's next retransmission. The time that servers need to rejoin after
+the partition heals therefore grows with the partition's duration. These times in seconds were
+measured on five 3.8.0 servers:
 
-    cut       |  10 | 15         | 20         | 30         | 60         | 90
-    measured  |  .9 | 2.1 to 2.8 | 2.9 to 4.6 | 6.5 to 8.2 | 4.6 to 4.9 | 28 to 29
-    simulated |  .5 | 1.7 to 3.3 | 3.7 to 5.5 | 6.7 to 8.6 | 3.4 to 4.7 | 27 to 28
+    partition |  10 | 15         | 20         | 30         | 60         | 90
+    measured  | 0.9 | 2.1 to 2.8 | 2.9 to 4.6 | 6.5 to 8.2 | 4.6 to 4.9 | 28 to 29
+    simulated | 0.5 | 1.7 to 3.3 | 3.7 to 5.5 | 6.7 to 8.6 | 3.4 to 4.7 | 27 to 28
 
-After 20 s in which only one direction of a leader, or of a follower, was cut: 3.5 to 3.9 s,
-simulated 3.2 to 3.9; a bridge: 3.6, simulated 3.4 to 3.6.
+After a one-way partition of 20 s, real servers took 3.5 to 3.9 s and simulated servers 3.2 to 3.9
+s. After a bridge partition, real servers took 3.6 s and simulated servers 3.4 to 3.6 s.
 """
 
 from __future__ import annotations
@@ -35,24 +34,27 @@ from capray.policies.zookeeper.zab_messages import FOLLOWING, LEADING, LOOKING, 
 if TYPE_CHECKING:
     from capray.policies.zookeeper.replica import ZooKeeper
 
-VOTES = "votes"  # the connection's name
+VOTES = "votes"  # the name of the election's connection
 
 
 def is_same_vote(a: Notification, b: Notification) -> bool:
-    """Vote.equals: settled votes agree where leader and epoch do (ZOOKEEPER-1732); others in
-    everything."""
+    """Return whether two votes agree (Vote.equals).
+
+    Votes of servers that already have a leader need only the same leader and epoch
+    (ZOOKEEPER-1732).
+    """
     if a.leader != b.leader or a.epoch != b.epoch:
         return False
     return (a.state != LOOKING and b.state != LOOKING) or (a.zxid == b.zxid and a.round == b.round)
 
 
 def supporters_mask(vote: Notification, votes: dict[int, Notification]) -> int:
-    """The servers whose vote this is, as a mask."""
+    """Return the bit mask of the servers whose entry in `votes` agrees with `vote`."""
     return sum(1 << src for src, n in votes.items() if is_same_vote(n, vote))
 
 
 class Channels:
-    """QuorumCnxManager: a connection with each peer, and the last notification for it."""
+    """The election's connection to each peer, and the last vote sent to it (QuorumCnxManager)."""
 
     def __init__(self, peer: ZooKeeper) -> None:
         self.peer = peer
@@ -61,7 +63,9 @@ class Channels:
         self.last: list[Notification | None] = [None] * peer.nodes
 
     def tell(self, to: int, notification: Notification) -> None:
-        """Send a peer this notification, or dial it first: then it gets the last one."""
+        """Send a vote to the peer `to`. Without a connection, connect first and send the latest
+        vote.
+        """
         self.last[to] = notification
         if self.up[to]:
             self.peer.send_named(to, VOTES, notification)
@@ -71,13 +75,12 @@ class Channels:
             self.peer.later(self.peer.settings.connection_timeout_us, self.give_up, to)
 
     def give_up(self, to: int) -> None:
-        """A dial took too long; the next notification begins another."""
+        """Abandon a connection attempt that has timed out. The next vote starts a new attempt."""
         self.dialling[to] = False
         self.peer.close_named(to, VOTES)
 
     def on_connected(self, to: int) -> None:
-        """SendWorker: "send the lastMessage to ensure that the last message was received by the
-        peer"."""
+        """Resend the last vote on a new connection, in case the peer missed it (SendWorker)."""
         self.up[to], self.dialling[to] = True, False
         self.peer.never(self.give_up, to)
         last = self.last[to]
@@ -85,8 +88,11 @@ class Channels:
             self.peer.send_named(to, VOTES, last)
 
     def on_disconnected(self, to: int) -> None:
-        """The peer's process is gone, or a dial was refused: that one waits for the next
-        notification."""
+        """Handle a closed or refused election connection.
+
+        A looking server reconnects at once if the connection was open, and otherwise with its next
+        vote.
+        """
         was_up, self.up[to], self.dialling[to] = self.up[to], False, False
         self.peer.never(self.give_up, to)
         last = self.last[to]
@@ -95,21 +101,22 @@ class Channels:
 
 
 class Election:
-    """One server's part in the elections of its life."""
+    """One server's state in ZooKeeper's leader elections."""
 
     def __init__(self, peer: ZooKeeper, channels: Channels) -> None:
         self.peer = peer
         self.channels = channels
         self.round = 0  # logicalclock
-        # proposed while looking; settled on afterwards
+        # This server's current vote during an election, and the result after it.
         self.vote = Notification(peer.node, 0, 0, 0, LOOKING)
-        self.received: dict[int, Notification] = {}  # recvset: this round's
-        self.outside: dict[int, Notification] = {}  # outofelection: of those who are not looking
+        self.received: dict[int, Notification] = {}  # the votes of this round (recvset)
+        # votes of servers that have a leader (outofelection)
+        self.outside: dict[int, Notification] = {}
         self.pause_us = 0
         self.finalizing = False
 
     def start(self) -> None:
-        """Look for a leader."""
+        """Start a new election round by voting for this server itself."""
         self.round += 1
         self.received.clear()
         self.outside.clear()
@@ -120,15 +127,18 @@ class Election:
             self.peer.later(self.pause_us, self.on_timer)
 
     def update_epoch(self, epoch: int) -> None:
-        """updateElectionVote: answer those who look with the epoch that was established."""
+        """Put the established epoch into the vote that looking servers receive
+        (updateElectionVote).
+        """
         vote = self.vote
         self.vote = Notification(vote.leader, vote.zxid, epoch, vote.round, vote.state)
 
     # ---- events ----------------------------------------------------------------------------------
     def on_timer(self) -> None:
-        """Nothing better came within the finalise wait; or nothing came at all, and votes are sent
-        again."""
-        if self.peer.state != LOOKING:  # the election was decided while the timer waited for a disk
+        """End the election after the finalize wait, or repeat this server's vote after a silent
+        pause.
+        """
+        if self.peer.state != LOOKING:  # The election ended while the timer waited for the disk.
             return
         if self.finalizing:
             self._decide(self.vote)
@@ -139,8 +149,11 @@ class Election:
             self.peer.later(self.pause_us, self.on_timer)
 
     def on_notification(self, src: int, n: Notification) -> None:
-        """A vote, ours to count while we look, and to answer where its sender looks and is behind.
-        Who has none is told ours."""
+        """Count a peer's vote during an election.
+
+        A looking sender gets this server's vote in return if the sender is in an older round or is
+        not a voter, or if this server already has a leader.
+        """
         if not self.peer.ensemble >> src & 1:
             if n.state == LOOKING:
                 self.channels.tell(src, self.vote)
@@ -163,21 +176,22 @@ class Election:
             self.peer.later(self.pause_us, self.on_timer)
 
     def better(self, a: Notification, b: Notification) -> bool:
-        """totalOrderPredicate: the newer epoch; in one epoch the longer history; then the larger
-        server id."""
+        """Return whether vote `a` beats vote `b` by epoch, zxid and server id
+        (totalOrderPredicate).
+        """
         return (a.epoch, a.zxid, a.leader) > (b.epoch, b.zxid, b.leader)
 
     def agreeing(self) -> int:
-        """The servers that vote in this round as this one does."""
+        """Return the bit mask of the servers that vote like this server in the current round."""
         return supporters_mask(self.vote, self.received)
 
-    # ---- inside ----------------------------------------------------------------------------------
+    # ---- Counting votes --------------------------------------------------------------------------
     def _own(self) -> Notification:
         peer = self.peer
         return Notification(peer.node, peer.db.last_zxid(), peer.current, self.round, LOOKING)
 
     def _propose(self, vote: Notification) -> None:
-        """Vote so in this round, and tell all."""
+        """Adopt `vote` for the current round, and announce it to all voters."""
         self.vote = Notification(vote.leader, vote.zxid, vote.epoch, self.round, LOOKING)
         self._announce()
 
@@ -200,15 +214,18 @@ class Election:
         self._record(src, n)
 
     def _record(self, src: int, n: Notification) -> None:
-        """Count a vote of this round; a quorum for ours starts the finalise wait."""
+        """Store a vote of this round, and start the finalize wait if a quorum agrees with this
+        server.
+        """
         self.received[src] = n
         if self.peer.is_quorum(self.agreeing()):
             self.finalizing = True
             self.peer.later(self.peer.settings.finalize_wait_us, self.on_timer)
 
     def _join(self, src: int, n: Notification) -> bool:
-        """One who is not looking says whom it follows.  Returns whether that decided the
-        election."""
+        """Count the vote of a server that already has a leader. Return whether the election is
+        over.
+        """
         if n.round == self.round:
             self.received[src] = n
             if self._established(self.received, n):
@@ -222,8 +239,11 @@ class Election:
         return False
 
     def _established(self, votes: dict[int, Notification], n: Notification) -> bool:
-        """A quorum names the leader of `n`, and the leader itself says that it leads (checkLeader:
-        or peers would elect a crashed server over and over)."""
+        """Return whether a quorum follows the leader in `n` and that leader confirms it
+        (checkLeader).
+
+        Without the confirmation, servers could elect a crashed leader again and again.
+        """
         if n.leader == self.peer.node:
             leads = n.round == self.round
         else:

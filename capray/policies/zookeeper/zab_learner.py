@@ -1,20 +1,18 @@
-"""Zab's follower: DSN 2011, section IV, phases 1 to 3, "follower"; ZooKeeper 3.8,
-Follower.followLeader, Learner and FollowerZooKeeperServer.
+"""The follower's side of Zab.
 
-Decides: how a server joins the leader that it elected, what it logs and acknowledges, when it gives
-the leader up.
-May not know: whether the leader is reachable: its socket times out after initLimit ticks of
-silence, and after syncLimit once it is in step.
+The sources are section IV of the Zab paper (DSN 2011), and Follower.followLeader, Learner and
+FollowerZooKeeperServer of ZooKeeper 3.8.
 
-- The leader's outstanding proposals come before NEWLEADER, and are logged with it.
-- What follows NEWLEADER is set aside until UPTODATE (packetsNotCommitted, packetsCommitted).
-- Then each proposal is logged, then acknowledged. Each commit is applied at once, also where this
-  server's own disk is not done with it.
-- A follower that misses a proposal (a network that loses what TCP would not) drops its leader and
-  joins again. 3.8 warns of it, and ends its process at the commit.
-- NEWLEADER is acknowledged when the history is on disk, as the paper has it. 3.8.0 does so while
-  its log is still being written (ZOOKEEPER-4646): a follower that crashes in between lacks what it
-  was counted for.
+- The connection to the leader times out after initLimit ticks of silence during synchronization,
+  and after syncLimit ticks afterwards.
+- The leader's uncommitted proposals arrive before NEWLEADER, and are logged together with it.
+- Messages after NEWLEADER are buffered until UPTODATE (packetsNotCommitted, packetsCommitted).
+- After UPTODATE, the follower logs and then acknowledges each proposal. It applies each commit at
+  once, even if its own disk write has not finished.
+- A follower that misses a proposal leaves its leader and joins again. That cannot happen over TCP.
+  Version 3.8 logs a warning, and exits when the commit arrives.
+- The follower acknowledges NEWLEADER after its history is on disk, as in the paper. Version 3.8.0
+  acknowledges earlier, so a crash can lose acknowledged data (ZOOKEEPER-4646).
 """
 
 from __future__ import annotations
@@ -54,28 +52,32 @@ CONNECT_TRIES = 5  # Learner.connectToLeader
 
 
 class Socket:
-    """One end of a learner's socket, and its read time-out (SO_TIMEOUT): then `method` is called,
-    which asks whether it has `timed_out`."""
+    """The read timeout (SO_TIMEOUT) of one end of the connection between leader and follower.
+
+    When the timer fires, it calls `method`, which must check `timed_out`.
+    """
 
     def __init__(self, peer: ZooKeeper, method: Callable[..., None], *about: Any) -> None:
         self.peer = peer
         self.method = method
         self.about = about
-        self.heard = 0  # when something was last read
+        self.heard = 0  # the time of the last received message
         self.limit_us = 0
 
     def arm(self, limit_us: int) -> None:
-        """From now on, so much silence is too much."""
+        """Start the read timeout with a limit of `limit_us` microseconds."""
         self.heard = self.peer.elapsed
         self.limit_us = limit_us
         self.peer.later(limit_us, self.method, *self.about)
 
     def disarm(self) -> None:
-        """Silence does not matter any more."""
+        """Cancel the read timeout."""
         self.peer.never(self.method, *self.about)
 
     def timed_out(self) -> bool:
-        """Its timer has fired: whether nothing was read for so long; otherwise it is set again."""
+        """Return whether the connection was silent for the whole limit, or else restart the
+        timer.
+        """
         left = self.heard + self.limit_us - self.peer.elapsed
         if left > 0:
             self.peer.later(left, self.method, *self.about)
@@ -84,7 +86,7 @@ class Socket:
 
 @mypyc_attr(allow_interpreted_subclasses=True)
 class Learner:
-    """A follower of one leader, from the election until it gives it up."""
+    """The follower role of a ZooKeeper server, from the election until it loses its leader."""
 
     def __init__(self, peer: ZooKeeper, leader: int) -> None:
         self.peer = peer
@@ -116,7 +118,9 @@ class Learner:
         self.register()
 
     def stop(self, closed: bool) -> None:
-        """Learner.shutdown: close the socket, unless it has ended by itself."""
+        """End the follower role, and close the connection unless it has `closed`
+        (Learner.shutdown).
+        """
         self.stage = GONE
         self.socket.disarm()
         self.peer.never(self.register)
@@ -124,18 +128,20 @@ class Learner:
             self.peer.close(self.leader)
 
     def on_timer(self) -> None:
-        """Too much silence; or initLimit is over, and this server is not in step."""
+        """Start an election if the connection to the leader has timed out."""
         if self.stage != GONE and self.socket.timed_out():
             self.peer.look()
 
     # ---- phase 1: discovery ----------------------------------------------------------------------
     def register(self) -> None:
-        """FOLLOWERINFO."""
+        """Send FOLLOWERINFO to the leader, and count the attempt."""
         self.tries += 1
         self.peer.send(self.leader, FollowerInfo(self.peer.accepted))
 
     def on_not_leading(self, message: NotLeading) -> None:
-        """The leader is not ready: it tries again a little later, and not for ever."""
+        """Retry after the leader has refused the connection, or start an election after five
+        attempts.
+        """
         if self.stage != REGISTERING:
             return
         if self.tries >= CONNECT_TRIES:
@@ -144,14 +150,18 @@ class Learner:
             self.peer.later(self.peer.settings.leader_connect_retry_us, self.register)
 
     def on_refused_dial(self) -> bool:
-        """No process answered the dial.  Returns whether this follower tries again."""
+        """Schedule a retry after the leader's host refused a connection. Return whether one
+        follows.
+        """
         if self.stage != REGISTERING or self.tries >= CONNECT_TRIES:
             return False
         self.peer.later(self.peer.settings.leader_connect_retry_us, self.register)
         return True
 
     def on_leader_info(self, message: LeaderInfo) -> None:
-        """Accept the epoch, durably, if it is not older than one accepted before."""
+        """Persist and acknowledge the leader's epoch, or start an election if that epoch is
+        outdated.
+        """
         peer = self.peer
         if self.stage != REGISTERING:
             return
@@ -168,19 +178,19 @@ class Learner:
 
     # ---- phase 2: synchronisation ----------------------------------------------------------------
     def on_diff(self, message: Diff) -> None:
-        """Log the transactions that are missing here."""
+        """Log the missing transactions that the leader has sent."""
         if self._synchronizes(message.epoch):
             self._append(message.missing)
 
     def on_trunc(self, message: Trunc) -> None:
-        """Transactions that the leader's history does not have are dropped."""
+        """Drop the transactions that the leader does not have, and log the missing ones."""
         if self._synchronizes(message.epoch):
             self.peer.db.truncate(message.zxid)
             self.peer.persist((TRUNCATED, message.zxid), sync=False)
             self._append(message.missing)
 
     def on_snap(self, message: Snap) -> None:
-        """The leader's tree in place of this one."""
+        """Replace this server's data with the leader's snapshot."""
         if self._synchronizes(message.epoch):
             self.peer.db.replace(message)
             self.peer.persist(message, sync=False)
@@ -197,15 +207,17 @@ class Learner:
             self.peer.persist(txn, sync=False)
 
     def on_new_leader(self, message: NewLeader) -> None:
-        """All that came before is on disk, with the epoch, before it is acknowledged; what is not
-        committed yet is logged behind it."""
+        """Sync the received history and the epoch, acknowledge NEWLEADER, and log the open
+        proposals.
+        """
         peer = self.peer
         if self.stage != SYNCHRONIZING or message.epoch != self.epoch:
             return
         self.stage = IN_STEP
         self.socket.arm(peer.settings.sync_limit * peer.settings.tick_time_us)
         self.covered = len(peer.db.log)
-        if peer.settings.reconfig_enabled:  # else its own file decides (ZooKeeper.processReconfig)
+        # Otherwise the server's own file applies (ZooKeeper.processReconfig).
+        if peer.settings.reconfig_enabled:
             peer.adopt(message.ensemble)
         peer.enter_epoch(self.epoch)
         peer.send(self.leader, Ack(make_zxid(self.epoch)))
@@ -219,14 +231,16 @@ class Learner:
         self._log(outstanding)
 
     def _log(self, appended: list[Proposal]) -> None:
-        """Write to disk, all at once, and acknowledge."""
+        """Write proposals to disk with one sync, and acknowledge each of them to the leader."""
         for txn in appended:
             self.peer.persist(txn, sync=txn is appended[-1])
         for txn in appended:
             self.peer.send(self.leader, Ack(txn.zxid))
 
     def on_up_to_date(self, message: UpToDate) -> None:
-        """A quorum follows: everything that NEWLEADER covered is committed."""
+        """Commit the history that NEWLEADER covered, start to serve, and handle the buffered
+        messages.
+        """
         peer = self.peer
         if self.stage != IN_STEP or message.epoch != self.epoch:
             return
@@ -247,7 +261,9 @@ class Learner:
 
     # ---- phase 3: broadcast ----------------------------------------------------------------------
     def on_proposal(self, message: Proposal) -> None:
-        """Log it, then acknowledge it."""
+        """Log and acknowledge a proposal, or buffer it while this follower is still
+        synchronizing.
+        """
         peer = self.peer
         if self.stage == SERVING:
             if peer.db.follows(message.zxid):
@@ -259,8 +275,11 @@ class Learner:
             self.aside.append(message)
 
     def on_commit(self, message: Commit) -> None:
-        """Apply it, or set it aside; 3.8.0's learner fails on one that comes before UPTODATE where
-        no newer proposal is set aside with it."""
+        """Apply a committed transaction, or buffer the commit while this follower is synchronizing.
+
+        With `fails_on_early_commit`, a commit before UPTODATE starts an election unless a newer
+        proposal is buffered.
+        """
         peer = self.peer
         if self.stage == SERVING:
             if peer.db.next_to_commit() == message.zxid:
@@ -278,5 +297,5 @@ class Learner:
 
     # ---- liveness and clients --------------------------------------------------------------------
     def on_ping(self, message: Ping) -> None:
-        """Answered with the sessions of the clients here."""
+        """Respond to the leader's ping with the client sessions that are alive on this server."""
         self.peer.send(self.leader, Pong(self.peer.clients.live()))

@@ -1,10 +1,9 @@
-"""Zab on the wire: Junqueira, Reed and Serafini, "Zab: High-performance broadcast for
-primary-backup systems", DSN 2011; ZooKeeper 3.8's packets.
+"""The messages between ZooKeeper servers, named after the QuorumPacket types of version 3.8.
 
-Decides: what servers of the `zookeeper` policy say to each other.
-May not know: when they say it. Names are those of ZooKeeper's QuorumPacket types (Leader.java). A
-zxid is epoch << 32 | counter. Where ZooKeeper ties a packet to its learner socket, ours carries the
-epoch as well, because two servers have one connection here for whichever follows the other.
+The protocol is described in Junqueira, Reed and Serafini, "Zab: High-performance broadcast for
+primary-backup systems" (DSN 2011). A transaction's id, the zxid, is `epoch << 32 | counter`. Some
+messages here also carry the epoch, because two simulated servers share one connection whichever of
+them leads. Real ZooKeeper opens a new socket for each leader.
 """
 
 from __future__ import annotations
@@ -15,37 +14,43 @@ from capray.policies.common.distributed_locks import Line
 from capray.replica import ACK, CONTROL, READ, RESPONSE, WRITE, Message, majority, messages_in
 
 LOOKING, FOLLOWING, LEADING = range(3)  # QuorumPeer.ServerState
-# what a transaction does; a CHECK_AND_SET becomes a SET or an ERROR before it is proposed
+# The operations of transactions. The leader turns a CHECK_AND_SET into a SET or an ERROR before it
+# proposes it.
 SET, CREATE_SESSION, CLOSE_SESSION, ACQUIRE, RELEASE, CHECK_AND_SET, RECONFIG, ERROR = range(8)
 COUNTER_BITS = 32
 COUNTER = (1 << COUNTER_BITS) - 1
 
 
 def make_zxid(epoch: int, counter: int = 0) -> int:
-    """A transaction's number: the leader's epoch, then its count within it."""
+    """Return the transaction id that consists of a leader's epoch and a counter within that
+    epoch.
+    """
     return epoch << COUNTER_BITS | counter
 
 
 def epoch_of(zxid: int) -> int:
-    """The epoch in which a transaction was proposed."""
+    """Return the epoch in which the transaction `zxid` was proposed."""
     return zxid >> COUNTER_BITS
 
 
 def starts_epoch(zxid: int) -> bool:
-    """Whether no transaction carries this zxid: it stands for the start of an epoch (or of
-    everything)."""
+    """Return whether `zxid` marks the start of an epoch, and so belongs to no transaction."""
     return not zxid & COUNTER
 
 
 def is_majority_mask(voters: int, nodes: int) -> bool:
-    """Whether the servers whose bits are set are more than half of the ensemble (QuorumMaj)."""
+    """Return whether the bit mask `voters` contains more than half of `nodes` servers
+    (QuorumMaj).
+    """
     return voters.bit_count() >= majority(nodes)
 
 
 # ---- election ------------------------------------------------------------------------------------
 class Notification(Message, frozen=True):
-    """A server's vote: `leader` with its last zxid and its epoch, cast in election `round`
-    (electionEpoch) by a server in `state`."""
+    """A server's vote for `leader`, with that candidate's last zxid and epoch.
+
+    `round` is the election's number (electionEpoch), and `state` is the sender's state.
+    """
 
     kind = CONTROL
     leader: int
@@ -57,10 +62,16 @@ class Notification(Message, frozen=True):
 
 # ---- transactions --------------------------------------------------------------------------------
 class Proposal(Message, frozen=True):
-    """PROPOSAL: a transaction. Also the record in the log. `node` and `id` say whose request it is;
-    `op` what it does: SET `key` to `value`, CREATE_SESSION (its id becomes the zxid, its time-out
-    is `value`), CLOSE_SESSION of `session`; ACQUIRE and RELEASE: that stands in line for the lock
-    `key`, or leaves it; ERROR: nothing, and `value` is what the client is told."""
+    """A transaction that the leader proposes (PROPOSAL), which is also its record in the log.
+
+    `node` and `id` identify the client's request. The other fields depend on `op`:
+
+    - SET writes `value` to `key`.
+    - CREATE_SESSION creates a session whose id is the zxid and whose timeout is `value`.
+    - CLOSE_SESSION closes `session`.
+    - ACQUIRE and RELEASE add `session` to the queue of the lock `key`, or remove it.
+    - ERROR changes nothing, and `value` is the error for the client.
+    """
 
     kind = WRITE
     size = 150
@@ -74,7 +85,7 @@ class Proposal(Message, frozen=True):
 
 
 class Ack(Message, frozen=True):
-    """ACK: the sender has everything up to `zxid` on disk."""
+    """A server's acknowledgement that all transactions up to `zxid` are on its disk (ACK)."""
 
     kind = ACK
     size = 60
@@ -82,7 +93,7 @@ class Ack(Message, frozen=True):
 
 
 class Commit(Message, frozen=True):
-    """COMMIT: the transaction has a quorum."""
+    """The leader's notice that a quorum has logged the transaction `zxid` (COMMIT)."""
 
     kind = RESPONSE
     size = 60
@@ -90,7 +101,7 @@ class Commit(Message, frozen=True):
 
 
 class Forward(Message, frozen=True):
-    """REQUEST: a client's update, passed to the leader by the server that it is connected to."""
+    """A client's write, which the client's server forwards to the leader (REQUEST)."""
 
     kind = WRITE
     size = 150
@@ -102,7 +113,9 @@ class Forward(Message, frozen=True):
 
 
 class Sync(Message, frozen=True):
-    """REQUEST of type sync: answer when everything proposed so far has been committed to me."""
+    """A follower's request for a response once all current proposals are committed (sync
+    REQUEST).
+    """
 
     kind = READ
     size = 60
@@ -110,7 +123,9 @@ class Sync(Message, frozen=True):
 
 
 class Synced(Message, frozen=True):
-    """SYNC: the answer to it, behind the commits in the same stream."""
+    """The leader's response to a `Sync`, which arrives after the commits that it waited for
+    (SYNC).
+    """
 
     kind = RESPONSE
     size = 60
@@ -119,24 +134,26 @@ class Synced(Message, frozen=True):
 
 # ---- discovery and synchronisation ---------------------------------------------------------------
 class FollowerInfo(Message, frozen=True):
-    """FOLLOWERINFO: a learner connects; `accepted`: the newest epoch that it has accepted."""
+    """A follower's first message to its leader, with its newest accepted epoch (FOLLOWERINFO)."""
 
     accepted: int
 
 
 class NotLeading(Message, frozen=True):
-    """The learner port is closed: a TCP reset in reality, where it is a port of its own."""
+    """The refusal of a follower's connection, which is a TCP reset in real ZooKeeper."""
 
 
 class LeaderInfo(Message, frozen=True):
-    """LEADERINFO: the new epoch."""
+    """The leader's announcement of its new epoch (LEADERINFO)."""
 
     epoch: int
 
 
 class AckEpoch(Message, frozen=True):
-    """ACKEPOCH for `epoch`: the learner's current epoch (-1: it had accepted this epoch before, do
-    not count it) and its last zxid."""
+    """A follower's acceptance of `epoch`, with its current epoch and last zxid (ACKEPOCH).
+
+    `current` is -1 if the follower had accepted this epoch before, so the leader must not count it.
+    """
 
     kind = ACK
     epoch: int
@@ -145,7 +162,7 @@ class AckEpoch(Message, frozen=True):
 
 
 class Diff(Message, frozen=True):
-    """DIFF: what the learner lacks, all committed."""
+    """The committed transactions that a follower is missing (DIFF)."""
 
     kind = WRITE
     epoch: int
@@ -157,7 +174,7 @@ class Diff(Message, frozen=True):
 
 
 class Trunc(Message, frozen=True):
-    """TRUNC: drop everything after `zxid`; then what the learner lacks, all committed."""
+    """The order to drop all transactions after `zxid` and append the `missing` ones (TRUNC)."""
 
     kind = WRITE
     epoch: int
@@ -170,8 +187,11 @@ class Trunc(Message, frozen=True):
 
 
 class Snap(Message, frozen=True):
-    """SNAP: the whole tree as of `zxid`: (key, zxid of its last change, value), the sessions as
-    (id, time-out), and who stands in line for locks."""
+    """A snapshot of the leader's state as of `zxid` (SNAP).
+
+    `items` holds (key, zxid of the last change, value), `sessions` holds (id, timeout), and `lines`
+    holds the queue of each lock.
+    """
 
     kind = WRITE
     epoch: int
@@ -186,22 +206,24 @@ class Snap(Message, frozen=True):
 
 
 class NewLeader(Message, frozen=True):
-    """NEWLEADER: the learner's history is now the leader's; acknowledge once it is on disk. With
-    it comes the `ensemble`, as a mask."""
+    """The leader's request that a follower persist the history it received (NEWLEADER).
+
+    `ensemble` is the bit mask of the voting servers.
+    """
 
     epoch: int
     ensemble: int = 0
 
 
 class UpToDate(Message, frozen=True):
-    """UPTODATE: a quorum follows; serve clients."""
+    """The leader's notice that a quorum follows, so the follower may serve clients (UPTODATE)."""
 
     epoch: int
 
 
 # ---- members -----------------------------------------------------------------------------------
 class Reconfig(Message, frozen=True):
-    """An administrator's `reconfig`, for the leader: who joins and who leaves, as masks."""
+    """An operator's `reconfig` request to the leader, with bit masks of the servers that change."""
 
     fault: int
     joining: int
@@ -209,13 +231,13 @@ class Reconfig(Message, frozen=True):
 
 
 class Answer(Message, frozen=True):
-    """Why the leader does not propose it."""
+    """The leader's reason for rejecting a reconfiguration."""
 
     why: str
 
 
 class Configure(Message, frozen=True):
-    """An administrator writes another configuration file, and restarts the server so much later."""
+    """An operator's order to restart the server after `wait_us` with a new list of voters."""
 
     ensemble: int
     wait_us: int
@@ -223,26 +245,28 @@ class Configure(Message, frozen=True):
 
 # ---- liveness ------------------------------------------------------------------------------------
 class Ping(Message, frozen=True):
-    """PING, leader to follower, each half tick."""
+    """The heartbeat that the leader sends to each follower twice per tick (PING)."""
 
     size = 60
 
 
 class Pong(Message, frozen=True):
-    """PING, follower to leader: with the sessions heard of since (the touch table)."""
+    """A follower's response to a ping, with the client sessions that are alive (the touch
+    table).
+    """
 
     kind = ACK
     sessions: tuple[int, ...]
 
 
 class Revalidate(Message, frozen=True):
-    """REVALIDATE, follower to leader: a client has reconnected with this session; is it alive?"""
+    """A follower's question whether a reconnected client's session is still alive (REVALIDATE)."""
 
     session: int
 
 
 class Revalidated(Message, frozen=True):
-    """REVALIDATE, leader to follower: the answer."""
+    """The leader's response that says whether a session is still alive (REVALIDATE)."""
 
     session: int
     valid: bool
@@ -251,5 +275,5 @@ class Revalidated(Message, frozen=True):
 MESSAGES = messages_in(__name__)
 
 
-# ---- other records of the journal: (what, number) ------------------------------------------------
+# ---- Other disk records, each stored as (name, number) -------------------------------------------
 ACCEPTED, CURRENT, TRUNCATED, ENSEMBLE = "accepted", "current", "truncated", "ensemble"
