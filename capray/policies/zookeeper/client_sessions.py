@@ -235,8 +235,8 @@ class Clients:
             return
         session.starting = False
         waiting, session.waiting = session.waiting, []
-        for one in waiting:
-            self.ask(one)
+        for queued_request in waiting:
+            self.ask(queued_request)
 
     def revalidated(self, session_id: int, valid: bool) -> None:
         """Complete a reconnection after the leader has said whether the session is still alive."""
@@ -290,7 +290,7 @@ class Clients:
                     self._drop(session, EXPIRED)
                     self._connect(slot, session)
                     self.start()
-        for client in [at for at, one in self.visitors.items() if one.id == session_id]:
+        for client in [host for host, remote in self.visitors.items() if remote.id == session_id]:
             self.peer.close(client)
             self.left(client)
 
@@ -308,14 +308,18 @@ class Clients:
         session = self.visitors.pop(client, None)
         if session is not None:
             self._drop(session, "")
-            self.in_line = {at: one for at, one in self.in_line.items() if at[0] != session.id}
+            self.in_line = {
+                lock: request for lock, request in self.in_line.items() if lock[0] != session.id
+            }
 
     def _drop(self, session: Session, why: str) -> None:
         """Disconnect a session and discard its queued requests, failing them with `why` if it is
         set.
         """
         session.state = DOWN
-        self.opening = {at: one for at, one in self.opening.items() if one is not session}
+        self.opening = {
+            request: opening for request, opening in self.opening.items() if opening is not session
+        }
         queue, session.queue = session.queue, deque()
         for entry in queue:
             self.entries.pop(entry.request.id, None)

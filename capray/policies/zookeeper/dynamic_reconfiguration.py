@@ -119,7 +119,9 @@ class Members:
         joining, leaving = self.wanted(change)
         ensemble = (peer.ensemble | joining) & ~leaving
         leader = peer.clients.leader
-        everyone = sorted(mask_to_members(peer.ensemble | joining), key=lambda one: one == leader)
+        everyone = sorted(
+            mask_to_members(peer.ensemble | joining), key=lambda server: server == leader
+        )
         pause = peer.settings.restart_pause_us
         for place, member in enumerate(everyone):
             peer.send(member, Configure(ensemble, 0 if leaving >> member & 1 else place * pause))
