@@ -90,7 +90,7 @@ class Draft:
         return [section for section in self.sections for _ in range(section.nodes)]
 
     def value(self, *keys: str, section: Section | None = None) -> str:
-        """Return the last value of any of `keys`, in one section or in all, or "" if it is unset."""
+        """Return the last value of any of `keys`, in one section or in all, or else ""."""
         self.consulted.update(keys)
         return last_value(section.entries if section else self.entries, *keys)
 

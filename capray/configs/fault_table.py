@@ -248,7 +248,7 @@ def _find_fix(runner: _Runner, scenario: Scenario, rows: list[FaultRow]) -> Fix 
     ranked = sorted(working, key=lambda pair: _rank(pair[1].outcome, column))
     same_level = [row for row in rows if row.level == worst.level]
     for settings, _ in [pair for pair in ranked if helps(pair[1].outcome)][:2]:
-        wanted = [(row, settings, [row.worst_seed]) for row in same_level]
+        wanted = [(row, settings, list(row.trials)) for row in same_level]
         verified = runner.run("Verifying the fix", wanted)
         after = worst_row(verified).outcome
         mended = verified[same_level.index(worst)].outcome

@@ -80,6 +80,7 @@ PRODUCTS: dict[str, Product] = {
             "watchdog.mode": "off",
             "synchronous_standby_names": "",
             **dict.fromkeys(("standby_cluster", "consul", "zookeeper", "kubernetes", "raft")),
+            "citus": None,
         },
         manages=("postgres", "etcd", "zookeeper"),
         complete=topology.complete_patroni,
@@ -135,7 +136,8 @@ PRODUCTS: dict[str, Product] = {
     ),
     "redis": Product(
         names=r"redis|valkey|sentinel",
-        server_keys=r"^sentinel_monitor$|(?:^appendonly|^replicaof|^slaveof|redis_replication_mode)$",
+        server_keys=r"^sentinel_monitor$|^(?:appendonly|replicaof|slaveof)$"
+        r"|redis_replication_mode$",
         not_modelled={
             "save": None,
             "cluster-enabled": "no",

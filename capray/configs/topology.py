@@ -8,6 +8,7 @@ every assumption in a note.
 from __future__ import annotations
 
 import re
+from collections import Counter
 
 from capray.configs.cluster import Draft
 from capray.configs.entries import Entry, Section
@@ -88,7 +89,7 @@ def complete_mysql(draft: Draft) -> None:
 def complete_patroni(draft: Draft) -> None:
     """Place the PostgreSQL servers on the first nodes, and separate etcd members after them."""
     members = {entry.value for entry in draft.entries if entry.key == "name" and not entry.parents}
-    servers = len(draft.servers) or len(members)
+    servers = _largest_patroni_cluster(draft) or len(members)
     servers = servers if servers > 1 else 0  # A single member's file says nothing about the others.
     etcd = sum(section.nodes for section in draft.others if section.product == "etcd")
     if draft.set_nodes(servers + etcd if servers else 0) and etcd:
@@ -111,6 +112,24 @@ def complete_patroni(draft: Draft) -> None:
             "bootstrap.dcs is only the initial configuration. `patronictl show-config` prints the "
             "current configuration, which --config also reads."
         )
+
+
+def _largest_patroni_cluster(draft: Draft) -> int:
+    """Return the number of containers in the largest cluster, such as one group of Citus.
+
+    Containers form one cluster if they share a scope, but each replicated service is its own.
+    """
+    services = [section for section in draft.sections if section.nodes]
+    is_replicated = all(section.nodes > 1 for section in services)
+    sizes: Counter[object] = Counter()
+    for number, section in enumerate(services):
+        scope = tuple(draft.value(key, section=section) for key in ("scope", "citus_group"))
+        sizes[number if is_replicated else scope] += section.nodes
+    if len(sizes) > 1:
+        draft.notes.append(
+            "The files start several Patroni clusters, and the largest is simulated."
+        )
+    return max(sizes.values(), default=0)
 
 
 def patroni_ignores(entry: Entry, section: Section, setting: str) -> str:

@@ -128,7 +128,10 @@ class Fault(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=Tru
         is_known = by_role or {LEADER, *range(most)}.issuperset(nodes)
         apart = is_known and len(set(nodes)) == len(nodes)
         if FOLLOWER in nodes and not by_role:
-            accepts = "follower alone or with leader, in a cluster of two or more nodes, and not in a membership change"
+            accepts = (
+                "follower alone or with leader, in a cluster of two or more nodes, "
+                "and not in a membership change"
+            )
             return [str(invalid_value("fault.nodes", "follower", accepts))]
         checks = [
             ("at_us", self.at_us, self.at_us >= 0, "0 or more microseconds"),

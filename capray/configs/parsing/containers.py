@@ -77,7 +77,7 @@ def resource_sections(document: dict[str, Tree], loader: Loader) -> list[Section
     kind, spec = document.get("kind", ""), as_mapping(document.get("spec"))
     if kind in ("Secret", "Service"):
         return []
-    pod = as_mapping(as_mapping(spec.get("template")).get("spec"))
+    pod = spec if kind == "Pod" else as_mapping(as_mapping(spec.get("template")).get("spec"))
     if isinstance(containers := pod.get("containers"), list):
         nodes = 0 if kind == "Job" else _parse_count(spec.get("replicas", "1"), loader)
         return [

@@ -209,7 +209,9 @@ FILES: dict[str, Files] = {
             "hints_flush_period": _cassandra_duration("hints_flush_period"),
             "internode_timeout": Line("internode_timeout: {}", ("cross_node_timeout",)),
             "endpoint_snitch=simple": Line("endpoint_snitch: SimpleSnitch", ("snitch",)),
-            "endpoint_snitch=gossiping_property_file": "endpoint_snitch: GossipingPropertyFileSnitch",
+            "endpoint_snitch=gossiping_property_file": (
+                "endpoint_snitch: GossipingPropertyFileSnitch"
+            ),
             "dynamic_snitch": "dynamic_snitch: {}",
             "phi_convict_threshold": "phi_convict_threshold: {}",
             "commitlog_sync": "commitlog_sync: {}",
