@@ -1,5 +1,8 @@
-"""setuptools' build backend; a wheel that is to be compiled (setup.py) also needs mypy, an editable
-install does not."""
+"""A wrapper around the build backend of setuptools.
+
+It adds the build requirements for a compiled wheel (see setup.py), and precompiles the bytecode of
+an editable install.
+"""
 
 import compileall
 import os
@@ -11,15 +14,14 @@ from setuptools.build_meta import *
 
 
 def wanted() -> bool:
-    """Whether to compile: yes where there is a C compiler, unless CAPRAY_COMPILE says otherwise."""
+    """Return whether to compile. CAPRAY_COMPILE decides, or else whether a C compiler exists."""
     choice = os.environ.get("CAPRAY_COMPILE", "")
     compiler = (os.environ.get("CC") or sysconfig.get_config_var("CC") or "cc").split()[0]
     return choice == "1" or (choice != "0" and bool(shutil.which(compiler)))
 
 
 def get_requires_for_build_wheel(config_settings=None):
-    """What pip installs before it builds a wheel: mypyc reads the types of what the event loop
-    imports, so that must be there as well."""
+    """Return a wheel's build requirements, including the libraries whose types mypyc reads."""
     return [
         *build_meta.get_requires_for_build_wheel(config_settings),
         *(["mypy>=2.0", "msgspec", "numpy"] if wanted() else []),
@@ -27,7 +29,6 @@ def get_requires_for_build_wheel(config_settings=None):
 
 
 def build_editable(wheel_directory, config_settings=None, metadata_directory=None):
-    """An editable install, whose sources Python need not read anew in each process of the first
-    sweep: pip does the same for any other install."""
+    """Build an editable install, and precompile its bytecode so that workers start quickly."""
     compileall.compile_dir("capray", quiet=2, workers=0)
     return build_meta.build_editable(wheel_directory, config_settings, metadata_directory)

@@ -17,7 +17,7 @@ from pathlib import Path
 
 from capray.errors import InputError, invalid_value
 
-DISK_FAILED = {errno.ENOSPC, errno.EDQUOT, errno.EFBIG, errno.EIO}  # not caused by the path
+DISK_FAILED = {errno.ENOSPC, errno.EDQUOT, errno.EFBIG, errno.EIO}  # The path is not the cause.
 TEMPORARY = ".capray-*.part"  # the glob pattern of temporary files and folders
 
 

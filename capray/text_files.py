@@ -1,13 +1,12 @@
-"""Text files as people have them: what editors, shells, spreadsheets and other locales save.
+"""Read text files and tables in the forms that editors, shells and spreadsheets produce.
 
-Decides: which bytes are text, which kind of file a name means, what a table's cells are, and
-whether there is room for them.
-May not know: what the text says.
-Sources: the byte-order marks of the Unicode standard (section 23.8); without a mark, text that
-begins with an ASCII character is UTF-16 where every other byte is zero (RFC 4627, section 3).
+This module detects compression and encodings, checks that a file fits into memory, and parses table
+cells with units or decimal commas. The readers of scenarios, histories and latency files use it.
 
-UTF-8 is the default whatever the locale is: one file says the same on every machine. What is
-neither UTF-8 nor marked is refused, for a legacy code page cannot be told from another.
+The encoding comes from the byte-order mark (Unicode standard, section 23.8). Without a mark, text
+is UTF-16 if exactly one of its first two bytes is zero (RFC 4627, section 3). Otherwise it must be
+UTF-8, whatever the locale is, so that a file means the same on every computer. Legacy code pages
+are rejected because they cannot be told apart.
 """
 
 from __future__ import annotations
@@ -30,7 +29,7 @@ from capray.errors import InputError
 # A spreadsheet evaluates a cell that starts with one of these characters (OWASP, "CSV Injection").
 FORMULA_START = r"[=+@\t\r-]"
 _GZIP = b"\x1f\x8b"
-# How files begin that hold no text, and what they are.
+# The magic numbers of binary formats, each with a description for the error message.
 _BINARY = (
     (b"JEPSEN", "Jepsen's binary test.jepsen, and the history is history.edn beside it"),
     (b"PK\x03\x04", "a zip archive or a spreadsheet; save a spreadsheet as CSV"),
@@ -44,7 +43,7 @@ _BINARY = (
     (b"\x28\xb5\x2f\xfd", "packed by zstd; unpack it, or use gzip"),
     (b"\xfd7zXZ", "packed by xz; unpack it, or use gzip"),
 )
-# What word processors and web pages put in place of quotes and blanks, or between the letters.
+# Replacements for the typographic quotes, spaces and invisible characters in pasted text.
 _AS_TYPED = str.maketrans(
     {
         **dict.fromkeys("\u201c\u201d\u201e\u00ab\u00bb", '"'),
@@ -53,7 +52,7 @@ _AS_TYPED = str.maketrans(
         **dict.fromkeys("\u200b\u2060\ufeff", ""),
     }
 )
-# UTF-32's mark begins with UTF-16's, so it is looked for first
+# UTF-32 is tested first, because its byte-order mark begins with that of UTF-16.
 _MARKS = (
     (codecs.BOM_UTF8, "utf-8"),
     (codecs.BOM_UTF32_LE, "utf-32-le"),
@@ -64,7 +63,7 @@ _MARKS = (
 
 
 class UnreadableFile(InputError):
-    """A file that holds no text for us. `problem` says why, without the file's name."""
+    """A file cannot be read as text. `problem` has the reason without the file's name."""
 
     def __init__(self, path: str | Path, problem: str, line: int = 0) -> None:
         place = f"{path}:{line}" if line else path
@@ -73,24 +72,25 @@ class UnreadableFile(InputError):
 
 
 def file_extension(path: str | Path) -> str:
-    """What kind of file a name means: `.edn` for `h.edn`, `H.EDN` and `h.edn.gz`; "" without an
-    ending."""
+    """Return a file's extension in lower case, ignoring `.gz`, such as `.edn` for `H.EDN.gz`."""
     name = Path(path).name.lower().removesuffix(".gz")
     return Path(name).suffix
 
 
 def read_text(path: str | Path) -> str:
-    """The text of a file, gzipped or not, without a byte-order mark, its lines ended by `\\n`.
-    Raises InputError naming the file and why it cannot be read."""
+    """Return the text of a file, which may be gzipped, with Unix line endings.
+
+    Raises UnreadableFile, which names the file and the reason.
+    """
     return decode_text(read_bytes(path), path)
 
 
 def read_bytes(path: str | Path) -> bytes:
-    """The bytes of a file; gzipped ones are unpacked, whatever the file's name is. Raises
-    Unreadable."""
+    """Return a file's bytes, decompressed if they are gzip data. Raises UnreadableFile."""
     try:
         size = Path(path).stat().st_size
-        if size > _SMALL and 2 * size > (free := free_bytes()):  # as bytes, and as text
+        # The bytes and the text both need memory.
+        if size > _SMALL and 2 * size > (free := free_bytes()):
             raise UnreadableFile(
                 path, f"it has {format_size(size)}, and {format_size(free)} are free"
             )
@@ -106,7 +106,7 @@ def read_bytes(path: str | Path) -> bytes:
 
 
 def decode_text(data: bytes, path: str | Path) -> str:
-    """`data` as text; `path` is named where it is none. Raises InputError."""
+    """Decode a file's bytes and normalise its line endings. Raises UnreadableFile for `path`."""
     for begin, kind in _BINARY:
         if data.startswith(begin):
             raise UnreadableFile(path, f"this is {kind}")
@@ -124,7 +124,7 @@ def decode_text(data: bytes, path: str | Path) -> str:
 
 
 def _encoding(data: bytes) -> tuple[bytes, str]:
-    """The byte-order mark (empty where there is none), and the encoding."""
+    """Return the byte-order mark of `data`, which may be empty, and the name of its encoding."""
     for mark, encoding in _MARKS:
         if data.startswith(mark):
             return mark, encoding
@@ -134,30 +134,29 @@ def _encoding(data: bytes) -> tuple[bytes, str]:
 
 
 def normalize_typography(text: str) -> str:
-    """The text with plain quotes and blanks."""
+    """Replace typographic quotes and spaces by ASCII ones, and remove invisible characters."""
     return text.translate(_AS_TYPED)
 
 
-# ---- room ----------------------------------------------------------------------------------------
-_SMALL = 1_000_000  # bytes, for which there always is room
-# a limit of /proc/self/limits (ulimit -v, -d), and what /proc/self/status counts against it
+# ---- Available memory ----------------------------------------------------------------------------
+_SMALL = 1_000_000  # Files up to this many bytes are read without a memory check.
+# The limits in /proc/self/limits (ulimit -v and -d), each with its usage in /proc/self/status.
 _LIMITS = (("Max address space", "VmSize"), ("Max data size", "VmData"))
 
 
 def free_bytes() -> int:
-    """The memory that this process may still take; where Linux does not tell it, all that there
-    is."""
+    """Return how much more memory this process can use, or else the total physical memory."""
     free = [_told("/proc/meminfo", "MemAvailable"), _told("/sys/fs/cgroup/memory.max", "")]
     for limit, used in _LIMITS:
         if (most := _told("/proc/self/limits", limit)) is not None:
             free.append(max(0, most - (_told("/proc/self/status", used) or 0)))
-    with suppress(AttributeError, ValueError, OSError):  # a system that does not tell
+    with suppress(AttributeError, ValueError, OSError):  # Not every system provides these values.
         free.append(os.sysconf("SC_PAGE_SIZE") * os.sysconf("SC_PHYS_PAGES"))
     return min((one for one in free if one is not None), default=1 << 62)
 
 
 def _told(file: str, name: str) -> int | None:
-    """The bytes that one of Linux's files has behind a name; None where it has no number there."""
+    """Return the number of bytes listed after `name` in a /proc or /sys file, or None."""
     try:
         text = Path(file).read_text(encoding="ascii", errors="replace")
     except OSError:
@@ -167,7 +166,7 @@ def _told(file: str, name: str) -> int | None:
 
 
 def format_size(size: int) -> str:
-    """A size in words."""
+    """Format a number of bytes in MB or GB."""
     return f"{size / 1e6:.0f} MB" if 1e6 <= size < 1e9 else f"{size / 1e9:.1f} GB"
 
 
@@ -177,9 +176,9 @@ _PLAIN_INTEGER = re.compile(r"0|-?[1-9][0-9]*")
 _WITH_UNIT = re.compile(
     r"([-+]?[0-9]+(?:\.[0-9]*)?(?:[eE][-+]?[0-9]+)?)\s*([num\u00b5\u03bc]?s(?:ec(?:ond)?s?)?)?"
 )
-_MINUTES = re.compile(r"(?:([0-9]+)h)?([0-9]+)m([0-9]+(?:\.[0-9]+)?)s")  # as Go prints them
-# After a blank or a sign, so that `times` tells nothing; `min` would rather be the least than
-# minutes.
+_MINUTES = re.compile(r"(?:([0-9]+)h)?([0-9]+)m([0-9]+(?:\.[0-9]+)?)s")  # Go's duration format.
+# A unit must follow a separator, so that the name `times` does not mean seconds. `min` is not a
+# unit here, because it usually means the minimum.
 _UNIT_OF_NAME = re.compile(
     r"(?:^|[\s_(\[/,.:-])(?:(?P<ns>n|nano)|(?P<us>u|micro)|(?P<ms>m|milli))?s(?:ec(?:ond)?s?)?[)\].]*$"
 )
@@ -193,8 +192,10 @@ _DECIMAL_COMMA = re.compile(r"(-?[0-9]+),([0-9]+)(\s*[^\W\d_]*)")
 
 
 def strip_table_borders(text: str) -> str:
-    """A table as psql, MySQL, SQLite, Markdown or pandas print it, with tabs between its cells, and
-    each line where it was. Other text stays as it is."""
+    """Convert a table printed by psql, MySQL, SQLite, Markdown or pandas to tab-separated text.
+
+    Line numbers are preserved, and any other text is returned unchanged.
+    """
     head = re.sub(r"(?m)^\s*#.*", "", text[:4000])
     has_rule = bool(_RULE.search(head))
     head = _RULE.sub("", head)
@@ -212,9 +213,9 @@ def strip_table_borders(text: str) -> str:
 
 
 def _aligned(lines: Sequence[str]) -> str:
-    """Lines whose cells stand below one another, with tabs between those; "" where they do not."""
+    """Convert space-aligned columns to tab-separated text, or return "" if they are not aligned."""
     filled = [line for line in lines if line.strip() and not line.startswith("#")]
-    used = 0  # a bit for each place at which some line has a sign
+    used = 0  # One bit for each position at which some line has a character.
     for pattern in {re.sub("[^ ]", "1", line).replace(" ", "0") for line in filled}:
         used |= int(pattern[::-1], 2)
     spans = [column.span() for column in re.finditer("1+", f"{used:b}"[::-1])]
@@ -231,8 +232,7 @@ def _aligned(lines: Sequence[str]) -> str:
 
 
 def has_decimal_commas(cells: Iterable[Any]) -> bool:
-    """Whether 0,5 is a half among these cells. Where 1,234 is the only kind of comma it may be a
-    thousand and more."""
+    """Return whether some cell clearly has a decimal comma, like `0,5` and unlike `1,234`."""
     found = (_DECIMAL_COMMA.fullmatch(cell) for cell in cells if cell.__class__ is str)
     return any(
         len(one[2]) != 3 or len(whole := one[1].lstrip("-")) > 3 or whole == "0"
@@ -242,14 +242,13 @@ def has_decimal_commas(cells: Iterable[Any]) -> bool:
 
 
 def replace_decimal_comma(cell: Any) -> Any:
-    """A cell with a decimal point in place of its decimal comma."""
+    """Replace the decimal comma in a numeric cell by a point, and leave other cells unchanged."""
     is_number = cell.__class__ is str and _DECIMAL_COMMA.fullmatch(cell)
     return cell.replace(",", ".") if is_number else cell
 
 
 def separator_of(lines: Sequence[str]) -> str:
-    """What stands between the columns of a table: the sign that all its first lines have; "" where
-    there is none."""
+    """Guess a table's column separator from its first 20 lines, or return "" if there is none."""
     first = lines[:20]
     shared = {one: min((line.count(one) for line in first), default=0) for one in SEPARATORS}
     some = {one: sum(one in line for line in first) for one in SEPARATORS}
@@ -258,14 +257,12 @@ def separator_of(lines: Sequence[str]) -> str:
 
 
 def is_title(cells: Sequence[str], below: Sequence[str]) -> bool:
-    """Whether a line is a title above the names of the columns: it fills its first cell alone. An
-    index without a name, as pandas writes one, leaves just that cell empty."""
+    """Return whether a row is a title, which fills only its first cell above a wider row."""
     return bool(cells) and bool(cells[0]) and not any(cells[1:]) and sum(map(bool, below)) > 1
 
 
 def coerce_integer(value: Any) -> Any:
-    """Whole numbers as integers: `10.0` and `"10"`, as tools write a column with gaps or large
-    numbers; all else as it is."""
+    """Convert values such as `10.0` and `"10"` to integers, and return other values unchanged."""
     if isinstance(value, float) and value.is_integer():
         return int(value)
     if isinstance(value, str) and _PLAIN_INTEGER.fullmatch(value):
@@ -274,8 +271,7 @@ def coerce_integer(value: Any) -> Any:
 
 
 def split_unit(cell: Any) -> tuple[float | None, str]:
-    """The number of a cell and the unit that it has: `182.5 ms`, `14ms`, `1m2.5s`, `0.2`; None
-    where it is no number."""
+    """Parse a cell such as `14ms`, `1m2.5s` or `0.2` into (number, unit), or return (None, "")."""
     if isinstance(cell, (int, float)) and not isinstance(cell, bool):
         return float(cell), ""
     if isinstance(cell, str) and (long := _MINUTES.fullmatch(cell.strip())):
@@ -286,15 +282,14 @@ def split_unit(cell: Any) -> tuple[float | None, str]:
 
 
 def normalize_column_name(name: str) -> str:
-    """A column's name in small letters, its words apart: `rttMs` is rtt_ms, and so is `rtt (ms)` as
-    far as a unit goes."""
-    # both letters that look like a mu
+    """Convert a column name to lower case and split camel case, so `rttMs` becomes `rtt_ms`."""
+    # The micro sign and the Greek letter mu both become "u".
     return re.sub("[\u00b5\u03bc]", "u", re.sub("(?<=[a-z])(?=[A-Z])", "_", name)).strip().lower()
 
 
 @lru_cache(maxsize=1024)
 def unit_in(name: str) -> str:
-    """The unit that a column's name tells: ns, us, ms or s; "" where it tells none."""
+    """Return the unit (ns, us, ms or s) that a column name ends with, or "" if it has none."""
     found = _UNIT_OF_NAME.search(normalize_column_name(name))
     if found is None:
         return ""
@@ -302,7 +297,7 @@ def unit_in(name: str) -> str:
 
 
 def bare_column_name(name: str) -> str:
-    """The name of a column by its letters alone: `Start time (ms)` is starttime."""
+    """Remove the unit and punctuation from a column name: `Start time (ms)` becomes `starttime`."""
     words = normalize_column_name(name)
     found = _UNIT_OF_NAME.search(words)
     return re.sub(r"[\W_]", "", words[: found.start()] if found and found.start() else words)

@@ -22,7 +22,7 @@ MONO = "ui-monospace, 'DejaVu Sans Mono', monospace"
 
 
 class PersonColours(NamedTuple):
-    """The colours of what somebody wrote, as a ground and its edge: in the light, in the dark."""
+    """The background and border colours of a value, for the light and the dark theme."""
 
     ground: str
     edge: str
@@ -31,7 +31,7 @@ class PersonColours(NamedTuple):
 
 
 class Theme(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """theme.toml. What each part means stands there, beside its lines."""
+    """The contents of theme.toml, whose comments explain each table."""
 
     colours: Mapping[str, tuple[str, str]]
     terminal: Mapping[str, str]
@@ -49,19 +49,23 @@ LOOK = msgspec.convert(
 )
 LIGHT = {name: light for name, (light, _) in LOOK.colours.items()}
 DARK = {name: dark for name, (_, dark) in LOOK.colours.items()}
-TERMINAL = LOOK.terminal  # rich's style of `answer`, `stale`, `cut`, `faint`
-LINES = LOOK.lines  # colours of lines that tell databases apart, by name
+TERMINAL = LOOK.terminal  # The rich styles for `answer`, `stale`, `cut` and `faint`.
+LINES = LOOK.lines  # Line colours that distinguish databases in a figure.
 
 
 def terminal_symbol(name: str, ascii: bool = False) -> str:
-    """The sign of `answered`, `stale`, `missing`, `leader` or `cut` in a terminal.
-    `ascii`: in one that has no other letters."""
+    """Return the terminal symbol for `answered`, `stale`, `missing`, `leader` or `cut`.
+
+    With `ascii`, return the symbol for terminals without Unicode.
+    """
     return LOOK.marks[name][ascii]
 
 
 def css() -> str:
-    """Every colour as a variable of a page, light and dark: `--ink`, and for what a machine holds
-    `--ann` with its edge `--ann-edge`."""
+    """Return CSS that defines each theme colour as a variable, for light and dark mode.
+
+    For example, the variables are `--ink` for text, and `--ann` and `--ann-edge` for a value.
+    """
     light, dark = (_variables(colours) for colours in (LIGHT, DARK))
     for name, one in LOOK.people.items():
         light += f"--{name}:{one.ground};--{name}-edge:{one.edge};"
@@ -77,7 +81,7 @@ def _variables(colours: Mapping[str, str]) -> str:
 
 
 class ValueColours:
-    """Which person's colours each value of a story has.
+    """Assigns a colour to each value in a story, and keeps the assignment stable.
 
     >>> cast = ValueColours()
     >>> cast("free"), cast("bob"), cast("x=1"), cast("x=2"), cast("bob")
@@ -88,7 +92,7 @@ class ValueColours:
         self._colour_of: dict[str, str] = {}
 
     def __call__(self, value: str) -> str:
-        """A name of `LOOK.people`. When all are taken, further values share the last one."""
+        """Return the key in `LOOK.people` for `value`. Once all are used, values share the last."""
         if value not in self._colour_of:
             unused = [one for one in LOOK.people if one not in self._colour_of.values()]
             own = value if value in LOOK.people else next(iter(unused), list(LOOK.people)[-1])
@@ -97,7 +101,7 @@ class ValueColours:
 
 
 class DotCounts(NamedTuple):
-    """How many dots of a row say what became of the requests."""
+    """The numbers of dots that show successful, stale or lost, and unsuccessful requests."""
 
     answered: int
     stale: int
@@ -105,9 +109,11 @@ class DotCounts(NamedTuple):
 
 
 def allocate_dots(count: int, answered: float, wrong: float = 0.0) -> DotCounts:
-    """`count` dots for two shares of all requests: `answered` at all, and `wrong`, answered with
-    something out of date or lost later, which is a part of the first. What was wrong at all has a
-    dot, and so has what got no answer from 1% on.
+    """Divide `count` dots among correct, wrong and unsuccessful requests.
+
+    `answered` is the fraction of requests that succeeded. `wrong` is the fraction of all requests
+    that succeeded but were stale or later lost. Any wrong result gets at least one dot, and so do
+    unsuccessful requests from 1% upwards.
 
     >>> allocate_dots(10, answered=0.97, wrong=0.001)
     DotCounts(answered=8, stale=1, missing=1)
@@ -119,7 +125,7 @@ def allocate_dots(count: int, answered: float, wrong: float = 0.0) -> DotCounts:
 
 
 def percent(share: float | None) -> str:
-    """A share without decimals; 0% and 100% only where it is just that.
+    """Format a fraction as a whole percentage, without ever rounding to 0% or 100%.
 
     >>> percent(0.934), percent(0.001), percent(0.9999), percent(None)
     ('93%', '<1%', '>99%', '–')
@@ -134,10 +140,10 @@ def percent(share: float | None) -> str:
 
 
 def format_duration(us: float) -> str:
-    """A time in two digits, as a person says it.
+    """Format microseconds in ms, s or min, with one decimal only for numbers below 10.
 
-    >>> format_duration(932), format_duration(1_240_000), format_duration(43_100_000), format_duration(180_000_000)
-    ('0.9 ms', '1.2 s', '43 s', '3 min')
+    >>> [format_duration(us) for us in (932, 1_240_000, 43_100_000, 180_000_000)]
+    ['0.9 ms', '1.2 s', '43 s', '3 min']
     """
     unit, size = next(
         (unit, size)
@@ -150,7 +156,7 @@ def format_duration(us: float) -> str:
 
 
 def make_units_nonbreaking(said: str) -> str:
-    """A text in which no line ends between a number and its unit.
+    """Put a non-breaking space between each number and its time unit.
 
     >>> make_units_nonbreaking("cut off for 20 s")
     'cut off for 20\\xa0s'
@@ -260,12 +266,12 @@ def with_article(phrase: str) -> str:
 
 
 def join_names(names: Sequence[str], last: str = "and") -> str:
-    """`A`, `A and B`, `A, B and C`."""
+    """Join names as an English list, such as `A, B and C`."""
     return f" {last} ".join([", ".join(names[:-1]), names[-1]] if names[1:] else names)
 
 
 def can_encode(encoding: str, text: str) -> bool:
-    """Whether a terminal has these letters."""
+    """Return whether a terminal with this encoding can display `text`."""
     try:
         return bool(text.encode(encoding))
     except (UnicodeEncodeError, LookupError):

@@ -1,9 +1,8 @@
-"""Latencies, disks' times and requests drawn ahead: many at once, by numpy, the same as one by one.
+"""Sample latencies, disk sync times and requests in batches with numpy.
 
-Decides: nothing; the rules for one draw (`Lane.draw`, `InverseCdf.drawn`, `Client.next_request`)
-are applied to a run of outputs. Trials that share a seed meet the same noise on the same link,
-whatever their policy and faults: what was drawn for one of them is kept for the others of this
-process.
+The results are identical to sampling one by one with `Lane.draw`, `InverseCdf.drawn` and
+`Client.next_request`, but faster in plain Python. Trials with the same seed get the same latencies
+on the same link, so blocks of latencies are cached for other trials in the process.
 """
 
 from __future__ import annotations
@@ -22,41 +21,41 @@ if TYPE_CHECKING:
     from capray.simulation.nodes.client import Client
 
 Integers = npt.NDArray[np.int64]
-Block = tuple[list[int], int]  # latencies in microseconds, the last first; the state behind them
+Block = tuple[list[int], int]  # Latencies in reverse order, and the stream's state after them.
 
-# Outputs of a block, three draws each. A call of numpy's costs as much as fifty draws one by one,
-# and little more for a long block than for a short one.
+# Block lengths in random numbers, each of which gives three latencies. A numpy call costs as much
+# as fifty single samples, and a long block costs little more than a short one.
 SHORT: Final = 32
 LONG: Final = 128
-KEPT: Final = 12_000  # short blocks, some 4 KB each: one for each lane of 100 nodes
+KEPT: Final = 12_000  # The cache size in short blocks of about 4 KB, enough for 100 nodes.
 
 _1, _DRAW = np.uint64(1), 0x1FFFFF
 
 
 class BatchSampler:
-    """Draws from one table."""
+    """A vectorised sampler for one inverse CDF table, with a cache of latency blocks."""
 
     def __init__(self, table: InverseCdf) -> None:
         self.table = table
         levels = np.array(table.first, dtype=np.int64)
         self.low, self.step = levels[:-1], np.diff(levels)
-        # by a lane's state, between two outputs, and its floor
+        # Cached blocks, keyed by a lane's stream state and its constant latency.
         self.drawn: dict[tuple[int, int], Block] = {}
-        self.kept = 0  # as many short blocks would be as large
+        self.kept = 0  # The size of the cache, counted in short blocks.
 
     def times(self, z: Outputs) -> list[int]:
-        """The time that each of these outputs names, as a whole."""
+        """Convert each 64-bit random number in `z` into one sampled time."""
         bins = (z >> np.uint64(52)).view(np.int64)
         part = (z >> np.uint64(20)).view(np.int64) & 0xFFFFFFFF
         step = self.step.take(bins)
         times: list[int] = (self.low.take(bins) + (step * part >> 32)).tolist()
-        # one by one: the tail, and where the product has overflowed
+        # Recompute the samples that are in the tail or whose product may have overflowed.
         for at in np.flatnonzero((bins >= TAIL_BIN) | (step >> 31 > 0)).tolist():
             times[at] = self.table.drawn(int(z[at]))
         return times
 
     def draw(self, lanes: list[tuple[int, int]], length: int = SHORT) -> None:
-        """Draw the next block, of so many outputs, of lanes that stand at these (state, floor)."""
+        """Sample and cache a block from `length` random numbers for each lane's (state, floor)."""
         if self.kept > KEPT:
             self.drawn.clear()
             self.kept = 0
@@ -79,7 +78,7 @@ class BatchSampler:
 
     @staticmethod
     def _thirds(z: Outputs) -> Integers:
-        """Each output's three draws of 21 bits, in their order."""
+        """Split each 64-bit random number into three 21-bit numbers, in the order of their use."""
         bits = (z >> _1).view(np.int64)
         draws = np.empty((*z.shape, 3), dtype=np.int64)
         np.bitwise_and(bits, _DRAW, out=draws[..., 0])
@@ -94,8 +93,9 @@ class BatchSampler:
         rows: list[list[int]],
         lanes: list[tuple[int, int]],
     ) -> list[int]:
-        """Fill in the draws beyond the quantile 63/64 (their rows and columns are `found`). Returns
-        how many outputs each row has then used."""
+        """Fill in the samples above the quantile 63/64, and return the random numbers used per
+        lane.
+        """
         tails: list[list[int]] = [[] for _ in rows]
         for row, draw in zip(found[0].tolist(), found[1].tolist()):
             tails[row].append(draw)
@@ -105,15 +105,18 @@ class BatchSampler:
         ]
 
     def _tails_of(self, draws: list[int], z: Integers, row: list[int], floor: int) -> int:
-        """One lane's tails. Each uses up the next free output, whose own draws are dropped. The lane is
-        cut short where a tail needs an output past its end."""
+        """Fill in one lane's tail samples, and return how many random numbers the lane has used.
+
+        Each tail sample consumes the next unused random number, whose own three samples are
+        removed. The block is shortened if a tail sample needs a number beyond its end.
+        """
         taken: list[int] = []
         source, following, end = -1, 0, len(z)
         for draw in draws:
             output = draw // 3
             if output != source:
                 if output < following:
-                    continue  # itself taken for an earlier draw's tail
+                    continue  # An earlier tail sample has consumed this random number.
                 source, following = output, output + 1
             if following >= end:
                 end = output
@@ -129,12 +132,12 @@ class BatchSampler:
 
 @lru_cache(maxsize=8)
 def sampler_for(table: InverseCdf) -> BatchSampler:
-    """The process's drawer for a table."""
+    """Return this process's shared `BatchSampler` for a table."""
     return BatchSampler(table)
 
 
 def _blocks_of(stream: Stream) -> Iterator[Outputs]:
-    """The further outputs of a stream that has given its first ones one by one."""
+    """Yield the remaining random numbers of `stream` in blocks."""
     state, length = stream.state, MOST // 4
     while True:
         yield generate_outputs(state, length)
@@ -142,7 +145,7 @@ def _blocks_of(stream: Stream) -> Iterator[Outputs]:
 
 
 def sample_time_batches(table: InverseCdf, stream: Stream) -> Iterator[list[int]]:
-    """The further times that a stream draws from a table, block after block."""
+    """Yield lists of times sampled from `table` with the remaining numbers of `stream`."""
     for z in _blocks_of(stream):
         yield sampler_for(table).times(z)
 
@@ -150,7 +153,7 @@ def sample_time_batches(table: InverseCdf, stream: Stream) -> Iterator[list[int]
 def sample_request_batches(
     client: Client, gaps: InverseCdf
 ) -> Iterator[Iterator[tuple[str, str, Any, int]]]:
-    """The further requests of a client that only reads and writes, block after block."""
+    """Yield blocks of the remaining requests of a client that only reads and writes."""
     names = client.names
     for z in _blocks_of(client.stream):
         asks = z[::2]
@@ -158,7 +161,7 @@ def sample_request_batches(
         keys = (low * client.keys >> 32).tolist()
         writes = high.view(np.int64) * 1_000_000 >> 32 >= client.read_ppm
         before = client.writes + np.cumsum(writes) - 1
-        values = ((1 + client.node + client.nodes * before) * writes).tolist()  # 0: a read
+        values = ((1 + client.node + client.nodes * before) * writes).tolist()  # 0 marks a read.
         client.writes = int(before[-1]) + 1
         yield zip(
             ["write" if value else "read" for value in values],

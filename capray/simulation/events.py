@@ -1,9 +1,9 @@
-"""Events: what an entry of the queue says, and the queue itself, a heap in the total order of tuples.
+"""The format of simulation events, and the priority queue that orders them.
 
-Decides: nothing; heapq does the same to the same list. Compiled (setup.py), comparing two events by
-their first item, an integer of microseconds, costs a tenth of what it costs heapq to compare two
-tuples; as plain Python it would cost ten times as much, so there heapq's own functions take its
-place.
+An event is a tuple that starts with (time, node, class, source, counter), and the queue is a heap
+in tuple order. `push` and `pop` behave exactly like the functions of heapq. When compiled
+(setup.py), they compare integer times first, which costs a tenth of a tuple comparison. As plain
+Python they would be ten times as slow as heapq, so heapq's functions replace them.
 """
 
 from __future__ import annotations
@@ -19,11 +19,11 @@ from mypy_extensions import i64
 
 from capray.replica.messages import RESPONSE
 
-Entry = tuple[Any, ...]  # (time, node, class, source, counter, ...): these five are unique
+Entry = tuple[Any, ...]  # (time, node, class, source, counter, ...), unique in these five.
 
 
 def push(queue: list[Entry], entry: Entry) -> None:
-    """Put an entry into its place. In plain Python heapq's function stands here, as for `pop`."""
+    """Add an event to the heap. In plain Python, `heapq.heappush` replaces this function."""
     at: i64 = len(queue)
     queue.append(entry)
     time: i64 = entry[0]
@@ -39,7 +39,7 @@ def push(queue: list[Entry], entry: Entry) -> None:
 
 
 def pop(queue: list[Entry]) -> Entry:
-    """Take out the least entry.  Raises IndexError where there is none."""
+    """Remove and return the earliest event. Raises IndexError if the heap is empty."""
     last = queue.pop()
     if not queue:
         return last
@@ -71,76 +71,71 @@ if __file__.endswith(".py"):
     globals().update(push=heapq.heappush, pop=heapq.heappop)
 
 
-# Classes of events at one instant, in this order.
+# The event classes. A node's events at the same instant run in this order.
 FAULT: Final = 0
 DELIVERY: Final = 1
 TIMER: Final = 2
 REQUEST: Final = 3
-# What a TIMER event carries as its sixth item, and what follows that. A process's `generation` tells
-# whether it has crashed since.
+# The sixth item of a TIMER event, with the items that follow it. `generation` shows whether the
+# process has crashed since the event was scheduled.
 REPLICA_TIMER: Final = 0  # generation, the timer's name
 DISK_DONE: Final = 1  # generation, how many records the disk has, the effects that waited
 SERVED: Final = 2  # generation, the delivery or BEGUN request that waited for its service
 DEADLINE: Final = 3
-# The same of a REQUEST event.
-ARRIVAL: Final = 0  # the workload's next request is due
-FINAL: Final = 1  # the last reads are
-BEGUN: Final = 2  # the number of a request whose node was paused or busy
-SCHEDULED: Final = 3  # a request of the schedule's own: the arguments of `Node._begin`
+# The sixth item of a REQUEST event.
+ARRIVAL: Final = 0  # The workload's next request is due.
+FINAL: Final = 1  # The final reads are due.
+BEGUN: Final = 2  # Followed by the id of a request that waited for a paused or busy node.
+SCHEDULED: Final = 3  # Followed by the arguments of `Node._begin` for a scheduled request.
 
-# What a message's `kind` says, in its bits:
-#   0 to 2  its class: an index of KINDS (replica/messages.py)
-#   3, 4    CLIENT or CLIENT_LANE
-#   5       ORPHANED
-#   6 on    the number of its connection's name; 0: the one without a name
-# Below 0 it is no message, but news of a connection. So what is below CLIENT_LANE is on the usual lane
-# between its two nodes. So 0b1_0_01_011, 75, is the answer (3) to a client (8) by connection 1.
-CLIENT: Final = 8  # a client's question, or the answer to it (`Sockets.is_own`)
-CLIENT_LANE: Final = 16  # the same of clients outside the cut
-ORPHANED: Final = 32  # its sender's end of that connection is closed
+# A message's `kind` is a bit field. Bits 0 to 2 are an index into KINDS (replica/messages.py), bits
+# 3 to 5 are the flags below, and the higher bits are the code of the connection's name, or 0 for
+# the default connection. For example, 0b1_0_01_011 is a response (3) to a client (8) on connection
+# 1. A kind below CLIENT_LANE uses the default lane, and a negative kind is a connection notice.
+CLIENT: Final = 8  # A client's request or the response to it (see `Sockets.is_own`).
+CLIENT_LANE: Final = 16  # Traffic of a client that is placed outside all partitions.
+ORPHANED: Final = 32  # The sender has closed its end of the connection.
 NAMED: Final = 64
-SPECIAL: Final = -NAMED  # a mask: not 0 for named connections, and for news
+SPECIAL: Final = -NAMED  # This mask is nonzero for named connections and for notices.
 
 
 def answers_client(kind: int) -> bool:
-    """Whether a message of this kind answers a client: no server dials for that."""
+    """Return whether `kind` is a response to a client, for which a server never reconnects."""
     return bool(kind & (CLIENT | CLIENT_LANE)) and kind & 7 == RESPONSE
 
 
 @lru_cache(maxsize=4096)
 def connection_name_code(name: str) -> int:
-    """What a connection's name adds to the `kind` of its messages; 0 for ""."""
+    """Return the number that a connection's name adds to a message's `kind`, or 0 for ""."""
     return (1 + crc32(name.encode())) * NAMED if name else 0
 
 
-# News of connections (`Notice`) travels as deliveries of these kinds.
+# The kinds of connection notices (`Notice`), which are delivered like messages.
 CONNECTED: Final = -1
 DISCONNECTED: Final = -2
 REFUSED: Final = -3
 
 
 class Delivery(NamedTuple):
-    """A message between two machines, as the queue holds it; or news of a connection, whose `body` is
-    a `Notice`."""
+    """The event for a message that arrives at `dst` at time `due`, or for a connection notice."""
 
     due: int
     dst: int
     cls: int  # DELIVERY
     src: int
-    counter: int  # the sender's own
+    counter: int  # The sender's sequence number.
     body: Any
-    kind: int  # see above
+    kind: int  # The bit field described above.
     sent: int
     size: int
 
 
-# `Delivery(*items)`, at a third of its cost
+# Equivalent to `Delivery(*items)`, but three times as fast.
 delivery: Final[Callable[[Entry], Delivery]] = partial(tuple.__new__, Delivery)
 
 
 def pop_pending_service(queue: list[Entry], node: int, generation: int) -> list[Entry]:
-    """Take out of the queue what still waits for the node's service, or is in it: the messages and
-    requests, first come first."""
+    """Remove and return the messages and requests that await service at a node, oldest first."""
     waiting = [
         event
         for event in queue
@@ -155,8 +150,10 @@ def pop_pending_service(queue: list[Entry], node: int, generation: int) -> list[
 
 
 def connections_ended_in_pause(waiting: list[Entry]) -> set[tuple[int, int]]:
-    """The connections of a paused process that have ended meanwhile, each by peer and name's number: as
-    the news says that wait for it, its peer has ended one, or dialled anew."""
+    """Return (peer, name code) for each connection that a peer closed or reopened during a pause.
+
+    `waiting` has the events that the pause held.
+    """
     return {
         (event[3], connection_name_code(event[5].name))
         for event in waiting

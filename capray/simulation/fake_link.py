@@ -1,19 +1,15 @@
-"""A fake link: a trial driven by hand, of a few replicas of one policy, in this process; for tests
-of a protocol, yours or ours.
+"""`FakeLink`, a small cluster that a unit test drives step by step.
 
-Decides: what a test sees of a policy: answers, versions, roles, and a transcript of every message
-as text.
-May not know: schedules, workloads, Ray. It is deterministic: the same calls give the same
-transcript, byte for byte.
+The network, disks, timers and connections are those of a normal trial, and the same calls always
+give the same transcript. A few things are simpler, so that you can work out a transcript by hand:
 
-Network, disks, timers and connections are those of every trial. So that a transcript can be worked
-out by hand, a few things are simpler:
-- every message takes the same time, and so does every disk sync;
-- what a cut held, and a dial into it, goes out at heal (cut mode `hold`);
-- a host that is back ends its old connections at once;
-- clients have no deadline.
-Sources: Maelstrom and etcd-io/raft's testdata (transcripts as tests), Stateright (a handler's
-effects carried out by a harness).
+- Every message takes the same time, and so does every disk sync.
+- Messages and connection attempts that a partition held continue as soon as it heals.
+- A restarted host ends its old connections at once.
+- Clients have no deadline.
+
+The design follows Maelstrom and the testdata of etcd-io/raft (transcripts as tests), and Stateright
+(a harness carries out a handler's effects).
 """
 
 from __future__ import annotations
@@ -43,13 +39,21 @@ Mode = Literal["drop", "hold"]
 
 
 class ContractError(AssertionError):
-    """The policy under test broke capray/replica/replica.py's contract: answered twice, sent what
-    cannot be encoded, ..."""
+    """Raised by `FakeLink` if the policy under test breaks the rules of `Replica`.
+
+    For example, the policy responds to a request twice, or sends a message that cannot be encoded.
+    """
 
 
 class Reply(msgspec.Struct, frozen=True):
-    """A client's answer. `outcome` ok, fail or info; `result` what a read returned; `at` virtual
-    microseconds."""
+    """The response that a client of a `FakeLink` received.
+
+    Attributes:
+        outcome: `ok`, `fail`, or `info` if the outcome is unknown.
+        result: The value that a read returned.
+        error: The reason why the operation did not succeed, or None.
+        at: The virtual time of the response in microseconds.
+    """
 
     outcome: Outcome
     result: Any
@@ -58,34 +62,46 @@ class Reply(msgspec.Struct, frozen=True):
 
 
 class FakeLink:
-    """`nodes` replicas of `policy`, joined by links of `latency_us` one way, on disks whose sync
-    takes `sync_us`.
+    """A cluster of one policy's replicas that a unit test drives step by step.
 
-    Time is virtual and in microseconds; it moves only in `run`, `run_for` and `wait`. A story is
-    told by calls:
+    Virtual time advances only in `run`, `run_for` and `wait`. If the policy uses TCP, all default
+    connections are open at the start, and a partition holds messages until `heal` unless a side
+    closes the connection. If the policy uses datagrams, a partition drops messages. For uneven
+    latency or loss, override `latency` and `loses` in a subclass.
 
-        link = FakeLink(MyPolicy, nodes=3)
-        first = link.request(0, "write", "x", "a")     # a client at node 0 writes
-        assert link.wait(first).outcome == "ok"
-        link.cut([[0], [1, 2]])                        # silence between the sides; nobody is told
-        second = link.request(0, "write", "x", "b")
-        link.run_for(5_000_000)
-        assert second not in link.replies              # it hangs, as a real one would
-        print(link.transcript())
+    Messages and journal records pass through MessagePack, as between real processes. Any method
+    that runs the policy raises `ContractError` if they cannot be encoded, or if the policy responds
+    to a request twice or to an unknown request.
 
-    What to look at: `replies` (id -> Reply), `versions` (what each replica applied), `roles` (node
-    -> its last announced role), `role_changes`, `log` (the transcript's lines), `history()` (for
-    the checkers), `replica(node)` (the state machine itself), `journal(node)`.
+    Args:
+        policy: The subclass of `Replica` to test.
+        nodes: The number of nodes.
+        settings: An instance of the policy's `Settings`, or None for the defaults.
+        latency_us: The one-way latency of every message in microseconds.
+        sync_us: The duration of every disk sync in microseconds.
+        seed: The seed of the replicas' random streams.
 
-    transport: from the policy's class. "tcp": ordered, a cut holds what is sent and delivers it
-    after `heal()` unless a side called `close()` (a client's goes on); connections among all pairs
-    are open at the start. "datagram": a cut drops; there are no connections. `cut(mode=...)`
-    overrides what the cut does to messages. For uneven latency or loss, subclass and override
-    `latency` and `loses`.
+    Attributes:
+        now: The virtual time in microseconds.
+        replies: The `Reply` to each completed request, by request id.
+        versions: The versions that the replicas have reported with `applied` and similar methods.
+        roles: The last role that each node announced.
+        role_changes: All role announcements as (time, node, role).
+        log: The lines of the transcript.
 
-    Every message to another node goes through MessagePack, and every journal record must be
-    encodable, as between real processes; one that does not survive it, an answer given twice, or an
-    answer to nobody raises ContractError.
+    Raises:
+        InputError: An argument or a setting is invalid.
+
+    Example:
+        >>> from capray.policies import load
+        >>> link = FakeLink(load("abd"), nodes=3)
+        >>> link.wait(link.request(0, "write", "x", "a")).outcome
+        'ok'
+        >>> link.cut([[0], [1, 2]])
+        >>> isolated_write = link.request(0, "write", "x", "b")
+        >>> link.run_for(100_000)
+        >>> isolated_write in link.replies
+        False
     """
 
     def __init__(
@@ -116,7 +132,7 @@ class FakeLink:
         self.latency_us = latency_us
         self.now = 0
         self.log: list[str] = []
-        self.requests: dict[int, tuple[int, Request, int]] = {}  # id -> node, request, when
+        self.requests: dict[int, tuple[int, Request, int]] = {}  # (node, request, time) by id.
         self.replies: dict[int, Reply] = {}
         self.versions: list[Version] = []
         self._decoder = msgspec.msgpack.Decoder(Union[policy.MESSAGES or (Message,)])  # noqa: UP007 (a tuple)
@@ -125,7 +141,7 @@ class FakeLink:
         self.network = ScriptedNetwork(scenario, seed, self.trial.network_events, self)
         self.trial.network = self.network
         self.roles = self.network.roles
-        self.role_changes = self.network.role_changes  # when, node, role
+        self.role_changes = self.network.role_changes  # Each entry is (time, node, role).
         self.clients = [ScriptedClient(scenario, node, self) for node in range(nodes)]
         for node, client in zip(self.trial.nodes, self.clients):
             node.wire, node.client, node.versions = self.network, client, self.versions
@@ -142,7 +158,7 @@ class FakeLink:
             cut_mode="hold",
         )
         streams = [Stream(seed, "node", node) for node in range(self.nodes)]
-        # in place of what a scenario finds by the policy's name: a test's class may have none
+        # A scenario normally looks these up by the policy's name, but a test's class may have none.
         vars(scenario).update(
             policy_class=self.policy,
             policy_settings=self.settings,
@@ -152,21 +168,39 @@ class FakeLink:
 
     # ---- for subclasses --------------------------------------------------------------------------
     def latency(self, src: int, dst: int, message: Message) -> int:
-        """One-way microseconds for this message; override for uneven links (on TCP, order is kept
-        all the same)."""
+        """Return a message's one-way latency in microseconds. Override this for uneven links.
+
+        TCP connections preserve the order of messages whatever this method returns.
+        """
         return self.latency_us
 
     def loses(self, src: int, dst: int, message: Message) -> bool:
-        """Whether the link loses this message; override it to lose some. A lost TCP segment would
-        be sent again: datagrams only."""
+        """Return whether a message is lost. Override this to lose datagrams.
+
+        Do not lose messages of a TCP policy, because real TCP would retransmit them.
+        """
         return False
 
     # ---- what a test does ------------------------------------------------------------------------
     def request(
         self, node: int, f: str, key: str, value: Any = None, session: int = 0, timeout_us: int = 0
     ) -> int:
-        """A client of `node` asks now; the number under which `replies` will hold the answer. At a
-        crashed node it is refused: `fail`."""
+        """Submit a client's request now. A request to a crashed node fails at once.
+
+        Args:
+            node: The node that receives the request.
+            f: The operation, such as `read` or `write`.
+            key: The key to read or write.
+            value: The value to write.
+            session: The number of the client's session on that node.
+            timeout_us: The value of `Request.timeout_us`. The client itself never times out.
+
+        Returns:
+            The request id, for `wait` and `replies`.
+
+        Raises:
+            InputError: The node does not exist.
+        """
         client, number = self.clients[self._named(node)], len(self.requests) + 1
         request = Request(number, f, key, value, session, timeout_us)
         self.requests[number] = (node, request, self.now)
@@ -188,18 +222,28 @@ class FakeLink:
         return number
 
     def run(self, until_us: int) -> None:
-        """Let everything due up to and including `until_us` happen; afterwards `now` is `until_us`."""
+        """Run all events up to and including virtual time `until_us`, and advance `now` to it."""
         while self._step(until_us):
             pass
         self.now = max(self.now, until_us)
 
     def run_for(self, us: int) -> None:
-        """`run` until `us` microseconds from now."""
+        """Run the cluster for `us` microseconds of virtual time."""
         self.run(self.now + us)
 
     def wait(self, request_id: int, limit_us: int = 60_000_000) -> Reply:
-        """Run until the request is answered, and return the answer; AssertionError if `limit_us`
-        pass without one."""
+        """Run the cluster until a request has a response.
+
+        Args:
+            request_id: The id that `request` returned.
+            limit_us: The longest time to wait, in virtual microseconds.
+
+        Returns:
+            The response.
+
+        Raises:
+            AssertionError: No response arrived in time. The message includes the transcript.
+        """
         end = self.now + limit_us
         while request_id not in self.replies:
             if not self._step(end):
@@ -209,10 +253,16 @@ class FakeLink:
         return self.replies[request_id]
 
     def cut(self, groups: str | Iterable[Iterable[int]], mode: Mode | None = None) -> None:
-        """Silence between the groups (`0|1,2`, or lists), both ways, from now on; nodes not named are
-        one more group.
-        `hold`: what is under way or sent arrives after heal, as on TCP; `drop`: it is lost. By
-        default what the policy's transport does. Nobody is notified."""
+        """Partition the network between groups of nodes. The nodes are not notified.
+
+        Args:
+            groups: The sides, as in `"0|1,2"` or `[[0], [1, 2]]`. Other nodes form one more side.
+            mode: `hold` delivers blocked messages after `heal`, and `drop` loses them. The default
+                is `hold` for TCP and `drop` for datagrams.
+
+        Raises:
+            InputError: The groups or the mode are invalid.
+        """
         named = parse_groups(groups) if isinstance(groups, str) else groups
         sides = [sorted(map(self._named, group)) for group in named or ()]
         if not any(sides):
@@ -225,30 +275,39 @@ class FakeLink:
         self._cut(apart, mode)
 
     def cut_one_way(self, src: int, dst: int, mode: Mode | None = None) -> None:
-        """Nothing passes from `src` to `dst`; the other direction is as it was."""
+        """Block messages from `src` to `dst` only. `mode` is as in `cut`."""
         self.note(f"cut {src} -> {dst}")
         self._cut([(self._named(src), self._named(dst))], mode)
 
     def heal(self) -> None:
-        """End every cut. What was held goes out now, in the order in which it was sent; pending
-        dials are tried again."""
+        """End all partitions, send the held messages in order, and retry connection attempts."""
         self.note("heal")
         self.network.cuts.clear()
         self.network.dropping.clear()
         self.network.heal(self.now, -1)
 
     def crash(self, node: int, host: bool = False) -> None:
-        """The process dies: timers, memory and unanswered requests are gone, the journal stays;
-        peers see their connections end. With `host` the machine dies: unsynced records are gone
-        too, and peers see only silence. Its clients' open requests are answered at once: a write
-        `info`, a read `fail`."""
+        """Crash a node, which loses its memory and its timers.
+
+        The node's pending writes end with the outcome `info`, and its pending reads with `fail`.
+
+        Args:
+            node: The node to crash.
+            host: If False, only the process crashes, so the journal survives and peers see their
+                connections close. If True, unsynced records are lost and peers are not notified.
+        """
         self.note(f"crash {node}{' (host)' if host else ''}")
         self.network.crash(self.now, self._named(node), host, -1)
         self._tell(node, "crash-host" if host else "crash-process", -1)
 
     def restart(self, node: int) -> None:
-        """Boot the crashed node's process again from its journal, which it syncs as it reads it (as
-        PostgreSQL's recovery does). Peers of a crashed host see the old connections end now."""
+        """Restart a crashed node from its journal, which counts as synced afterwards.
+
+        After a host crash, the peers now see their old connections close.
+
+        Raises:
+            InputError: The node is not crashed.
+        """
         if self.is_up(node):
             raise invalid_value("node", node, "a crashed node")
         self.note(f"restart {node}")
@@ -256,35 +315,37 @@ class FakeLink:
         self._tell(node, "end-crash-process")
 
     def skew(self, node: int, skew_us: int) -> None:
-        """The node's own clock shows virtual time plus `skew_us` from now on."""
+        """Set a node's wall clock to virtual time plus `skew_us` from now on."""
         self._tell(self._named(node), "skew", -1, skew_us)
 
     # ---- what a test looks at --------------------------------------------------------------------
     def is_up(self, node: int) -> bool:
-        """Whether the node's process runs."""
+        """Return whether the process on `node` is running."""
         return self.trial.nodes[self._named(node)].up
 
     def replica(self, node: int) -> Any:
-        """The policy's state machine on `node`; AssertionError while it is crashed."""
+        """Return the `Replica` object on `node`. Raises AssertionError if the node is crashed."""
         assert self.is_up(node), f"node {node} is crashed"
         return self.trial.nodes[node].replica
 
     def journal(self, node: int) -> list[Any]:
-        """The node's journal, synced or not, oldest first."""
+        """Return all records in a node's journal, including unsynced ones, oldest first."""
         return list(self.trial.nodes[self._named(node)].disk.journal)
 
     def values(self, key: str) -> list[Any]:
-        """What each node's replica holds for `key` (`peek`); None for a crashed one."""
+        """Return each node's `peek(key)`, with None for a crashed node."""
         return [node.replica.peek(key) if node.up else None for node in self.trial.nodes]
 
     def transcript(self) -> str:
-        """All lines of the log: messages when they arrive (or where they were lost), requests,
-        answers, roles, faults."""
+        """Return the log of all messages, requests, responses, roles and faults as text."""
         return "\n".join(self.log) + "\n"
 
     def history(self) -> list[Operation]:
-        """What clients asked and got, by invocation: for the checkers. An unanswered write is
-        `info`, an unanswered read `fail`. Each session of each node is a process of its own."""
+        """Return the clients' operations in order of invocation, for `capray.check`.
+
+        A pending write has the outcome `info`, and a pending read has `fail`. Each session on each
+        node is a separate process.
+        """
         operations: dict[int, Operation] = {}
         for client in self.clients:
             operations |= client.ended
@@ -294,13 +355,13 @@ class FakeLink:
             for number, (node, request, _) in self.requests.items()
         ]
 
-    # ---- what the network and the clients ask and tell --------------------------------------------
+    # ---- Callbacks from the network and the clients ----------------------------------------------
     def note(self, text: str) -> None:
         """Add a line to the transcript."""
         self.log.append(f"{self.now // 1000:>5}.{self.now % 1000:03}ms {text}")
 
     def through_messagepack(self, message: Message) -> Message:
-        """A message as it arrives."""
+        """Encode and decode a message. Raises ContractError if the result differs."""
         decoded: Message = self._decoder.decode(_encoded(message))
         if decoded != message:
             raise ContractError(
@@ -311,7 +372,7 @@ class FakeLink:
     def answered(
         self, node: int, request: int, outcome: Outcome, result: Any, error: str | None
     ) -> None:
-        """A client has its answer."""
+        """Store a response. Raises ContractError if it is a duplicate or was not requested."""
         if request in self.replies or self.requests.get(request, (-1,))[0] != node:
             raise ContractError(
                 f"node {node} answers request {request} twice, or was not asked it\n{self.transcript()}"
@@ -320,14 +381,14 @@ class FakeLink:
         said = ["" if result is None else f" {result!r}", "" if error is None else f" ({error})"]
         self.note(f"{node} -> client #{request} {outcome}{''.join(said)}")
 
-    # ---- inside ----------------------------------------------------------------------------------
+    # ---- Internals -------------------------------------------------------------------------------
     def _named(self, node: int) -> int:
         if not 0 <= node < self.nodes:
             raise invalid_value("node", node, f"a number from 0 to {self.nodes - 1}")
         return node
 
     def _step(self, until: int) -> bool:
-        """Let the next event happen; False where none is due by `until`."""
+        """Run the next event, or return False if no event is due by `until`."""
         due = self.trial.soonest()
         if due is None or due > until:
             return False
@@ -339,7 +400,7 @@ class FakeLink:
         return True
 
     def _tell(self, node: int, what: str, *about: int) -> None:
-        """Have a node meet an event of a fault."""
+        """Run the fault event `what` on a node now."""
         self._handle((self.now, node, FAULT, -1, 0, what, *about))
 
     def _cut(self, pairs: list[tuple[int, int]], mode: Mode | None) -> None:
@@ -351,7 +412,7 @@ class FakeLink:
         network.cut(-1 - len(network.cuts), ResolvedPartition((), tuple(pairs)))
 
     def _handle(self, event: Entry) -> None:
-        """Have a node meet an event, and note what can be seen of it."""
+        """Run a node's event, check its journal records, and update the transcript."""
         node = self.trial.nodes[event[1]]
         ignored, written, said = node.ignored.copy(), len(node.disk.journal), len(node.members)
         if event[2] == DELIVERY:
@@ -379,7 +440,7 @@ class FakeLink:
 
 
 def _encoded(value: Any) -> bytes:
-    """What travels, or goes to disk."""
+    """Encode a message or journal records as MessagePack, or raise ContractError."""
     try:
         return msgspec.msgpack.encode(value)
     except TypeError as error:

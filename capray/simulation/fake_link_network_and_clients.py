@@ -1,8 +1,8 @@
-"""The network and the clients of a trial that a test drives by hand (fake_link.py).
+"""The network and the clients that `FakeLink` (fake_link.py) puts into a trial.
 
-Decides: nothing of its own. The test, `link`, says how long a message takes, whether it is lost, and
-what a cut does to it; and it is told what is lost, closed and answered. All else is as in any trial.
-May not know: policies. These classes are compiled with those that they inherit from; `link` is not.
+These subclasses ask the `FakeLink`, here called `link`, for each message's latency and loss, and
+report events to its transcript. They are in a separate module because they must be compiled
+together with their base classes, whereas `FakeLink` stays plain Python.
 """
 
 from __future__ import annotations
@@ -18,18 +18,18 @@ from capray.simulation.nodes.client import Client
 
 
 class ScriptedNetwork(Network):
-    """A network that asks a test about each message."""
+    """A network that lets a test decide each message's latency and loss."""
 
     def __init__(self, scenario: Scenario, seed: int, queue: list[Entry], link: Any) -> None:
         super().__init__(scenario, seed, queue)
         self.link = link
-        self.dropping: set[tuple[int, int]] = set()  # links whose cut drops messages
+        self.dropping: set[tuple[int, int]] = set()  # Blocked links that drop instead of holding.
         self.look_again()
 
     def post(
         self, t: int, src: int, counter: int, dst: int, body: Any, kind: int, size: int
     ) -> None:
-        """Judge a message sent at `t`."""
+        """Send a message with the latency and loss that the test has chosen."""
         body = self.link.through_messagepack(body)
         due = t + int(self.link.latency(src, dst, body))
         message = Delivery(due, dst, DELIVERY, src, counter, body, kind, t, size)
@@ -39,22 +39,22 @@ class ScriptedNetwork(Network):
             self._careful(message, self.lane_under(message))
 
     def look_again(self) -> None:
-        """No message takes the short way, whatever has changed."""
+        """Keep all messages on the slow path."""
         self.all_careful = True
 
     def announce(self, t: int, node: int, name: str) -> None:
-        """A node has a new role."""
+        """Add a node's new role to the transcript, and pass it on to the network."""
         self.link.note(f"{node} becomes {name}")
         super().announce(t, node, name)
 
     def close(self, t: int, src: int, dst: int, name: str = "") -> None:
-        """A node closes its end of a connection."""
+        """Close one end of a connection, and add that to the transcript if the end was open."""
         if self.tcp and self.sockets.changing(src, dst, name).up[int(src > dst)]:
             self.link.note(f"{src} closes its connection with {dst}{name and f' ({name})'}")
         super().close(t, src, dst, name)
 
     def restart(self, t: int, node: int) -> None:
-        """A process or a host is back. A host first ends the connections that it had."""
+        """Restart a node. After a host crash, first notify the peers that its connections ended."""
         if self.tcp and self.dead >> node & 1:
             peers = [(peer, "") for peer in range(self.n) if peer != node]
             for peer, name in [*peers, *self.sockets.names_of(node)]:
@@ -64,29 +64,31 @@ class ScriptedNetwork(Network):
         super().restart(t, node)
 
     def stop(self, message: Delivery, lane: Lane) -> None:
-        """A message meets a cut or a dead host."""
+        """Drop or hold a blocked message, according to the mode that the test chose for its
+        link.
+        """
         if message.kind >= 0 and (lane.src, lane.dst) in self.dropping:
             self.drop(message, "cut")
         else:
             super().stop(message, lane)
 
     def drop(self, message: Delivery, why: str) -> None:
-        """A message is lost."""
+        """Drop a message, and add the loss to the transcript."""
         super().drop(message, why)
         if message.kind >= 0:
             self.link.note(f"{message.src} -x {message.dst} {message.body!r} {why}")
 
 
 class ScriptedClient(Client):
-    """A node's client, which tells a test of each answer."""
+    """A node's client that passes each response to the test's `FakeLink`."""
 
     def __init__(self, scenario: Scenario, node: int, link: Any) -> None:
         super().__init__(scenario.workload, node, scenario.nodes, 0)
         self.link = link
-        self.ended: dict[int, Operation] = {}  # by request
+        self.ended: dict[int, Operation] = {}  # Completed operations by request id.
 
     def finish(self, now: int, request: int, outcome: str, result: Any, error: str | None) -> bool:
-        """The store answered, refused, or lost the request in a crash."""
+        """Complete an operation, and report its outcome to the `FakeLink`."""
         in_time = super().finish(now, request, outcome, result, error)
         if in_time:
             self.ended[request] = self.history[-1]

@@ -1,11 +1,10 @@
-"""The trials in flight on engine `actors`, and what each host of nodes has to do for them.
+"""Schedule the node actors' turns for a batch of trials on the `actors` engine.
 
-Decides: whose turn it is, and what a host is told in its turn, as bytes.
-May not know: Ray, how the bytes travel.
-
-A trial waits for its own nodes only: once these have reported, its next window is planned. Hosts take
-turns, and each is given all that has gathered for it since its last. A turn costs as much as several
-windows, since its process finds the processor's caches cold.
+A "host" here is one node actor. A trial waits only for its own nodes, and its next window is
+planned as soon as they have reported. In one turn, a host receives all the work that has
+accumulated for it since its last turn. Batching matters because a turn costs as much as several
+windows, since the actor's process starts with cold CPU caches. This module produces and consumes
+bytes, and does not import Ray.
 """
 
 from __future__ import annotations
@@ -19,10 +18,11 @@ from capray.scenario.scenario import Scenario
 from capray.simulation.windowed import Deed, NodeHost, Order, WindowedTrial, encode
 
 Opening = tuple[int, int, Scenario, int]  # (slot, node, scenario, seed)
-Over = tuple[WindowedTrial, list[bytes]]  # a trial, and what each of its nodes left
+Over = tuple[WindowedTrial, list[bytes]]  # A finished trial and its nodes' encoded records.
 
-# A host's orders: the nodes that it takes on (pickled: a scenario may hold the user's classes), the
-# windows that it runs, the nodes whose trial is over. Its answer: their reports, and what those left.
+# A host's orders are the nodes to create (pickled, because a scenario can contain the user's
+# classes), the windows to run, and the nodes whose trial has ended. Its answer has the reports on
+# the windows and the records of the finished nodes.
 _orders: Final = msgspec.msgpack.Decoder(tuple[bytes, msgspec.Raw, list[tuple[int, int]]]).decode
 _answer: Final = msgspec.msgpack.Decoder(
     tuple[list[tuple[int, int, int, list[Deed]]], list[tuple[int, int, bytes]]]
@@ -31,7 +31,7 @@ REWEIGH_TURNS: Final = 128  # The trials' weights are recomputed after this many
 
 
 def run_turn(host: NodeHost, orders: bytes) -> bytes:
-    """A host's turn: what is new is taken on, what ended is handed in, then the windows are run."""
+    """Run one turn in a node actor: create new nodes, finish old ones, and run the windows."""
     opens, windows, closes = _orders(orders)
     if opens:
         host.open(pickle.loads(opens))
@@ -46,18 +46,18 @@ def _weigh(trial: WindowedTrial) -> float:
 
 
 class TrialBatch:
-    """Trials under way on so many hosts, by their jobs' keys."""
+    """The trials that one network actor is running, with the pending work for each node actor."""
 
     def __init__(self, hosts: int, nodes_per_host: int) -> None:
         self.nodes_per_host = nodes_per_host
         self.trials: dict[int, WindowedTrial] = {}
-        # what each host has to do
+        # The pending work of each host.
         self.opens: list[list[Opening]] = [[] for _ in range(hosts)]
         self.windows: list[list[Order]] = [[] for _ in range(hosts)]
         self.closes: list[list[tuple[int, int]]] = [[] for _ in range(hosts)]
         self.by_node = [windows for windows in self.windows for _ in range(nodes_per_host)]
-        self.left: dict[int, dict[int, bytes]] = {}  # by trial that is over, and node
-        self.busy: list[int] = []  # the hosts that have orders, first the one to answer next
+        self.left: dict[int, dict[int, bytes]] = {}  # Records of finished nodes, by trial and node.
+        self.busy: list[int] = []  # The hosts that are working, in the order of their answers.
         self.turns = 0
         self.weights: dict[int, float] = {}  # The result of `_weigh` for each trial.
         # For each host, the summed weights of its first `counted` windows.
@@ -65,7 +65,7 @@ class TrialBatch:
         self.counted = [0] * hosts
 
     def begin(self, key: int, scenario: Scenario, seed: int, plain: bool = False) -> None:
-        """Take on a trial, or begin it again."""
+        """Start or restart a trial under `key`, and plan its first window."""
         trial = self.trials[key] = WindowedTrial(scenario, seed, key, plain)
         for node in range(scenario.hosts):
             self.opens[node // self.nodes_per_host].append((key, node, scenario, seed))
@@ -73,7 +73,7 @@ class TrialBatch:
             self._stop(trial)
 
     def _stop(self, trial: WindowedTrial) -> None:
-        """A trial has no next window."""
+        """Collect the records of a trial that has ended, or restart it if a window was too long."""
         if trial.overrun:
             self.begin(trial.slot, trial.scenario, trial.seed, plain=True)
             return
@@ -114,7 +114,9 @@ class TrialBatch:
         return best, orders
 
     def absorb(self, answered: bytes) -> list[Over]:
-        """Take the answer of the first host that is busy. Returns the trials that are over with it."""
+        """Process the answer of the first busy host, and return the trials that are now
+        complete.
+        """
         del self.busy[0]
         trials, by_node = self.trials, self.by_node
         reports, parts = _answer(answered)

@@ -1,9 +1,8 @@
-"""Other luck: a trial under way goes on with random numbers that it would not have drawn.
+"""Replace the seed of every random stream in a running trial.
 
-Decides: which streams there are, and that each begins anew.
-May not know: what is asked of such a trial (capray/why/).
-
-What was drawn before stays: messages on their way, timers that run, and when each client next asks.
+`capray why` uses this to fork a trial and count how often the forks still reproduce a failure.
+Values that were already sampled are kept, namely the latencies of messages in flight, running
+timers, and the time of each client's next request.
 """
 
 from __future__ import annotations
@@ -15,11 +14,11 @@ from capray.simulation.nodes.node import Node
 from capray.simulation.trial import Trial
 
 SEEDS = 1 << 63
-FAR = 1 << 32  # written values go on from here: no client comes so far, and all stay distinct
+FAR = 1 << 32  # Write counters restart here, so that written values stay unique.
 
 
 def reseed_trial(trial: Trial, luck: int) -> None:
-    """Give every stream of a trial another seed, from now on; each `luck` gives others."""
+    """Reseed all random streams of `trial`. Each value of `luck` gives a different fork."""
     seed = Stream(trial.seed, "luck", luck).bits() % SEEDS
     network = trial.network
     network.renew(seed)
@@ -33,7 +32,7 @@ def reseed_trial(trial: Trial, luck: int) -> None:
 
 
 def _renew_node(node: Node, seed: int) -> None:
-    """A node's replica, disk and client have other luck."""
+    """Reseed the random streams of a node's replica, disk and client."""
     client = node.client
     _renew(node.stream, Stream(seed, "replica", node.id))
     node.disk.times = sync_times(inverse_cdf_table(node.scenario.storage), seed, node.id)
@@ -45,5 +44,5 @@ def _renew_node(node: Node, seed: int) -> None:
 
 
 def _renew(stream: Stream, other: Stream) -> None:
-    """Have a stream, which others may hold, go on as another."""
+    """Make `stream` continue like `other`, in place, because other objects refer to `stream`."""
     stream.state, stream.given, stream.ahead = other.state, 0, []

@@ -1,18 +1,27 @@
-"""The same loop in conservative windows: what the network hands to nodes and what they answer, with
-message bodies as opaque bytes.
+"""Run a trial in lookahead windows, so that its nodes can be separate Ray actors.
 
-Decides: how far all nodes may run at once.
-Let L be the lookahead, and T the time of the earliest pending event. Nothing that a node does in
-[T, T + L) reaches another node before T + L. So every node gets, in one call, all its messages due
-before T + L, and runs alone. A window ends before the next entry of the network's agenda (a fault, a
-dial, a time-out); what the window itself brings about is carried out in its turn. A node that is alone
-in a window, and does nothing that others could notice, goes on into the next, as long as it is alone.
-May not know: Ray (capray.engines.actors.channels carries the bytes).
-Where the least latency is far below the usual one, a window's lookahead is what its nodes' links
-will draw next (transport.py, `horizon`). Should a message arrive within a window already run all
-the same, the trial is begun again with plain windows, to the same bytes.
-Source: conservative synchronisation with lookahead (Chandy and Misra 1979; Nicol, "Parallel
-discrete-event simulation of FCFS stochastic queueing networks", 1988).
+The lookahead L is the smallest latency of any link. If the earliest pending event is at time T,
+nothing that a node does before T + L can reach another node before T + L. Each node can therefore
+run that window of virtual time independently. One window has three steps:
+
+1. In the network actor, `WindowedTrial.order` gives each node the messages that are due in the
+   window.
+2. In a node actor, `NodeHost.round` runs the node's events and returns its "deeds", which are the
+   messages that it sent and its other network calls.
+3. In the network actor, `WindowedTrial.hear` collects the deeds, and `WindowedTrial._judge` passes
+   them to the simulated network in a deterministic order. The network queues each message for a
+   later window, holds it or drops it. Message bodies stay encoded throughout.
+
+A window ends before the network's next own event, such as a fault or a TCP timer. A node that is
+the only active one continues into further windows until it sends something.
+
+If the smallest latency is far below the median, the window is extended by looking at the latencies
+that the links will sample next (`Transport.horizon`). If a message then arrives inside a window
+that has already run, the trial restarts with fixed windows and gives the same result.
+
+This module does not import Ray. `capray.engines.actors.channels` moves the bytes. The method is
+conservative synchronisation (Chandy and Misra 1979; Nicol, "Parallel discrete-event simulation of
+FCFS stochastic queueing networks", 1988).
 """
 
 from __future__ import annotations
@@ -37,17 +46,19 @@ from capray.simulation.net.wire_interface import ANNOUNCED, CLOSED, Wire
 from capray.simulation.nodes.node import Node
 from capray.simulation.trial import assemble_record, node_record
 
-# looking ahead costs a look at each link: it is done where the usual latency is so many times the
-# least
+# Extending a window requires inspecting every link, so it is only done if the median latency
+# exceeds the smallest latency by this factor.
 AHEAD_PAYS: Final = 4
-# a node's next wake where its policy raised; the error's text is the body of its only deed
+# A node reports this as its next wake-up time if its policy raised an exception. The body of its
+# only deed is then the error text.
 FAILED: Final = -1
 
-# What a node did in a window: (time, node, counter, dst, kind, size, body); a message to several is
-# one deed; a role's name is the body.
+# One network call of a node: (time, node, counter, dst, kind, size, body). A message to several
+# nodes is one deed. For a role announcement, the body is the role's name.
 Deed = tuple[int, int, int, int | tuple[int, ...], int, int, msgspec.Raw]
-# What a node is to do: (slot, node, until, alone until, arrivals). An arrival is the queue's entry; that
-# of a fault has the shape of a `Delivery`, with its words as MessagePack for a body.
+# One window for one node: (slot, node, until, alone_until, arrivals). The slot identifies the
+# trial. Arrivals are queue entries. A fault event is shaped like a `Delivery`, with its name and
+# arguments encoded in the body.
 Order = tuple[int, int, int, int, list[Entry]]
 
 encode: Final = msgspec.msgpack.Encoder().encode
@@ -60,7 +71,7 @@ _when = itemgetter(0, 1)
 
 
 def arrivals_decoder(scenario: Scenario) -> msgspec.msgpack.Decoder[list[Entry]]:
-    """What turns the bytes of arrivals back into the policy's messages."""
+    """Return the decoder that turns a node's encoded arrivals into the policy's messages."""
     return _decoder_of(scenario.messages)
 
 
@@ -71,7 +82,7 @@ def _decoder_of(messages: tuple[type[Message], ...]) -> msgspec.msgpack.Decoder[
 
 
 class HostedNode:
-    """One node of one trial in flight, with a queue of its own."""
+    """One node of one running trial inside a node actor, with its own event queue."""
 
     __slots__ = ("decode", "lookahead", "node", "queue", "wire")
 
@@ -83,10 +94,12 @@ class HostedNode:
         self.lookahead = scenario.lookahead_us
 
     def run(self, until: int, alone_until: int, arrivals: msgspec.Raw) -> int:
-        """Take what arrives and run every event before `until`; up to `alone_until`, further windows
-        while nothing leaves the node. Returns when it next wakes by itself."""
+        """Queue the arrivals, run all events before `until`, and return the next event's time.
+
+        As long as the node makes no network call, it continues up to `alone_until`.
+        """
         queue, node = self.queue, self.node
-        if len(arrivals) > 1:  # else it is an empty list
+        if len(arrivals) > 1:  # An empty list is encoded as one byte.
             try:
                 entries: list[Entry] = self.decode(arrivals)
             except msgspec.ValidationError:
@@ -107,29 +120,31 @@ class HostedNode:
         return NEVER_US
 
 
-@mypyc_attr(allow_interpreted_subclasses=True)  # a node actor is one, made by Ray
+@mypyc_attr(allow_interpreted_subclasses=True)  # Ray subclasses this for its actors.
 class NodeHost:
-    """All the hosted nodes of one node actor: one for each trial in flight (several where an actor
-    hosts several nodes)."""
+    """The state of one node actor, which hosts its nodes for all trials that are running."""
 
     def __init__(self) -> None:
         self.hosted: dict[tuple[int, int], HostedNode] = {}
 
     def open(self, trials: list[tuple[int, int, Scenario, int]]) -> None:
-        """Take on (slot, node, scenario, seed); a slot that is open already begins anew."""
+        """Create a node for each (slot, node, scenario, seed), replacing any node in that slot."""
         for slot, node, scenario, seed in trials:
             self.hosted[slot, node] = HostedNode(scenario, node, seed)
 
     def round(self, orders: bytes | msgspec.Raw) -> bytes:
-        """One window of each of many trials: [Order] -> [(slot, node, next wake, deeds)], both as
-        MessagePack."""
+        """Run one window on each of the hosted nodes that `orders` lists, and return their reports.
+
+        `orders` is a list of `Order`, and the result is a list of (slot, node, next wake-up time,
+        deeds). Both are encoded as MessagePack.
+        """
         hosted = self.hosted
         reports: list[Entry] = []
         for slot, node, until, alone_until, arrivals in _orders(orders):
             one = hosted[slot, node]
             try:
                 wake = one.run(until, alone_until, arrivals)
-            except Exception as error:  # noqa: BLE001  a policy's own: it ends this trial, not the others
+            except Exception as error:  # noqa: BLE001  # A policy's error ends only its own trial.
                 reports.append(_failed(slot, node, error))
                 continue
             wire = one.wire
@@ -137,39 +152,39 @@ class NodeHost:
             wire.deeds = []
         try:
             return encode(reports)
-        except Exception:  # noqa: BLE001  whose it is shows one by one
+        except Exception:  # noqa: BLE001  # Encode the reports singly to find the bad one.
             return encode([_if_it_travels(report) for report in reports])
 
     def finish(self, slot: int, node: int) -> bytes:
-        """What a node leaves at the end of its trial; its place is free again."""
+        """Remove a node whose trial has ended, and return its encoded part of the record."""
         one = self.hosted.pop((slot, node)).node
         return encode(node_record(one, one.scenario.end_us))
 
     def leave(self, slot: int, node: int, end: int) -> bytes:
-        """What a node has left up to `end`; it goes on."""
+        """Return a node's encoded part of the record up to time `end`, and keep the node."""
         return encode(node_record(self.hosted[slot, node].node, end))
 
     def peek(self, slot: int, node: int, key: str) -> Any:
-        """What a replica holds for `key` right now."""
+        """Return the current value of `key` on a hosted node."""
         return self.hosted[slot, node].node.peek(key)
 
     def call(
         self, slot: int, node: int, at: int, f: str, key: str, value: Any
     ) -> tuple[int, bytes]:
-        """A client asks by hand.  Returns the request's id and the node's report, as `round` does."""
+        """Submit an interactive request, and return its id and the node's encoded report."""
         one = self.hosted[slot, node]
         request = one.node.call(at, f, key, value)
         deeds, one.wire.deeds = one.wire.deeds, []
         return request, encode([(slot, node, one.queue[0][0] if one.queue else NEVER_US, deeds)])
 
     def finished(self, slot: int, node: int, request: int) -> Operation | None:
-        """The operation of the newest request asked by hand, once it is over."""
+        """Return the operation of the latest interactive request, or None while it is pending."""
         client = self.hosted[slot, node].node.client
         return None if request in client.open else client.history[-1]
 
 
 def _failed(slot: int, node: int, error: Exception) -> Entry:
-    """The report of a node whose policy raised."""
+    """Build the report for a node whose policy raised an exception."""
     return slot, node, FAILED, [(0, 0, 0, 0, ANNOUNCED, 0, error_text(error))]
 
 
@@ -178,19 +193,19 @@ def _if_it_travels(report: Entry) -> Entry:
     try:
         report = (*report[:3], [(*deed[:6], pack_if_wide(deed[6])) for deed in report[3]])
         encode(report)
-    except Exception as error:  # noqa: BLE001  a policy's own
+    except Exception as error:  # noqa: BLE001  # The policy sent data that cannot be encoded.
         return _failed(report[0], report[1], error)
     return report
 
 
 def _tag(body: msgspec.Raw) -> str:
-    """The message's class, which is the first item of its bytes."""
+    """Return the class name of an encoded message, which is stored in its first items."""
     items = msgspec.msgpack.decode(body)
     return str(items[1] if items[0] == WIDE_TAG else items[0])
 
 
 class WindowedTrial:
-    """The network's side of one trial in flight."""
+    """The network actor's part of one running trial: the network and the planning of windows."""
 
     __slots__ = (
         *("ahead", "awaited", "deeds", "failure", "limit", "lookahead", "network", "over"),
@@ -198,7 +213,7 @@ class WindowedTrial:
     )
 
     def __init__(self, scenario: Scenario, seed: int, slot: int, plain: bool = False) -> None:
-        """`plain`: every window is one constant lookahead long."""
+        """Set up the network. With `plain`, windows are never extended beyond the lookahead."""
         self.scenario = scenario
         self.seed = seed
         self.slot = slot
@@ -206,31 +221,35 @@ class WindowedTrial:
         self.network = Network(scenario, seed, self.queue)
         self.network.label = _tag
         self.wakes = [0] * scenario.hosts
-        self.awaited = 0  # reports of the newest window that are still to come
-        self.deeds: list[Deed] = []  # heard of, and not yet judged
-        self.shuffled = False  # whether those are of several nodes
+        self.awaited = 0  # The number of nodes that have yet to report on this window.
+        self.deeds: list[Deed] = []  # Reported, but not yet passed to the network.
+        self.shuffled = False  # Whether `deeds` come from several nodes and need sorting.
         self.lookahead = scenario.lookahead_us
         self.until = scenario.end_us
         self.rounds = 0
-        self.over = False  # time has come to `until`, or the trial failed
+        self.over = False  # Whether the trial has reached `until` or has failed.
         self.failure = ""
-        self.limit = 0  # where the newest window ends
+        self.limit = 0  # The end of the current window.
         usual = self.network.tables[0].draw(1 << 63) + scenario.link_used.floor_us
         self.ahead = not plain and self.network.tcp and usual > AHEAD_PAYS * self.lookahead
         if self.ahead:
-            self.network.drawn_ahead.drawer = None  # the lanes' next draws are looked at
-        self.overrun = False  # a message arrived within a window already run: begin again, plain
+            # `horizon` needs latencies to be sampled singly.
+            self.network.drawn_ahead.drawer = None
+        # Whether a message arrived inside a finished window, so that the trial must restart.
+        self.overrun = False
 
     def plan(self) -> list[Order]:
-        """The next window: an order for each node that has something to do; none once time has come
-        to `until`."""
+        """Return an order for each node with work in the next window, or [] at the trial's end."""
         orders: list[Order] = []
         self.order([orders] * len(self.wakes))
         return orders
 
     def order(self, by_node: list[list[Order]]) -> bool:
-        """Judge what was heard of, and add the next window's orders to each node's list. False where
-        there is no next one (one of the hottest functions of engine `actors`)."""
+        """Pass the reported deeds to the network, and plan the next window.
+
+        Each node's order is appended to its list in `by_node`. Returns False if the trial has no
+        further window. This is one of the hottest functions of the `actors` engine.
+        """
         if self.deeds:
             self._judge()
         queue, wakes, slot = self.queue, self.wakes, self.slot
@@ -243,7 +262,8 @@ class WindowedTrial:
         end, agenda = self.until + 1, self.network.agenda.due
         if agenda and agenda[-1] < end:
             end = agenda[-1]
-        # a trigger's effect is due one plain lookahead later
+        # A triggered fault begins one fixed lookahead after its event, so the window cannot be
+        # extended while such a fault is waiting.
         ahead = self.ahead and not self.network.armed
         limit = now + self.lookahead
         if ahead or end < limit:
@@ -277,8 +297,10 @@ class WindowedTrial:
         return True
 
     def _after_agenda(self, wake: int) -> int:
-        """Carry out the network's own events that come before all of the nodes', the first of which
-        wakes by itself at `wake`. Returns when the first event is due then."""
+        """Run the network's own events that precede all node events, and return the next time.
+
+        `wake` is the time of the earliest event in any node's own queue.
+        """
         queue = self.queue
         while queue and queue[0][0] <= wake:
             now: int = queue[0][0]
@@ -286,12 +308,13 @@ class WindowedTrial:
                 return now
             try:
                 self.network.happen(pop(queue))
-            except Exception as error:  # noqa: BLE001  a fault of the user's own ends its trial alone
+            # A user's fault class ends only its own trial.
+            except Exception as error:  # noqa: BLE001
                 self.failure = error_text(error)
         return wake
 
     def _ahead(self, limit: int) -> int:
-        """Shorten a window so that no node that wakes in it can reach another before its end."""
+        """Return the latest window end, up to `limit`, before which no new message can arrive."""
         horizon = self.network.horizon
         for wake, node in sorted(zip(self.wakes, range(len(self.wakes)))):
             if wake >= limit:
@@ -300,14 +323,13 @@ class WindowedTrial:
         return limit
 
     def absorb(self, reports: list[tuple[int, int, list[Deed]]]) -> None:
-        """`hear` all reports of a window, each (node, next wake, deeds), and judge them."""
+        """Take all (node, next wake-up time, deeds) of a window, and pass them to the network."""
         for node, wake, deeds in reports:
             self.hear(node, wake, deeds)
         self._judge()
 
     def hear(self, node: int, wake: int, deeds: list[Deed]) -> bool:
-        """Note what a node did in the window, and when it next wakes by itself. Returns whether all
-        have been heard."""
+        """Store one node's report on the window, and return whether all nodes have now reported."""
         self.wakes[node] = wake
         if wake == FAILED:
             self.failure = self.failure or _text.decode(deeds[0][6])
@@ -320,7 +342,7 @@ class WindowedTrial:
         return not awaited
 
     def _judge(self) -> None:
-        """Have the network judge the window's deeds, in the order (time, node, the node's own)."""
+        """Pass the window's deeds to the network, ordered by time, node and order of sending."""
         network, queue, deeds, self.deeds = self.network, self.queue, self.deeds, []
         if self.shuffled:
             deeds.sort(key=_when)
@@ -328,18 +350,19 @@ class WindowedTrial:
         try:
             for t, node, counter, dst, kind, size, body in deeds:
                 while queue and queue[0][1] < 0 and queue[0][0] <= t:
-                    network.happen(pop(queue))  # what an earlier one of these has brought about
+                    network.happen(pop(queue))  # An earlier deed scheduled this event.
                 if kind < 0:
                     assert isinstance(dst, int)
                     self._judge_other(t, node, dst, kind, _text.decode(body))
                     continue
-                # a body may wait out a cut: then it must not keep the whole round's bytes alive
+                # Copy a body that a partition may hold, so that it does not keep the whole round's
+                # buffer alive.
                 kept = body.copy() if network.cuts or network.dead else body
                 if isinstance(dst, int):
                     network.post(t, node, counter, dst, kept, kind, size)
                 else:
                     network.carry(t, node, counter, dst, kept, kind, size)
-        except Exception:  # noqa: BLE001  a policy that sends to nobody
+        except Exception:  # noqa: BLE001  # For example, a policy sent to an unknown node.
             self.failure = self.failure or traceback.format_exc()
         if self.ahead and queue and queue[0][0] < self.limit:
             self.overrun = not self.failure
@@ -353,14 +376,14 @@ class WindowedTrial:
             self.network.connect(t, node, dst, name)
 
     def record(self, parts: list[bytes], end: int | None = None) -> Record:
-        """The record, from what every node left (up to `end`; None: of the whole trial)."""
+        """Build the trial's record from the nodes' encoded parts, up to `end` if it is given."""
         end = self.scenario.end_us if end is None else end
         left = [_node_record.decode(part) for part in parts]
         return assemble_record(self.scenario, self.seed, self.network, left, end)
 
 
 def simulate_in_windows(scenario: Scenario, seed: int, plain: bool = False) -> Record:
-    """The windowed loop in one process, without Ray: what the engine `actors` does, for tests."""
+    """Run a trial in windows like the `actors` engine, but in one process. Tests use this."""
     host, trial = NodeHost(), WindowedTrial(scenario, seed, 0, plain)
     host.open([(0, node, scenario, seed) for node in range(scenario.hosts)])
     while orders := trial.plan():

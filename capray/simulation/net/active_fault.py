@@ -1,10 +1,9 @@
-"""A fault under way: what it does to one trial, and how that is undone.
+"""Apply a fault to a running trial, and undo its effects when the fault ends.
 
-Decides: how each means of a fault (scenario/fault_kinds.py, `World`) reaches the network and the
-nodes.
-
-A `Fault` is the schedule's entry, its `FaultKind` says what such a fault does, an `ArmedFault` waits
-for the event that sets it off, an `ActiveFault` does it, and a `FaultWindow` is what the record keeps.
+A `Fault` is an entry of the schedule, and its `FaultKind` (scenario/fault_kinds.py) says what to
+do. If the fault has a trigger, an `ArmedFault` first waits for that event. An `ActiveFault` then
+provides the actions, such as `cut` and `crash`, and remembers them so that it can undo them. A
+`FaultWindow` describes the fault in the trial's record.
 """
 
 from __future__ import annotations
@@ -31,15 +30,15 @@ CRASHES = ("crash-process", "crash-host", "wipe")
 
 
 class ArmedFault:
-    """A fault whose time has come, and that waits for its event."""
+    """A triggered fault whose start time has passed and that is waiting for its event."""
 
     def __init__(self, fault: Fault) -> None:
         self.fault = fault
         self.event = fault.event
-        self.left = fault.nth  # how often that must still happen
+        self.left = fault.nth  # How many more times the event must occur.
 
     def is_set_off(self, node: int, event: str) -> bool:
-        """Count an event at a node.  Returns whether it was the one that the fault waits for."""
+        """Count an event at `node`, and return whether the event triggers the fault."""
         if event != self.event or self.fault.on_node not in (None, node):
             return False
         self.left -= 1
@@ -47,11 +46,18 @@ class ArmedFault:
 
 
 class ActiveFault:
-    """What one fault of one trial sees, and its means, which end with it.
+    """A fault in progress. `FaultKind.begin` receives this object and calls its actions.
 
-    It sees `fault`, the schedule's entry; how many `nodes` there are; the `leader`; `now`; `struck`,
-    the nodes that the schedule names, or else the leader; and a `stream` of random numbers.
-    `where`: links as in a partition's text: `0-1`, `1>2`, `0|rest`, `leader>3`, a shape's name.
+    All actions are undone when the fault ends. A parameter `where` names links in the syntax of a
+    partition, such as `0-1`, `1>2`, `0|rest`, `leader>3` or the name of a shape.
+
+    Attributes:
+        fault: The entry of the schedule.
+        nodes: The number of nodes.
+        leader: The leader at the time when the fault first began.
+        now: The virtual time in microseconds.
+        struck: The nodes that the schedule names, or else the leader.
+        stream: Random numbers for custom faults.
     """
 
     def __init__(self, network: Network, index: int, fault: Fault) -> None:
@@ -63,29 +69,29 @@ class ActiveFault:
         self.nodes = network.scenario.nodes
         self.leader = network.leader
         self.struck = fault.targets(self.leader, network.roles)
-        # for faults of the user's own, named by how many of those came before
+        # A custom fault's random stream is named after the number of earlier custom faults.
         earlier = sum(":" in one.kind for one in network.windows[:index])
         self.stream = Stream(network.seed, "fault", earlier)
         self.now = 0
-        self.cuts = False  # whether it cuts links
-        self.resting = False  # between two turns of a fault that comes and goes
-        self.hits: list[tuple[int, str]] = []  # the nodes that it struck, and how
+        self.cuts = False  # Whether the fault has blocked links.
+        self.resting = False  # Whether a periodic fault is currently switched off.
+        self.hits: list[tuple[int, str]] = []  # (node, effect) for each action to undo.
 
-    # ---- when it acts ----------------------------------------------------------------------------
+    # ---- Starting and ending ---------------------------------------------------------------------
     def begin(self, t: int) -> None:
-        """It begins, for the first time or once more."""
+        """Apply the fault at its start, or at the start of a new period."""
         self.now, self.resting = t, False
         self.what.begin(self)
 
     def end(self, t: int) -> None:
-        """It ends."""
+        """Call the fault kind's `end` hook if the fault is switched on, and undo all effects."""
         self.now = t
         if not self.resting:
             self.what.end(self)
         self.undo(t)
 
     def undo(self, t: int) -> None:
-        """Take back all that it did."""
+        """Undo the fault's effects: heal links, restart or resume nodes, and reset clocks."""
         network, self.resting = self.network, True
         if self.cuts:
             network.heal(t, self.index)
@@ -97,11 +103,11 @@ class ActiveFault:
             else:
                 network.tell(t, node, "end-" + how, self.index)
             if how == "disk-full":
-                # a process that has just ended is heard of one lookahead later
+                # The network learns of a process exit one lookahead later.
                 network.agenda.add(t + network.lookahead + 1, "revive", node)
 
     def _end_crash(self, t: int, node: int, how: str) -> None:
-        """A node boots, unless another crash holds it; then at most its host is back."""
+        """Restart a crashed node. If another crash is still active, restart at most its host."""
         network = self.network
         others = network.held_by(node, CRASHES)
         if not others:
@@ -114,13 +120,13 @@ class ActiveFault:
             network.boot_host(t, node)
         network.tell(t, node, "stays-down", holder, host_up)
 
-    # ---- by which means --------------------------------------------------------------------------
+    # ---- Actions ---------------------------------------------------------------------------------
     def _links(self, where: str) -> ResolvedPartition:
         named = self.struck if self.fault.nodes else ()
         return resolve(where, self.nodes, self.leader, named, self.network.regions)
 
     def cut(self, where: str) -> None:
-        """No message passes these links."""
+        """Block all messages on the links that `where` names."""
         network, cut, window = self.network, self._links(where), self.window
         servers = tuple([node for node in cut.unplugged if node < self.nodes])
         if servers and network.clients_outside:
@@ -128,7 +134,7 @@ class ActiveFault:
             for node in servers:
                 network.tell(self.now, node, "unplug", self.index)
                 self.hits.append((node, "unplug"))
-        if self.index in network.cuts:  # once more within one turn
+        if self.index in network.cuts:  # Combine with the links that this fault already blocks.
             cut = partition_from_links(self.nodes, (*window.blocked, *cut.blocked))
         self.cuts = True
         window.groups, window.blocked = cut.groups, cut.blocked
@@ -150,8 +156,10 @@ class ActiveFault:
         duplication: float = 0.0,
         bandwidth: int = 0,
     ) -> None:
-        """These links lose, delay, reorder and double messages. `where` empty: all links of the nodes
-        that the schedule names, or of all."""
+        """Add packet loss, delay, reordering, duplication or a bandwidth limit to links.
+
+        An empty `where` means all links of the nodes that the fault names, or else every link.
+        """
         pairs = self._links(where).blocked if where else self._all_links()
         ppm = [round(share * 1_000_000) for share in (loss, reordering, duplication)]
         until = self.window.at + self.fault.for_us if self.fault.for_us else NEVER_US
@@ -174,46 +182,48 @@ class ActiveFault:
         )
 
     def _all_links(self) -> Pairs:
-        """Those of the nodes that the fault names; else every one."""
+        """Return all directed links of the nodes that the fault names, or else every link."""
         named = self.struck if self.fault.nodes else tuple(range(self.nodes))
         every = range(self.nodes)
         pairs = [(a, b) for a in every for b in every if a != b]
         return tuple([pair for pair in pairs if pair[0] in named or pair[1] in named])
 
     def crash(self, *nodes: int, host: bool = False) -> None:
-        """Processes die, or their hosts with what is not synced."""
+        """Crash the processes on `nodes`. With `host`, crash the hosts and lose unsynced writes."""
         for node in nodes:
             self.network.crash(self.now, node, host, self.index)
             self._strike(node, "crash-host" if host else "crash-process")
 
     def pause(self, *nodes: int) -> None:
-        """Processes stand still."""
+        """Pause the processes on `nodes`, like SIGSTOP."""
         for node in nodes:
             self._strike(node, "pause")
 
     def slow(self, *nodes: int, factor: int = 1, service_us: int = 0) -> None:
-        """Services and disk syncs take `factor` times as long, each message at least `service_us`."""
+        """Multiply service and sync times by `factor`. Each message takes at least `service_us`."""
         for node in nodes:
             self._strike(node, "slow", factor, service_us)
 
     def skew(self, *nodes: int, offset_us: int) -> None:
-        """Clocks jump."""
+        """Shift the wall clocks of `nodes` by `offset_us`."""
         for node in nodes:
             self._strike(node, "skew", offset_us)
 
     def fill_disk(self, *nodes: int) -> None:
-        """Disks are full: who writes to them ends, and comes back when there is room."""
+        """Fill the disks of `nodes`. A process that writes exits, and restarts after the fault."""
         for node in nodes:
             self._strike(node, "disk-full")
 
     def change_members(self) -> None:
-        """Members come and go."""
+        """Carry out the membership change that the fault describes."""
         self.network.change_members(self.now, self)
         if self.fault.kind == "wipe" and self.window.until is None:
             self.hits.append((self.struck[0], "wipe"))
 
     def _strike(self, node: int, how: str, *numbers: int) -> None:
-        """`how`: a word of HAPPENINGS (node.py); `undo` says the same word after "end-"."""
+        """Send `node` the fault event `how`, a key of HAPPENINGS in node.py, and note it for
+        `undo`.
+        """
         self.network.tell(self.now, node, how, self.index, *numbers)
         self.hits.append((node, how))
         if node not in self.window.nodes:

@@ -1,6 +1,6 @@
-"""What the network knows of a connection, and of a closed one that still sends.
+"""The network's state for a TCP connection and for a client's closed socket.
 
-Decides: nothing; sockets.py does.
+These classes only hold data. `sockets.py` has the state transitions.
 """
 
 from __future__ import annotations
@@ -8,22 +8,25 @@ from __future__ import annotations
 from capray.simulation.events import Delivery
 from capray.simulation.net.lane import Lane
 
-Key = tuple[int, int, str]  # of a connection: the lower node, the higher one, its name
+Key = tuple[int, int, str]  # (lower node, higher node, connection name)
 
 
 class Connection:
-    """The connections that two nodes have under one name ("": the one that is open from the start),
-    one after another; `epoch` numbers them. Side 0 is the lower node. Of side s:
+    """The state of the successive TCP connections that two nodes have under one name.
 
-    up[s]  dialing[s]  learns[s]  it is
-    yes    -1          past       open; half-open where the other side is not up
-    no     -1          to come    dead, and taken for open until then: what is sent is lost
-    no     -1          past       closed: the next message dials
-    no     since when  past       being dialled; `pending[s]` is sent when that succeeds
-    yes    -1          to come    dialled anew by the peer; until then the old one is taken for open
+    `epoch` numbers the connections, and side 0 is the node with the lower number. Side `s` is in
+    one of these states:
 
-    `ready[s]`: when side s may first send. `died[s]`: its process is gone since. `hung_up[s]`: how
-    often it closed one. `lanes[s]`: from it to the other side.
+        up[s]  dialing[s]  learns[s]  State
+        yes    -1          past       Open, or half-open if the other side is not up.
+        no     -1          future     Closed, but the node does not know yet and loses its sends.
+        no     -1          past       Closed. The next message starts a connection attempt.
+        no     start time  past       Connecting. `pending[s]` is sent after the handshake.
+        yes    -1          future     Reopened by the peer, but the node still uses the old one.
+
+    `ready[s]` is the time from which the side can send, and `died[s]` says whether its process has
+    crashed. `hung_up[s]` counts how often it has closed the connection, and `lanes[s]` is its
+    outgoing lane.
     """
 
     __slots__ = (
@@ -45,11 +48,11 @@ class Connection:
         self.epoch = 0
 
     def ends(self, side: int) -> tuple[int, int]:
-        """The node on this side, and its peer."""
+        """Return (the node on `side`, its peer)."""
         return (self.low, self.high) if side == 0 else (self.high, self.low)
 
     def ordinary(self, now: int) -> bool:
-        """True where nothing distinguishes it from an open connection."""
+        """Return whether the connection is fully open at time `now`, and both nodes know so."""
         return (
             self.up[0]
             and self.up[1]
@@ -61,7 +64,7 @@ class Connection:
 
 
 class OrphanedSocket:
-    """The data in a client's closed socket, which its system goes on sending."""
+    """A message in a client's closed socket, which the kernel keeps retransmitting."""
 
     __slots__ = ("dst", "message", "src")
 

@@ -1,7 +1,7 @@
-"""The network's own agenda: faults, dials, retransmissions, each at its time.
+"""The agenda, which schedules the network's own events, such as faults and TCP timers.
 
-Decides: which of its entries are in the trial's queue. Each fault looks through that for messages in
-flight, so most entries wait here.
+Each partition or crash scans the trial's event queue for messages in flight. To keep that queue
+short, the agenda puts only its next entries there and keeps the others in a heap of its own.
 """
 
 from __future__ import annotations
@@ -12,19 +12,22 @@ from capray.simulation.events import FAULT, Entry, pop, push
 
 
 class Agenda:
-    """What the network does, whatever nodes do."""
+    """The schedule of the network's own events, such as faults, SYN retries and retransmissions."""
 
     def __init__(self, queue: list[Entry]) -> None:
         self.queue = queue
-        self.count = 0  # of what the network has put into the queue, or will
-        # When its entries that are in the queue are due, the soonest last. It is one, and those that were
-        # added later and are due before it. -1 stands for the trial's beginning
+        self.count = 0  # The sequence number of the last event that the network created.
+        # The times of the entries that are in the trial's queue, with the earliest last. There are
+        # several if an entry was added that is due before the queued one. -1 marks the trial's
+        # start.
         self.due = [-1]
-        self.waiting: list[Entry] = []  # all others, a heap
+        self.waiting: list[Entry] = []  # A heap of all other entries.
 
     def add(self, at: int, what: str, *about: Any) -> None:
-        """Something happens at `at`, before all nodes' events of that instant: a word of AGENDA
-        (network.py), and what that takes. Faults end before others begin."""
+        """Schedule the event `what`, a key of AGENDA in network.py, for time `at`.
+
+        The event runs before all node events of that instant. Faults end before others begin.
+        """
         self.count += 1
         ends = what == "end"
         entry = (at, -1, FAULT, -int(ends), self.count, what, *about)
@@ -38,13 +41,15 @@ class Agenda:
         push(self.queue, entry)
 
     def go_on(self) -> None:
-        """An entry has been taken from the queue: see to the one after it."""
+        """Move the next entry into the trial's queue, after an entry has been taken from there."""
         self.due.pop()
         if self.waiting and (not self.due or self.waiting[0][0] < self.due[-1]):
             self._enter(pop(self.waiting))
 
     def call_off(self, *words: str) -> None:
-        """What is to happen by these words does not; each entry keeps its place in the order."""
+        """Replace all pending events with these names by no-ops, which preserves the event
+        order.
+        """
         for events in (self.waiting, self.queue):
             events[:] = [
                 (*entry[:5], "nothing") if entry[1] < 0 and entry[5] in words else entry

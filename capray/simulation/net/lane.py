@@ -1,12 +1,10 @@
-"""One lane: a direction between two nodes, the latencies that its messages draw, and what a fault
-makes of it.
+"""A lane, which is one direction of a connection between two nodes.
 
-Decides: how long the next message takes. It also keeps what waits on it; when that goes on, sockets.py
-decides.
+Each lane samples latencies from its own random stream, and stores the messages that a network
+partition holds. `sockets.py` decides when held messages are released.
 
-Latencies come from the lane's own stream. In plain Python those of a busy lane are drawn ahead, at a
-sixth of the cost: `PresampledLatencies` has all of that, and its draws are those that `Lane.draw`
-would give one by one.
+In plain Python, `PresampledLatencies` samples the latencies of a busy lane in batches, at a sixth
+of the cost. The values are the same as `Lane.draw` gives one by one.
 """
 
 from __future__ import annotations
@@ -23,25 +21,28 @@ from capray.simulation.events import Delivery, delivery
 if TYPE_CHECKING:
     from capray.simulation.net.connection_state import Connection
 
-NONE_AHEAD: list[int] = []  # one for all lanes, since most never draw ahead
-# outputs that a lane draws one by one, with a name or after a dial: many have no more messages
+NONE_AHEAD: list[int] = []  # Shared by all lanes, because most never presample.
+# How many random numbers a named or reconnected lane uses before it presamples in blocks. Many such
+# lanes carry no more messages than that.
 SINGLY: Final = 48
 Times = tuple[list[InverseCdf], list[list[int]], list[list[int]]]
 
 
 def build_latency_tables(tables: list[InverseCdf]) -> Times:
-    """What a lane draws from."""
+    """Return the latency tables by message kind, their first levels, and the distinct levels."""
     levels = [times.first for times in tables]
     return tables, levels, list({id(level): level for level in levels}.values())
 
 
 def with_arrival_time(message: Delivery, due: int) -> Delivery:
-    """A message that arrives then: `_replace`, at a quarter of its cost."""
+    """Return a copy of `message` that arrives at `due`. This is four times as fast as
+    `_replace`.
+    """
     return delivery((due,) + message[1:])
 
 
 class Lane:
-    """One direction between two nodes: its times, its stream, its order, and what waits on it."""
+    """One direction of a connection, with its latency sampler and its held messages."""
 
     def __init__(
         self,
@@ -54,39 +55,44 @@ class Lane:
         luck: Stream | None = None,
         name: str = "",
     ) -> None:
-        # of each message class; their first levels; those that differ
+        # See `build_latency_tables`.
         self.tables, self.levels, self.distinct = times
-        self.spare: i64 = 1  # the unused bits of the newest output, under a sentinel bit (1: none)
+        # The unused bits of the last random number, below a sentinel bit. 1 means that none are
+        # left.
+        self.spare: i64 = 1
         self.state: i64 = state
         self.floor: i64 = floor
-        self.last = -1  # when the newest message on it arrives: TCP keeps order
-        self.ahead = NONE_AHEAD  # latencies drawn ahead, the next one last
+        # The arrival time of the last message, which TCP does not let others overtake.
+        self.last = -1
+        self.ahead = NONE_AHEAD  # Presampled latencies, with the next one last.
         self.src = src
         self.dst = dst
-        self.name = name  # of the connection that it belongs to
-        self.row = row  # among the lanes of its source: of the node, or of the client outside
-        # of the usual lane of two nodes: their others, by the `kind` of a message
+        self.name = name  # The name of the lane's connection.
+        self.row = row  # The row in `Transport.out`.
+        # On a default lane, this caches the other lanes between the same nodes by message `kind`.
         self.beside: dict[int, Lane] = {}
-        self.luck = luck  # decides what is lost and doubled
-        self.singly = SINGLY if name else 1  # outputs to draw before `ahead` is filled
-        self.block = 0  # how many `ahead` began with; 0: it has the rest of one output
-        self.began: i64 = state  # the stream's state before `ahead` was drawn
-        # Nothing is wrong on it: messages take the short way. `Transport._wait` finds that out, and
-        # it holds until `Transport.look_again` or `Sockets.changing`
+        self.luck = luck  # The random stream for packet loss and duplication.
+        self.singly = SINGLY if name else 1  # Random numbers left before blocks are used.
+        self.block = 0  # The initial length of `ahead`, or 0 if `ahead` is not a block.
+        self.began: i64 = state  # The stream's state before `ahead` was sampled.
+        # Whether messages can take the fast path. `Transport._wait` sets this flag, and
+        # `Transport.look_again` and `Sockets.changing` reset it.
         self.clear = False
-        self.connection: Connection | None = None  # while that is not simply open
-        self.stuck: list[Delivery] = []  # sent into a cut, waiting for a retransmission (or held)
-        self.unacked = 0  # bytes sent since acknowledgements are cut
-        self.unacked_since = 0  # when the first of them was sent
-        self.fault = -1  # which fault made the first of them wait
-        # the state and spare for which `soonest` was worked out
+        self.connection: Connection | None = None  # None while the connection is simply open.
+        self.stuck: list[Delivery] = []  # The messages that a partition holds.
+        self.unacked = 0  # Bytes sent since acknowledgements were blocked.
+        self.unacked_since = 0  # The time when the first unacknowledged byte was sent.
+        self.fault = -1  # The fault that blocked the first held message.
+        # The (state, spare) for which `soonest` is cached.
         self.seen: tuple[i64, i64] = (state, 0)
         self.soonest = 0
 
     def draw(self, kind: int) -> int:
-        """The latency of the next message, from this lane's own stream
-        (capray.replica.random_streams). Each output serves three messages with 21 bits; `spare`
-        keeps the rest under a sentinel bit."""
+        """Sample the latency of the next message in microseconds.
+
+        Each 64-bit random number serves three messages with 21 bits each, and `spare` keeps the
+        unused bits.
+        """
         spare: i64 = self.spare
         if spare == 1:
             self.state = after(self.state)
@@ -106,7 +112,7 @@ class Lane:
         return due if due > 0 else 1
 
     def delay(self, kind: int = 4) -> int:
-        """The latency of something else than a message (a dial, a reset), from an output of its own."""
+        """Sample a latency for a handshake, reset or retransmission, from a whole random number."""
         if self.ahead and self.block:
             self.forget_ahead()
         self.singly = SINGLY
@@ -115,19 +121,21 @@ class Lane:
         return due if due > 0 else 1
 
     def chance(self, ppm: int) -> bool:
-        """Whether something with this chance, in millionths, happens to a message."""
+        """Return True with a probability of `ppm` per million, to decide loss or duplication."""
         return self.luck is not None and self.luck.chance(ppm)
 
     def unanswered_since(self) -> int:
-        """When what waits on it was sent, or what of it arrived before and was not acknowledged."""
+        """Return when the oldest unacknowledged message on this lane was sent."""
         return self.unacked_since if self.unacked else self.stuck[0].sent
 
     def is_alone(self, rto_us: int) -> bool:
-        """Whether the first that waits on it was alone under way when its first time-out came."""
+        """Return whether the first held message was the only one during its first TCP timeout."""
         return len(self.stuck) < 2 or self.stuck[1].sent - self.stuck[0].sent >= rto_us
 
     def forget_ahead(self) -> None:
-        """Give up what was drawn ahead: the stream stands where the newest message left it."""
+        """Discard the presampled latencies, and rewind the stream to just after the last
+        message.
+        """
         drawn = self.block - len(self.ahead)
         self.ahead = NONE_AHEAD
         self.state, self.spare = self.began, 1
@@ -135,13 +143,12 @@ class Lane:
             self.draw(0)
 
     def go_on_as(self, other: Lane) -> None:
-        """Draw from the streams of another lane from now on."""
+        """Continue with the random streams of the lane `other`."""
         self.state = other.state
         self.spare, self.ahead, self.luck = 1, NONE_AHEAD, other.luck
 
     def least(self) -> int:
-        """The least latency that the next draw can give, whatever draws it: its random bits are known
-        ahead (Nicol 1988)."""
+        """Return a lower bound of the next latency by peeking at its random bits (Nicol 1988)."""
         now = (self.state, self.spare)
         if self.seen != now:
             self.seen = now
@@ -159,18 +166,20 @@ class Lane:
 
 
 class PresampledLatencies:
-    """The latencies of a trial's lanes, drawn ahead where that is possible."""
+    """A sampler that computes the latencies of a trial's lanes in batches, if it can."""
 
     def __init__(self, out: list[list[Lane | None]], times: InverseCdf | None) -> None:
-        """`out`: the lanes that leave each node. `times`: None where nothing is drawn ahead, since
-        lanes or kinds of messages differ."""
+        """Create a sampler for the lanes in `out`, which has one row for each source.
+
+        `times` is the latency table that all lanes share, or None to sample one by one.
+        """
         self.out = out
         self.drawer: BatchSampler | None = (
             None if times is None or ONE_BY_ONE else sampler_for(times)
         )
 
     def draw(self, lane: Lane, kind: int) -> int:
-        """The latency of the next message on a lane that has none left ahead."""
+        """Return the next latency of a lane that has no presampled values left, and refill it."""
         if self.drawer is None or lane.spare != 1:
             return lane.draw(kind)
         if lane.singly:
@@ -184,7 +193,7 @@ class PresampledLatencies:
         return lane.ahead.pop()
 
     def _three(self, lane: Lane, kind: int) -> int:
-        """Draw the three latencies of a lane's next output at once, unless one is in the tail."""
+        """Sample three latencies from one random number, return the first and keep the others."""
         state = after(lane.state)
         word = int(mix(state))
         i, j, k = word >> 10 & 0xFFF, word >> 31 & 0xFFF, word >> 52
@@ -199,8 +208,11 @@ class PresampledLatencies:
         return floor + level[i] + ((level[i + 1] - level[i]) * (word >> 1 & 0x1FF) >> 9)
 
     def _next_block(self, lane: Lane) -> Block:
-        """Draw a lane's next latencies. With its first come those of the other lanes that leave its
-        node and are as far: at once they cost little more than one alone."""
+        """Sample a lane's next block of latencies.
+
+        The first block is sampled together with those of the source's other lanes, because one
+        numpy call for many lanes costs little more than a call for one.
+        """
         assert self.drawer is not None
         if lane.block or lane.name:
             self.drawer.draw([(lane.state, lane.floor)], LONG)
@@ -211,7 +223,7 @@ class PresampledLatencies:
 
 
 class LinkDegradation:
-    """One direction of a link, as long as the fault `index` lasts."""
+    """The packet loss, delay and bandwidth limit that one fault imposes on one direction."""
 
     def __init__(
         self,
@@ -222,17 +234,19 @@ class LinkDegradation:
         bandwidth: int,
         until: int,
     ) -> None:
-        """`ppm`: the shares of messages lost, overtaken and doubled, in millionths."""
+        """`ppm` has the rates of loss, reordering and duplication in parts per million."""
         self.index = index
-        self.until = until  # when the fault ends
+        self.until = until  # The time at which the fault ends.
         self.stream = stream
         self.loss_ppm, self.late_ppm, self.double_ppm = ppm
         self.delay_us = delay_us
-        self.bandwidth = bandwidth  # bytes a second; 0: no limit
-        self.free = 0  # when the link has sent what came before
+        self.bandwidth = bandwidth  # In bytes per second. 0 means unlimited.
+        self.free = 0  # The time at which the link has transmitted all earlier messages.
 
     def delay(self, t: int, size: int) -> int:
-        """How much later a message arrives that is sent at `t`."""
+        """Return the extra delay of a message of `size` bytes sent at `t`, and reserve
+        bandwidth.
+        """
         extra = 0
         if self.bandwidth:
             self.free = max(t, self.free) + size * 1_000_000 // self.bandwidth
@@ -242,9 +256,9 @@ class LinkDegradation:
         return extra
 
     def loses(self) -> bool:
-        """Whether this message is lost."""
+        """Decide at random whether the next packet is lost."""
         return bool(self.loss_ppm) and self.stream.chance(self.loss_ppm)
 
     def doubles(self) -> bool:
-        """Whether it comes twice, where datagrams may."""
+        """Decide at random whether the next datagram is duplicated."""
         return bool(self.double_ppm) and self.stream.chance(self.double_ppm)

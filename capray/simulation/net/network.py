@@ -1,11 +1,12 @@
-"""The network of one trial as it changes over time: its agenda, and the faults of the schedule.
+"""The simulated network with its fault schedule.
 
-Decides: which faults begin and end when, and what they do to messages on their way.
-May not know: message bodies, policies, Ray, what a store makes of a new member.
-- lane.py has the latency and loss between two nodes.
-- transport.py has the verdict on a message when it is sent, sockets.py all of TCP.
-- active_fault.py has what a fault under way can do.
-A cut or a crash also meets the messages in flight; what makes a link worse, only those sent later.
+`Network` extends `Transport`, which delivers messages, with everything that changes over time. It
+starts and ends faults, tracks the leader, and issues scheduled requests. These events have the node
+number -1, so they run before any node's events of the same instant. `active_fault.py` has the
+actions that a fault can take.
+
+A network partition or a crash also affects messages that are already in flight. A degraded link
+affects only messages that are sent later.
 """
 
 from __future__ import annotations
@@ -38,7 +39,7 @@ from capray.simulation.net.wire_interface import EXITED, LEFT
 
 
 class Network(Transport):
-    """The network's state in one trial, its fault schedule and its agenda."""
+    """The network of one trial, which delivers messages and runs the fault schedule."""
 
     __slots__ = (
         *("armed", "away", "leader", "led", "lookahead", "lulls"),
@@ -58,8 +59,8 @@ class Network(Transport):
         self.lookahead = scenario.lookahead_us
         self.armed: list[ArmedFault] = []
         self.roles: dict[int, str] = {}
-        self.role_changes: list[tuple[int, int, str]] = []  # every announcement: when, node, role
-        # fault, from, until: when a cut that comes and goes let everything through
+        self.role_changes: list[tuple[int, int, str]] = []  # Each entry is (time, node, role).
+        # (fault, start, end) of each interval in which an active partition was not fully in place.
         self.lulls: list[tuple[int, int, int]] = []
         self.regions = scenario.regions
         self.led = False
@@ -67,22 +68,23 @@ class Network(Transport):
             self.agenda.add(fault.at_us, "arm" if fault.event else "begin", fault)
         for ask in scenario.requests:
             self.agenda.add(ask.at_us, "ask", ask)
-        self.agenda.go_on()  # past the trial's beginning
+        self.agenda.go_on()  # Move past the start marker, which queues the first entry.
 
     def tell(self, t: int, node: int, what: str, *about: Any) -> None:
-        """Have a node meet an event of a fault: a word of its HAPPENINGS (node.py), and what that
-        takes."""
+        """Queue a fault event for a node. `what` is a key of HAPPENINGS in node.py."""
         self.agenda.count += 1
         push(self.queue, (t, node, FAULT, -1, self.agenda.count, what, *about))
 
     def happen(self, event: Entry) -> None:
-        """Carry out an agenda entry."""
+        """Run one of the network's own events, such as the start of a fault or a TCP timer."""
         self.agenda.go_on()
         AGENDA[event[5]](self, event[0], *event[6:])
 
     def announce(self, t: int, node: int, name: str) -> None:
-        """A node's role: the newest to announce `leader` is the leader. Or what `Wire.announce` has
-        beside roles."""
+        """Handle a node's new role, exit or disk sync, and fire any fault that waits for it.
+
+        The node that most recently announced the role `leader` counts as the leader.
+        """
         if name == PERSISTED:
             self.occur(t, node, name)
             return
@@ -96,19 +98,19 @@ class Network(Transport):
 
     # ---- faults ----------------------------------------------------------------------------------
     def arm(self, fault: ArmedFault) -> None:
-        """A fault waits for its event from now on."""
+        """Make a triggered fault start waiting for its event."""
         self.armed.append(fault)
         self._listen()
 
     def occur(self, t: int, node: int, event: str) -> None:
-        """An event happens that faults may wait for: those it sets off begin one lookahead later."""
+        """Schedule the faults that `event` triggers to begin one lookahead later."""
         for armed in [one for one in self.armed if one.is_set_off(node, event)]:
             self.armed.remove(armed)
             self.agenda.add(t + self.lookahead, "begin", armed.fault)
             self._listen()
 
     def _listen(self) -> None:
-        """Look at every message as long as a fault waits for one, and no longer."""
+        """Inspect every message if a fault waits for a message, and stop inspecting otherwise."""
         waits = any(armed.event.startswith(MESSAGE) for armed in self.armed)
         self.heard = self._hear if waits else None
         self.look_again()
@@ -117,13 +119,13 @@ class Network(Transport):
         self.occur(message.sent, message.src, MESSAGE + self.label(message.body))
 
     def call_off(self) -> None:
-        """Cancel all faults that have not begun; those under way end as planned."""
+        """Cancel all faults that have not begun. Active faults end as scheduled."""
         self.armed.clear()
         self._listen()
         self.agenda.call_off("begin", "arm")
 
     def begin(self, t: int, fault: Fault) -> int:
-        """A fault begins.  Returns its index among the windows."""
+        """Start a fault, schedule its end, and return its index in `windows`."""
         index = len(self.windows)
         self.windows.append(
             FaultWindow(
@@ -143,14 +145,14 @@ class Network(Transport):
         return index
 
     def end_fault(self, t: int, index: int) -> None:
-        """A fault ends: heal, restart, resume."""
+        """End a fault and undo its effects, unless it has already ended."""
         window = self.windows[index]
         if window.until is None:
             window.until = t
             self.active.pop(index).end(t)
 
     def _turn(self, t: int, index: int, cycle: int) -> None:
-        """A fault that comes and goes does one of the two."""
+        """Switch a periodic fault on or off, and schedule the next switch."""
         if self.windows[index].until is not None:
             return
         active = self.active[index]
@@ -163,26 +165,28 @@ class Network(Transport):
         self.agenda.add(t + cycle, "turn", index, cycle)
 
     def _revive(self, t: int, node: int) -> None:
-        """There is room on a disk again: a process that has ended by itself is started."""
+        """Restart a process that exited while its disk was full, unless another fault keeps it
+        down.
+        """
         held = self.held_by(node, (*CRASHES, "disk-full"))
         if self.down >> node & 1 and not held and node not in self.away:
             self.restart(t, node)
             self.tell(t, node, "end-crash-process")
 
     def _ask(self, t: int, ask: ScheduledRequest) -> None:
-        """Have the client beside a node ask, or the one beside who leads now."""
+        """Pass a scheduled request to its client, resolving `leader` to the current leader."""
         node = self.leader if ask.node == LEADER else ask.node
         to = -1 if ask.to is None else self.leader if ask.to == LEADER else ask.to
         self.tell(t, node, "ask", ask.f, ask.key, ask.value, ask.level, to)
 
-    # ---- cuts ------------------------------------------------------------------------------------
+    # ---- Network partitions ----------------------------------------------------------------------
     def _widen(self, t: int, index: int, cut: ResolvedPartition) -> None:
-        """A cut that began with a few links takes the others too, unless it has ended."""
+        """Block the remaining links of a two-stage partition, unless the partition has ended."""
         if self.windows[index].until is None and not self.active[index].resting:
             self.cut(index, cut)
 
     def cut(self, index: int, cut: ResolvedPartition) -> None:
-        """Block directed links."""
+        """Block a partition's directed links, and stop the messages that are in flight on them."""
         blocked = cut.blocked
         if self.scenario.clients:
             blocked = blocked_links_with_clients(cut, self.beside(), self.scenario.nodes)
@@ -202,16 +206,16 @@ class Network(Transport):
         return not self.drop_if_unplugged(message)
 
     def _is_cut_off(self, message: Delivery) -> bool:
-        """Whether a message in flight is on a link that is cut, and no client's from outside."""
+        """Return whether a message in flight is on a blocked link. Outside clients are exempt."""
         spared = _is_of_outside_client(message)
         return not spared and bool(self.unreachable[message.src] >> message.dst & 1)
 
     def _meets_cut(self, message: Delivery) -> bool:
-        """A message in flight meets a cut.  Returns whether it goes on."""
+        """Apply a new partition to a message in flight, and return whether it still arrives."""
         if message.kind < 0 and self.cut_mode not in ("tcp", "hold"):
-            return True  # nothing is sent again there: so news that is on its way gets through
+            return True  # These modes never retransmit, so connection notices must get through.
         if message.kind == REFUSED:
-            return True  # no connection could send it again, and its dial would never end
+            return True  # A refusal is never retransmitted, so losing it would hang the connect.
         if message.kind == DISCONNECTED:
             self.sockets.half_open(message)
         self.stop(message, self.lane_under(message))
@@ -220,7 +224,9 @@ class Network(Transport):
     def _judge_in_flight(
         self, concerned: Callable[[Delivery], bool], goes_on: Callable[[Delivery], bool]
     ) -> None:
-        """Judge again, in order of arrival, every message in flight that a fault concerns."""
+        """Remove the `concerned` messages in flight for which `goes_on` is false, in arrival
+        order.
+        """
         in_flight = [Delivery(*entry) for entry in self.queue if _is_on_its_way(entry)]
         met = [message for message in in_flight if concerned(message)]
         if not met:
@@ -235,11 +241,11 @@ class Network(Transport):
         heapify(self.queue)
 
     def beside(self) -> tuple[int, ...]:
-        """The node that each client's machine stands beside."""
+        """Return the `beside` value of each remote client, which is its side in a partition."""
         return tuple([visitor.beside for visitor in self.scenario.visitors])
 
     def heal(self, t: int, index: int) -> None:
-        """Open the links that a fault blocked."""
+        """Unblock the links that the fault `index` blocked."""
         self.cuts.pop(index, None)
         self.unplugged.pop(index, None)
         self.update_reachability()
@@ -247,8 +253,11 @@ class Network(Transport):
 
     # ---- crashes ---------------------------------------------------------------------------------
     def crash(self, t: int, node: int, host: bool, index: int) -> None:
-        """A process dies: its peers see its connections reset. A host dies: they see nothing. What
-        was under way to it is lost."""
+        """Crash a node's process or host, and drop the messages that are in flight to the node.
+
+        After a process crash, peers see their connections close. After a host crash, they see
+        nothing.
+        """
 
         def is_lost(message: Delivery) -> bool:
             self.touch(index, "dropped")
@@ -264,20 +273,20 @@ class Network(Transport):
         self.update_reachability()
 
     def restart(self, t: int, node: int) -> None:
-        """A process or a host is back."""
+        """Mark a node's host as running, and also its process if the node is a member."""
         if node not in self.away:
             self.down &= ~(1 << node)
         self.boot_host(t, node)
 
     def boot_host(self, t: int, node: int) -> None:
-        """A host is back, with its process or without."""
+        """Make a crashed host reachable again, without starting its process."""
         self.dead &= ~(1 << node)
         self.update_reachability()
         self.sockets.reopen(t)
 
-    # ---- members that come and go: which node an administrator asks, whose process starts or ends --
+    # ---- Membership changes ----------------------------------------------------------------------
     def change_members(self, t: int, change: ActiveFault) -> None:
-        """A change of members begins: an administrator asks for it, and the newcomer starts."""
+        """Send an administrator's membership change to a member, and start any joining node."""
         fault, window, node = change.fault, change.window, change.struck[0]
         window.nodes = (node,) if fault.by < 0 else (node, fault.by)
         if fault.kind == "wipe":
@@ -297,7 +306,9 @@ class Network(Transport):
             self.tell(t, newcomer, "join")
 
     def _wipe(self, t: int, wipe: ActiveFault, node: int) -> None:
-        """A disk is emptied, and its process starts anew; where a crash is under way, with its end."""
+        """Erase a node's disk and restart the process. A crashed node restarts when its crash
+        ends.
+        """
         if self.held_by(node, CRASHES):
             wipe.window.until = t
         else:
@@ -307,14 +318,17 @@ class Network(Transport):
         self.tell(t, node, "wipe", wipe.index)
 
     def _who_is_asked(self, about: int) -> int:
-        """The leader if it runs, else the first member that does; -1: nobody. The one that the change
-        is about only where there is no other."""
+        """Choose the member that receives a membership change, or return -1 if none is running.
+
+        The leader is preferred, then the first running member. The node `about`, which the change
+        concerns, is the last resort.
+        """
         running = [node for node in range(self.scenario.nodes) if not self.down >> node & 1]
         others = [node for node in running if node != about] or running
         return self.leader if self.leader in others else next(iter(others), -1)
 
     def _exit(self, t: int, node: int, removed: bool) -> None:
-        """A process has ended by itself, one lookahead ago."""
+        """Reset the connections of a process that terminated itself one lookahead ago."""
         if removed:
             self.away.add(node)
         self.crash(t, node, False, -1)
@@ -327,21 +341,22 @@ def _is_of_outside_client(message: Delivery) -> bool:
 
 
 def _is_on_its_way(entry: Entry) -> bool:
-    """Whether a queue's entry is a message between two nodes."""
+    """Return whether a queue entry is a message in flight between two different nodes."""
     _, dst, cls, src, *_ = entry
     return bool(dst >= 0 and cls == DELIVERY and src != dst)
 
 
 def _identity(entry: Entry) -> tuple[int, int, int]:
-    """What tells a message from all others: its sender, the sender's counter, its receiver."""
+    """Return (sender, sender's counter, receiver), which identifies a message."""
     _, dst, _, src, counter, *_ = entry
     return src, counter, dst
 
 
-# What an agenda entry asks for: called with the network, the time and the entry's arguments.
+# The handler for each of the network's own events. It receives the network, the time and the
+# event's arguments.
 AGENDA: Final[dict[str, Callable[..., Any]]] = {
     "begin": Network.begin,
-    "nothing": lambda network, t: None,  # a fault that was called off
+    "nothing": lambda network, t: None,  # A cancelled fault.
     "end": Network.end_fault,
     "arm": lambda network, _, fault: network.arm(ArmedFault(fault)),
     "ask": Network._ask,

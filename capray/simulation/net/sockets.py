@@ -1,13 +1,13 @@
-"""TCP as one object: the connections of a trial, what waits on them, and what is being dialled.
+"""The TCP connections of a trial: connecting, retransmitting, closing and resetting.
 
-Decides: what a connection makes of a message; when what a cut held back goes out again; which node
-learns when that a connection stands or has ended.
-May not know: message bodies, policies, which faults there are.
+Each pair of nodes has a default connection that is open from the start, and a policy can open more
+under names. A connection has two lanes, one for each direction (lane.py). The lanes point to their
+`Connection` only while the connection needs special handling, so normal messages skip this module.
 
-Two nodes have one connection that is open from the start, and those that a policy names. While anything
-distinguishes one from a connection that is simply open, its two lanes (lane.py) point to its
-`Connection`. What a cut holds back waits on them. The rules of time-outs are in capray/replica/tcp.py.
-Datagrams have no connections, but `cut_mode = "hold"` holds them back in the same way.
+Messages that a network partition blocks wait on their lane until TCP retransmits them. A node
+learns that a connection has opened or closed from a `Notice`, which arrives with network latency.
+The timer rules are in capray/replica/tcp.py. Datagrams have no connections, but `cut_mode = "hold"`
+makes them wait on their lanes too.
 """
 
 from __future__ import annotations
@@ -50,18 +50,21 @@ class Sockets:
         self.network = network
         self.seed = (
             network.seed
-        )  # simulation/reseed.py may change the network's: hosts have booted before
+        )  # Kept here because reseeding the network must not change the hosts' boot times.
         self.cut_mode = network.cut_mode
-        self.user_timeout = user_timeout  # servers' TCP_USER_TIMEOUT, microseconds; 0: none
-        self.known: dict[Key, Connection] = {}  # all that have a name, or ever changed
+        self.user_timeout = user_timeout  # The servers' TCP_USER_TIMEOUT in microseconds, or 0.
+        self.known: dict[Key, Connection] = {}  # Connections are created on first use.
         self.notices = 0
-        self.orphans: dict[int, OrphanedSocket] = {}  # what closed sockets of clients still held
+        self.orphans: dict[int, OrphanedSocket] = {}  # Unsent data in clients' closed sockets.
         self.orphaned = 0
-        self.boots: dict[int, int] = {}  # host -> its kernel_phase
+        self.boots: dict[int, int] = {}  # Caches `kernel_phase` by host.
 
-    # ---- which connection ------------------------------------------------------------------------
+    # ---- Looking up connections ------------------------------------------------------------------
     def _known(self, a: int, b: int, name: str) -> Connection:
-        """The connection of two nodes; one with a name that nobody has opened yet is closed."""
+        """Return the connection between two nodes, creating it if needed.
+
+        A new default connection is open, and a new named connection is closed.
+        """
         key = (a, b, name) if a < b else (b, a, name)
         connection = self.known.get(key)
         if connection is None:
@@ -73,11 +76,13 @@ class Sockets:
         return connection
 
     def lane_of(self, src: int, dst: int, name: str) -> Lane:
-        """The lane from one node to another of the connection with this name."""
+        """Return the lane from `src` to `dst` of the connection called `name`."""
         return self._known(src, dst, name).lanes[int(src > dst)]
 
     def changing(self, a: int, b: int, name: str = "") -> Connection:
-        """The connection of two nodes, which is about to become something else than open."""
+        """Return a connection whose state is about to change, and take its lanes off the fast
+        path.
+        """
         connection = self._known(a, b, name)
         forth, back = connection.lanes
         forth.connection = back.connection = connection
@@ -85,24 +90,28 @@ class Sockets:
         return connection
 
     def names_of(self, node: int) -> list[tuple[int, str]]:
-        """The peer and the name of each named connection that a node ever had."""
+        """Return (peer, name) for each named connection that `node` has ever had."""
         return sorted(
             (a + b - node, name) for a, b, name in self.known if name and (a == node or b == node)
         )
 
-    # ---- what nodes ask for ----------------------------------------------------------------------
+    # ---- Calls from nodes ------------------------------------------------------------------------
     def connect(self, t: int, src: int, dst: int, name: str) -> None:
-        """A node dials a peer. Nothing happens where it takes the connection for open."""
+        """Start a connection attempt from `src` to `dst`, unless `src` considers it open."""
         connection, side = self._known(src, dst, name), 1 if src > dst else 0
         closed = not connection.up[side] and t >= connection.learns[side]
-        if closed and not self.network.down >> src & 1:  # it may die at the same instant
+        # The process may crash at the same instant.
+        if closed and not self.network.down >> src & 1:
             self._dial(connection, side, t)
 
     def close(self, t: int, connection: Connection, side: int) -> None:
-        """A node closes its end, or its process did by dying. What waits on the connection is lost,
-        except what clients sent; what it had sent arrives. The peer learns of it if the path allows."""
+        """Close one side of a connection, on request or because the process has crashed.
+
+        Messages in flight still arrive. Held messages are lost, except those of clients. The peer
+        is notified when the network allows.
+        """
         self.abandon(connection, side)
-        closes_old = t < connection.learns[side]  # which is dead; a new one may stand already
+        closes_old = t < connection.learns[side]  # A newer connection may already exist.
         connection.learns[side] = 0
         if closes_old or not connection.up[side]:
             return
@@ -111,27 +120,30 @@ class Sockets:
         src, dst = forth.src, forth.dst
         tells = not network.unreachable[src] >> dst & 1
         self.let_go(t, forth)
-        if tells or not connection.up[1 - side]:  # else the peer goes on trying, and may give up
+        if tells or not connection.up[1 - side]:  # Otherwise the peer keeps retransmitting.
             self.let_go(t, back)
-        connection.dialing[side] = -1  # `let_go` may have begun it again
+        connection.dialing[side] = -1  # `let_go` may have restarted the connection attempt.
         if connection.up[1 - side]:
             if tells:
                 self._part(connection, 1 - side, t + forth.delay())
             elif self.cut_mode in ("tcp", "hold"):
-                # the peer takes it for open until the FIN reaches it, after heal
+                # The peer considers the connection open until the FIN arrives after the heal.
                 self.notices += 1
                 news = Notice(connection.epoch, connection.name)
                 network.stop(
                     Delivery(t, dst, DELIVERY, src, -self.notices, news, DISCONNECTED, t, 0), forth
                 )
 
-    # ---- what a connection makes of a message ----------------------------------------------------
+    # ---- Sending on a connection -----------------------------------------------------------------
     def admit(self, message: Delivery, lane: Lane, connection: Connection) -> int:
-        """Take a message on its connection, which is dialled first where it is closed. Returns the
-        earliest arrival; -1 where the message was dropped or waits for the dial."""
+        """Check a message against its connection's state, and connect first if that is closed.
+
+        Returns the earliest arrival time, which is 0 if the connection adds no delay. Returns -1 if
+        the message was dropped or is waiting for the handshake.
+        """
         network, t, side = self.network, message.sent, 1 if lane.src > lane.dst else 0
         ended = not (connection.up[0] and connection.up[1])
-        dies = network.down >> lane.src & 1  # at this instant, as a pause of it ends
+        dies = network.down >> lane.src & 1  # The sender crashes just as its pause ends.
         if t < connection.learns[side] or dies or (ended and answers_client(message.kind)):
             network.drop(message, "closed")
             return -1
@@ -141,8 +153,8 @@ class Sockets:
             return -1
         if not connection.up[1 - side]:
             if network.apart(lane.src, lane.dst) or (lane.stuck and not self.is_own(message, lane)):
-                # half-open, and no answer can come. It is open as far as this side knows, so let the
-                # message pass here: the verdict on the path holds it back (`Transport._judge`)
+                # The connection is half-open, and no reset can come back. The sender considers it
+                # open, so the message passes here and `Transport._judge` holds it.
                 return 0
             self._reset(connection, side, lane.last)
             network.drop(message, "closed")
@@ -154,9 +166,12 @@ class Sockets:
         return message.due + wait if wait > 0 else 0
 
     def blocked(self, lane: Lane, t: int) -> bool:
-        """Whether a new segment is held back: the path is cut; or only acknowledgements are, and the
-        window is full or the time-out has passed (RFC 5681, 3.1: from then on only the first segment
-        is sent, again and again)."""
+        """Return whether a new segment on `lane` cannot be sent at time `t`.
+
+        That is the case if the path is blocked. If only acknowledgements are blocked, it is the
+        case once the window is full or the retransmission timeout has passed (RFC 5681, section
+        3.1).
+        """
         rows = self.network.unreachable
         if rows[lane.src] >> lane.dst & 1:
             return True
@@ -165,20 +180,22 @@ class Sockets:
         return lane.unacked > WINDOW_BYTES or t >= lane.unacked_since + self.network.rto_us
 
     def is_own(self, message: Delivery, lane: Lane) -> bool:
-        """Whether a message would really travel on a client's own connection, where it has no name. Here
-        it shares the two nodes' connection and its order, but for what a cut held back."""
+        """Return whether a message on the default connection is really a client's traffic.
+
+        Such a message would have its own connection in a real system, so it does not wait behind
+        the server messages that a partition has held.
+        """
         return message.kind < NAMED and self._is_clients(message, lane)
 
     def _is_clients(self, message: Delivery, lane: Lane) -> bool:
-        """Whether a client's system goes on sending a message whose connection is closed: as long as
-        the process at the other end lives."""
+        """Return whether a message is client traffic whose receiving process has not crashed."""
         if message.kind < 0 or not message.kind & CLIENT:
             return False
         connection = lane.connection
         return connection is None or not connection.died[int(lane.dst > lane.src)]
 
     def hold(self, message: Delivery, lane: Lane, fault: int) -> None:
-        """Keep a message back on its lane, since `fault` stops it."""
+        """Hold a message that `fault` blocks, and schedule the check for TCP giving up."""
         if not lane.stuck:
             lane.fault = fault
         lane.stuck.append(message)
@@ -191,8 +208,9 @@ class Sockets:
                 self.network.agenda.add(look, "abort", lane, message.sent)
 
     def half_open(self, message: Delivery) -> None:
-        """News of a connection's end meets a cut: its receiver takes it for open until the news is
-        retransmitted."""
+        """Make a connection half-open, because a partition has blocked the notice of its
+        closing.
+        """
         news: Notice = message.body
         connection = self.changing(message.src, message.dst, news.name)
         side = int(message.dst > message.src)
@@ -204,10 +222,9 @@ class Sockets:
             connection.up[side] = True
             connection.learns[side] = 0
 
-    # ---- paths that are open again ---------------------------------------------------------------
+    # ---- Recovery after a heal or a restart ------------------------------------------------------
     def reopen(self, t: int) -> None:
-        """Paths are open again: what waited goes on at its next retransmission, what was dialled at
-        its next try."""
+        """Schedule the next retransmissions and SYN retries after a heal or a host restart."""
         network, rto_us = self.network, self.network.rto_us
         for lane in network.all_lanes():
             gone = self._abandoned_at(lane) if lane.stuck else 0
@@ -239,19 +256,18 @@ class Sockets:
                     network.agenda.add(again, "dial", key, side, since)
 
     def retransmit(self, t: int, lane: Lane, sent: int) -> None:
-        """Let go what waits on a lane since `sent`, if the path is open."""
+        """Release the messages held on `lane` since `sent`, if the path is now open."""
         if lane.stuck and lane.stuck[0].sent == sent and not self.blocked(lane, t):
             self._release(lane, t)
 
     def dial_again(self, t: int, key: Key, side: int, since: int) -> None:
-        """Try a dial that began at `since` once more, if it is still wanted."""
+        """Retry the connection attempt that began at `since`, if it is still in progress."""
         connection = self.known[key]
         if connection.dialing[side] == since:
             self._attempt(connection, side, t)
 
     def _release(self, lane: Lane, t: int) -> None:
-        """What waited on a lane goes out at `t`, in its order. A peer whose end of the connection
-        is gone answers with a reset."""
+        """Send a lane's held messages in order. A peer that has closed its end sends a reset."""
         network, waiting = self.network, self._take_stuck(lane)
         connection = lane.connection
         side = int(lane.src > lane.dst)
@@ -272,10 +288,9 @@ class Sockets:
                 elif connection is not None and connection.epoch == message.body.epoch:
                     self._part(connection, 1 - side, t + lane.delay())
 
-    # ---- what is given up, or goes on by itself --------------------------------------------------
+    # ---- Timeouts and orphaned sockets -----------------------------------------------------------
     def give_up(self, t: int, lane: Lane, sent: int) -> None:
-        """The system gives up retransmitting what was sent at `sent`: the connection is gone on
-        this side."""
+        """Abort the sender's side of a connection if TCP has timed out on the held messages."""
         if not lane.stuck or lane.stuck[0].sent != sent:
             return
         if t < (due := self._abandoned_at(lane)):
@@ -288,8 +303,7 @@ class Sockets:
             self._part(connection, side, t)
 
     def let_go(self, t: int, lane: Lane) -> None:
-        """Take what waits off a lane whose connection is closed. What a client sent goes on by
-        itself, the rest is lost."""
+        """Drop the messages held on a closed connection's lane, but keep sending client traffic."""
         lane.unacked = 0
         if not lane.stuck:
             return
@@ -298,19 +312,19 @@ class Sockets:
                 self._orphan(t, OrphanedSocket(lane.src, lane.dst, message))
                 continue
             self.network.drop(message, "closed")
-            if message.kind == CONNECTED:  # the receiver never hears of this connection
+            if message.kind == CONNECTED:  # The receiver never learns of this connection.
                 connection = lane.connection
                 if connection is not None and connection.epoch == message.body.epoch:
                     side = int(lane.dst > lane.src)
                     connection.up[side] = False
-                    if message.body.hung_up >= 0:  # it had dialled, and does so still
+                    if message.body.hung_up >= 0:  # The receiver keeps trying to connect.
                         connection.dialing[side] = message.sent
                         again = connect_retry_at(message.sent, t, self._boot(lane.dst))
                         key = connection.key
                         self.network.agenda.add(again, "dial", key, side, message.sent)
 
     def abandon(self, connection: Connection, side: int) -> None:
-        """A side dials no more; what it wanted to send then is lost."""
+        """Stop one side's connection attempt, and drop the messages that were waiting for it."""
         connection.dialing[side] = -1
         if pending := connection.pending[side]:
             for message in pending:
@@ -318,14 +332,15 @@ class Sockets:
             pending.clear()
 
     def _outlives(self, message: Delivery, lane: Lane) -> bool:
-        """Whether a message goes on after its connection is closed: a client's does, but not what
-        opens a connection, CONTROL, which stands for its SYN."""
+        """Return whether a message is still sent after its connection has closed.
+
+        Client traffic is, except for CONTROL messages, which represent a SYN.
+        """
         goes_on = self.cut_mode in ("tcp", "hold")
         return goes_on and message.kind & 7 != CONTROL and self._is_clients(message, lane)
 
     def _orphan(self, t: int, orphan: OrphanedSocket) -> None:
-        """A system goes on sending what a client's closed socket held: at its next retransmission,
-        or at the first after heal."""
+        """Keep the data of a client's closed socket, to be retransmitted once the path is open."""
         self.orphaned += 1
         self.orphans[self.orphaned] = orphan
         if not self.network.unreachable[orphan.src] >> orphan.dst & 1:
@@ -345,8 +360,9 @@ class Sockets:
         self.network.drop(self.orphans.pop(number).message, "closed")
 
     def deliver_orphan(self, t: int, number: int) -> None:
-        """What a client's closed socket held gets through. What goes by other connections does not
-        hold it up, nor it them."""
+        """Deliver the data of a client's closed socket, independently of other connections'
+        order.
+        """
         orphan = self.orphans.get(number)
         if orphan is None or self.network.unreachable[orphan.src] >> orphan.dst & 1:
             return
@@ -358,7 +374,7 @@ class Sockets:
         lane.last = max(lane.last, newest)
 
     def _abandoned_at(self, lane: Lane) -> int:
-        """When the system gives up what waits on a lane."""
+        """Return the time at which TCP gives up on the messages held on `lane`."""
         sent, timeout, rto_us = (
             lane.unanswered_since(),
             self._user_timeout(lane),
@@ -369,12 +385,11 @@ class Sockets:
         return abandoned_at(sent, timeout, rto_us, self._boot(lane.src), lane.is_alone(rto_us))
 
     def _user_timeout(self, lane: Lane) -> int:
-        """TCP_USER_TIMEOUT of the connection that a lane belongs to: servers set it among
-        themselves, not on those with clients' machines. 0: none."""
+        """Return a lane's TCP_USER_TIMEOUT, which is 0 on connections with remote clients."""
         return self.user_timeout if max(lane.src, lane.dst) < self.network.scenario.nodes else 0
 
     def _boot(self, host: int) -> int:
-        """A host's kernel_phase, drawn once."""
+        """Return a host's uptime at virtual time 0, which is sampled once and then cached."""
         boot = self.boots.get(host, -1)
         if boot < 0:
             network = self.network
@@ -383,23 +398,26 @@ class Sockets:
         return boot
 
     def _take_stuck(self, lane: Lane) -> list[Delivery]:
-        """What waits on a lane; afterwards nothing does."""
+        """Remove and return the messages held on `lane`."""
         stuck, lane.stuck = lane.stuck, []
         return stuck
 
-    # ---- dials, resets, and the news of them -----------------------------------------------------
+    # ---- Handshakes, resets and notices ----------------------------------------------------------
     def _dial(self, connection: Connection, side: int, t: int) -> None:
         if connection.dialing[side] >= 0:
             return
         connection.dialing[side] = t
         self._attempt(connection, side, t)
-        if connection.dialing[side] == t:  # a cut, or a dead host, has stopped its SYN
+        if connection.dialing[side] == t:  # A partition or a host crash blocked the SYN.
             network, lane = self.network, connection.lanes[side]
             network.touch(network.culprit(lane.src, lane.dst), "delayed")
 
     def _attempt(self, connection: Connection, side: int, t: int) -> None:
-        """One try of a dial. Into a cut it is lost (the next try follows heal); a host without the
-        process refuses."""
+        """Send one SYN, and open a new connection if the peer accepts.
+
+        A blocked SYN is lost and is retried after the heal. A host whose process is down refuses
+        the connection.
+        """
         network, other = self.network, 1 - side
         forth, back = connection.lanes[side], connection.lanes[other]
         if network.apart(forth.src, forth.dst):
@@ -410,7 +428,7 @@ class Sockets:
             forth.last = arrives
             self.abandon(connection, side)
             refused = self._notify(connection, back, arrives + back.delay(), REFUSED, hung_up)
-            connection.learns[side] = refused  # what is sent until then is lost, and dials no more
+            connection.learns[side] = refused  # Messages sent before the refusal arrives are lost.
             return
         self.let_go(t, forth)
         self.let_go(t, back)
@@ -422,7 +440,7 @@ class Sockets:
         connection.dialing = [-1, -1]
         told = connection.ready
         told[other] = self._notify(connection, forth, arrives, CONNECTED)
-        if was_up:  # until then the peer takes the old one for open
+        if was_up:  # Until then, the peer considers the old connection open.
             connection.learns[other] = told[other]
         told[side] = self._notify(connection, back, told[other] + back.delay(), CONNECTED, hung_up)
         if connection.pending[side]:
@@ -431,7 +449,7 @@ class Sockets:
             self._send_pending(connection, other)
 
     def _send_pending(self, connection: Connection, side: int) -> None:
-        """What waited for a dial goes out."""
+        """Send the messages that were waiting for the handshake."""
         lane, waiting = connection.lanes[side], connection.pending[side]
         for message in waiting:
             self.network.deliver(message, lane, connection.ready[side] + lane.delay(message.kind))
@@ -440,8 +458,7 @@ class Sockets:
     def _notify(
         self, connection: Connection, lane: Lane, at: int, kind: int, hung_up: int = -1
     ) -> int:
-        """Tell the node that a lane leads to of its connection, after everything that is under way on
-        it. Returns when it learns."""
+        """Queue a connection notice behind the messages on `lane`, and return its arrival time."""
         lane.last = due = at if at > lane.last else lane.last + 1
         self.notices = notices = self.notices + 1
         news = Notice(connection.epoch, connection.name, hung_up)
@@ -449,24 +466,27 @@ class Sockets:
         return due
 
     def _part(self, connection: Connection, side: int, at: int) -> None:
-        """This side's end is dead; it learns of it at `at`, or after what is under way to it."""
+        """Close one side of a connection, and notify that side's node no earlier than `at`."""
         connection.up[side] = False
         connection.learns[side] = self._notify(
             connection, connection.lanes[1 - side], at, DISCONNECTED
         )
 
     def _reset(self, connection: Connection, side: int, arrival: int) -> None:
-        """The peer answers a segment that arrives at `arrival` with a reset."""
+        """Send `side` a reset in response to its segment that reaches the peer at `arrival`."""
         self._part(connection, side, arrival + connection.lanes[1 - side].delay())
 
     # ---- crashes ---------------------------------------------------------------------------------
     def crash(self, t: int, node: int, host: bool) -> None:
-        """A process dies, and its system closes its connections; or its host does, silently."""
+        """End a crashed node's connections. Peers are notified only if the host is still
+        running.
+        """
         peers = [(peer, "") for peer in range(self.network.n) if peer != node]
         for peer, name in [*peers, *self.names_of(node)]:
             connection, side = self.changing(node, peer, name), int(node > peer)
             connection.died[side] = True
-            connection.learns[side] = 0  # all its connections end, known or not
+            # This also ends connections that the node has not seen yet.
+            connection.learns[side] = 0
             if not host:
                 self.close(t, connection, side)
                 continue
@@ -482,7 +502,9 @@ class Sockets:
             self._end_orphan(number)
 
     def leave_out(self, node: int) -> None:
-        """A node is no member at the start: it has no connection."""
+        """Close all default connections of a node that is not a member at the start of the
+        trial.
+        """
         for peer in range(self.network.n):
             if peer != node:
                 connection = self.changing(node, peer)

@@ -1,12 +1,13 @@
-"""Transport: the verdict on a message when it is sent.
+"""Decide whether and when each message arrives.
 
-Decides: whether and when a message arrives, given who is cut off, who is down and which links are
-worse.
-May not know: which faults are to come (network.py), message bodies, policies, Ray.
+Every message between two nodes passes through `Transport.post`, or `Transport.carry` for several
+receivers. The transport samples a latency from the message's lane, which is one direction of a link
+(lane.py), and pushes a `Delivery` (events.py) onto the event queue.
 
-What a connection makes of a message is in sockets.py, how long a link takes in lane.py. The queue
-holds (time, node, class, source, counter, ...) tuples: a message is a `Delivery` (events.py). Node -1
-is the network's own agenda, so it comes first at an instant.
+A lane that no fault affects is "clear", and its messages take a fast path. Other messages take the
+slow path, `Transport._careful`, which applies network partitions, crashed hosts, packet loss and
+closed connections. `sockets.py` models the connections, and the subclass in `network.py` starts and
+ends the faults.
 """
 
 from __future__ import annotations
@@ -50,7 +51,7 @@ if TYPE_CHECKING:
 
 
 class Transport(Wire):
-    """What carries messages in one trial, under the cuts and crashes of the moment."""
+    """The delivery of messages in one trial, given the currently active partitions and crashes."""
 
     __slots__ = (
         *("active", "agenda", "all_careful", "bytes", "cleared", "clients_outside", "cut_by"),
@@ -80,42 +81,45 @@ class Transport(Wire):
         self.loss_ppm = round(scenario.link_used.loss * 1_000_000)
         self.double_ppm = 0 if self.tcp else round(scenario.link_used.duplication * 1_000_000)
         self.lossy = bool(self.loss_ppm or self.double_ppm)
-        # by source (nodes, then clients outside) and destination
+        # Lanes by source and destination. The rows from `n` on belong to outside clients.
         self.out: list[list[Lane | None]] = [[None] * self.n for _ in range(2 * self.n)]
-        # those of connections with names, by source, destination and the name's number
+        # The lanes of named connections, by source, destination and the name's code.
         self.named: dict[tuple[int, int, int], Lane] = {}
-        self.names = {0: ""}  # by number
+        self.names = {0: ""}  # Connection names by their code.
         alike = len(self.usual[2]) == 1 and not self.pairs
         self.drawn_ahead = PresampledLatencies(
             self.out, self.tables[0] if alike and not COMPILED else None
         )
         self.dropped: dict[str, int] = {}
         self.agenda = Agenda(queue)
-        # what the trace calls a body; the windowed engines read it from the bytes
+        # Returns a message's name for the trace. The windowed engines read the name from the bytes.
         self.label: Callable[[Any], str] = lambda body: type(body).__name__
         self.trace: dict[tuple[int, int], list[Any]] | None = {} if scenario.trace_us else None
         self.end = scenario.end_us
         self.cut_mode = scenario.effective_cut_mode
-        # rows[a] has bit b where a's packets do not reach b: cut, or b's host is dead
+        # Bit b of unreachable[a] is set if a partition or b's host crash stops packets from a to b.
         self.unreachable = [0] * self.n
-        self.down = 0  # bit set: no process
-        self.dead = 0  # bit set: no host
-        self.unplugged: dict[int, tuple[int, ...]] = {}  # by fault, the nodes that it has unplugged
-        self.cleared: list[Lane] = []  # those that were found clear since the last change
-        # no lane is clear: links lose or delay messages, or a fault waits for one
+        self.down = 0  # A bit mask of the nodes whose process is down.
+        self.dead = 0  # A bit mask of the nodes whose host is down.
+        self.unplugged: dict[int, tuple[int, ...]] = {}  # The unplugged nodes of each fault.
+        self.cleared: list[Lane] = []  # The lanes marked as clear since the last change.
+        # Whether all messages take the slow path, because links are lossy or degraded, or because a
+        # fault waits for a message.
         self.all_careful = self.lossy
-        self.traced_until = scenario.trace_us[1] if scenario.trace_us else 0  # nor is one before
-        # told of each message, while a fault waits for one
+        # The same applies before this time.
+        self.traced_until = scenario.trace_us[1] if scenario.trace_us else 0
+        # Called for each message while a fault waits for a message as its trigger.
         self.heard: Callable[[Delivery], None] | None = None
-        # all faults so far, in the order of their beginning; a fault's index is its place there
+        # All faults that have begun, in order. A fault's index is its position in this list.
         self.windows: list[FaultWindow] = []
-        self.active: dict[int, ActiveFault] = {}  # those under way, by index
-        self.cuts: dict[int, frozenset[tuple[int, int]]] = {}  # the directed links that each cuts
-        self.cut_by: dict[tuple[int, int], int] = {}  # by link, the newest of them that cuts it
+        self.active: dict[int, ActiveFault] = {}  # The active faults by index.
+        # The directed links that each fault blocks.
+        self.cuts: dict[int, frozenset[tuple[int, int]]] = {}
+        self.cut_by: dict[tuple[int, int], int] = {}  # The newest fault that blocks each link.
         self.worse: dict[
             tuple[int, int], list[LinkDegradation]
-        ] = {}  # by link, what makes it worse
-        self.worsened: dict[tuple[int, int], int] = {}  # how many faults ever did
+        ] = {}  # The active degradations of each link.
+        self.worsened: dict[tuple[int, int], int] = {}  # How many faults have degraded each link.
         self.messages = 0
         self.bytes = 0
         self.cut_messages = 0
@@ -124,15 +128,19 @@ class Transport(Wire):
 
     # ---- lanes -----------------------------------------------------------------------------------
     def _lane(self, row: int, dst: int) -> Lane:
-        """The lane from a node, or from the client outside beside it, to a node."""
+        """Return the default lane to `dst` from a node or its outside client, creating it if
+        needed.
+        """
         lane = self.out[row][dst]
         if lane is None:
             lane = self.out[row][dst] = self._new_lane(row, dst, "")
         return lane
 
     def _new_lane(self, row: int, dst: int, name: str) -> Lane:
-        """Its streams are named by its two nodes, and its connection's name: clusters of any size
-        meet the same noise on the same link."""
+        """Create a lane whose random streams depend only on the seed, its ends and its name.
+
+        The same link therefore gets the same latencies in clusters of any size.
+        """
         times, (outside, src) = self.usual, divmod(row, self.n)
         if self.pairs:
             one, other = self.scenario.places(src, dst)
@@ -145,7 +153,7 @@ class Transport(Wire):
         return Lane(row, src, dst, floor, state, times, luck, name)
 
     def lane_for(self, row: int, dst: int, name: str) -> Lane:
-        """`_lane`, of the connection with this name."""
+        """Return the lane of the connection called `name`, creating it if needed."""
         if not name:
             return self._lane(row, dst)
         key = row, dst, connection_name_code(name)
@@ -155,7 +163,7 @@ class Transport(Wire):
         return self.named[key]
 
     def _lane_of(self, src: int, dst: int, kind: int) -> Lane:
-        """The lane of a message from a client outside, or on a connection with a name."""
+        """Return and cache the lane for a message of an outside client or a named connection."""
         name = self.names[kind & SPECIAL]
         if kind & CLIENT_LANE:
             lane = self.lane_for(src + self.n, dst, name)
@@ -165,30 +173,32 @@ class Transport(Wire):
         return lane
 
     def lane_under(self, message: Delivery) -> Lane:
-        """The lane of the connection that a message, or news of a connection, goes by."""
+        """Return the lane of the connection that a message or a connection notice belongs to."""
         kind = message.kind
         name = message.body.name if kind < 0 else self.names[kind - kind % NAMED]
         return self.lane_between(message.src, message.dst, name)
 
     def lane_between(self, src: int, dst: int, name: str = "") -> Lane:
-        """The lane of a connection from one node to another."""
+        """Return the lane from `src` to `dst` of the connection called `name`."""
         return self.sockets.lane_of(src, dst, name) if name else self._lane(src, dst)
 
     def all_lanes(self) -> list[Lane]:
-        """Every lane that was ever used."""
+        """Return all lanes created so far, in a deterministic order."""
         usual = [lane for row in self.out for lane in row if lane is not None]
         return usual + [self.named[key] for key in sorted(self.named)]
 
     def renew(self, seed: int) -> None:
-        """Have every lane draw from the streams of another seed from now on."""
+        """Reseed the random streams of all lanes."""
         self.seed = seed
         for lane in self.all_lanes():
             lane.go_on_as(self._new_lane(lane.row, lane.dst, lane.name))
 
     def horizon(self, node: int, t: int) -> int:
-        """The first instant at which anything that `node` does from `t` on can reach another node
-        (TCP only). The next draw of each lane is known; whatever follows on the lane in the same
-        window does not overtake it."""
+        """Return the earliest time at which anything that `node` sends from `t` on can arrive.
+
+        This holds only for TCP, where each lane's next latency is known in advance and later
+        messages cannot overtake the first.
+        """
         lanes = [
             self._lane(row, dst)
             for row in (node, node + self.n)[: 1 + self.clients_outside]
@@ -198,12 +208,14 @@ class Transport(Wire):
         lanes += [lane for lane in self.named.values() if lane.src == node]
         return min([max(t + lane.least(), lane.last) for lane in lanes], default=NEVER_US)
 
-    # ---- the verdict on a message ----------------------------------------------------------------
+    # ---- Sending a message -----------------------------------------------------------------------
     def post(
         self, t: int, src: int, counter: int, dst: int, body: Any, kind: int, size: int
     ) -> None:
-        """Judge a message sent at `t`: put its delivery into the queue, or hold it, or drop it and
-        say why (one of the two hottest functions of a trial)."""
+        """Schedule the delivery of a message sent at `t`, or hold or drop it because of a fault.
+
+        This is one of the two hottest functions of a trial.
+        """
         self.messages += 1
         self.bytes += size
         lane = self.out[src][dst]
@@ -215,7 +227,7 @@ class Transport(Wire):
         if lane is None:
             lane = self._lane(src, dst) if kind < CLIENT_LANE else self._lane_of(src, dst, kind)
         ahead = lane.ahead
-        # also for what will be lost: that a cut drops it does not change what later messages draw
+        # Lost messages also sample a latency, so that a drop does not change later latencies.
         due = t + (ahead.pop() if ahead else self.drawn_ahead.draw(lane, kind))
         if not lane.clear:
             wait = self._wait(t, lane, kind)
@@ -234,11 +246,11 @@ class Transport(Wire):
     def carry(
         self, t: int, src: int, counter: int, dsts: tuple[int, ...], body: Any, kind: int, size: int
     ) -> None:
-        """`post` to each of `dsts`, in that order; the sender's counter goes up by 2 each."""
+        """Send one message to each of `dsts` in order. `counter` rises by 2 for each receiver."""
         lanes, usual = self.out[src], self.tcp and kind < CLIENT_LANE
         for dst in dsts:
             lane = lanes[dst]
-            if usual and lane is not None and lane.clear:  # the short way of `post`, a call less
+            if usual and lane is not None and lane.clear:  # The fast path of `post`, inlined.
                 self.messages += 1
                 self.bytes += size
                 ahead = lane.ahead
@@ -253,20 +265,22 @@ class Transport(Wire):
             counter += 2
 
     def connect(self, t: int, src: int, dst: int, name: str = "") -> None:
-        """A node dials a peer.  Nothing happens where it takes the connection for open."""
+        """Start a TCP connection attempt, unless `src` considers the connection open."""
         if self.tcp and src != dst:
             self.sockets.connect(t, src, dst, name)
 
     def close(self, t: int, src: int, dst: int, name: str = "") -> None:
-        """A node closes its end of a connection."""
+        """Close the end that `src` has of its TCP connection with `dst`."""
         if self.tcp and src != dst:
             connection, side = self.sockets.changing(src, dst, name), 1 if src > dst else 0
             connection.hung_up[side] += 1
             self.sockets.close(t, connection, side)
 
     def _wait(self, t: int, lane: Lane, kind: int) -> int:
-        """How long a message waits for the answer to a dial, where nothing else is in its way; -1
-        where something may be. A lane on which nothing waits any more is clear from now on."""
+        """Return how long a message waits for its TCP handshake, or -1 if it needs the slow path.
+
+        If nothing affects the lane any more, this also marks the lane as clear.
+        """
         if self.all_careful or t < self.traced_until:
             return -1
         if not kind & CLIENT_LANE:
@@ -289,7 +303,7 @@ class Transport(Wire):
         return 0
 
     def _careful(self, message: Delivery, lane: Lane) -> None:
-        """What the short way leaves out: faults, closed connections, loss, duplication, the trace."""
+        """Send a message on the slow path, which handles faults, connections, loss and tracing."""
         if self.heard is not None:
             self.heard(message)
         judged: Delivery | None = message
@@ -317,7 +331,9 @@ class Transport(Wire):
         return False
 
     def _is_lost(self, message: Delivery, lane: Lane) -> bool:
-        """Whether the link itself loses a datagram; it may double one, too."""
+        """Apply the link's own loss and duplication to a datagram, and return whether it is
+        lost.
+        """
         if self.loss_ppm and lane.chance(self.loss_ppm):
             self.drop(message, "loss")
             return True
@@ -326,11 +342,13 @@ class Transport(Wire):
         return False
 
     def _double(self, message: Delivery, due: int) -> None:
-        """A datagram arrives once more."""
+        """Schedule a duplicate of a datagram to arrive at `due`."""
         push(self.queue, message._replace(due=due, counter=message.counter + 1))
 
     def _worsened(self, message: Delivery, lane: Lane) -> Delivery | None:
-        """A message after the faults on its link; None where one lost it."""
+        """Apply the active `link` faults to a message. Returns the message, or None if it is
+        lost.
+        """
         due = message.due
         for worse in self.worse.get((lane.src, lane.dst), ()):
             added_us = worse.delay(message.sent, message.size)
@@ -349,7 +367,7 @@ class Transport(Wire):
         return with_arrival_time(message, due)
 
     def mend_links(self, index: int) -> None:
-        """A fault makes no link worse any more."""
+        """Remove the link degradations that the fault `index` caused."""
         if self.worse:
             left = {
                 pair: [worse for worse in several if worse.index != index]
@@ -359,18 +377,20 @@ class Transport(Wire):
             self.look_again()
 
     def look_again(self) -> None:
-        """Something has changed: the next message on each lane takes the careful way."""
+        """Unmark all clear lanes, so that the next message on each lane checks for faults again."""
         self.all_careful = self.lossy or self.heard is not None or bool(self.worse)
         for lane in self.cleared:
             lane.clear = False
         self.cleared = []
 
     def _judge(self, message: Delivery, lane: Lane) -> Delivery | None:
-        """A message after cuts, dead hosts, and connections that are not simply open; None where it
-        does not go on now."""
+        """Apply partitions, host crashes and the connection's state to a message.
+
+        Returns the message if it can be delivered, and None if it was held or dropped.
+        """
         sockets, connection = self.sockets, lane.connection
         if self.tcp and lane.last < message.due:
-            # also where it will be lost: what is drawn next on this lane does not overtake
+            # Later messages must not arrive before this time, even if this message is lost.
             lane.last = message.due
         if connection is not None:
             ready = sockets.admit(message, lane, connection)
@@ -378,7 +398,7 @@ class Transport(Wire):
                 return None
             if message.due < ready:
                 message = with_arrival_time(message, ready)
-        # the way back is cut: it arrives, and is not acknowledged
+        # If only the reverse direction is blocked, the message arrives but is not acknowledged.
         if not lane.stuck and self.unreachable[lane.dst] >> lane.src & 1:
             if not lane.unacked:
                 lane.unacked_since = message.sent
@@ -387,14 +407,17 @@ class Transport(Wire):
             self.stop(message, lane)
             return None
         if lane.stuck and not (self.cut_mode == "tcp" and sockets.is_own(message, lane)):
-            # the path is open again, but TCP keeps order
+            # The path is open again, but TCP delivers the held messages first.
             self.touch(lane.fault, "delayed")
             lane.stuck.append(message)
             return None
         return message
 
     def deliver(self, message: Delivery, lane: Lane, due: int = -1) -> None:
-        """A message goes on its way, and arrives at `due` (-1: its own), or after those before it."""
+        """Queue a message to arrive at `due`, or at its own arrival time if `due` is -1.
+
+        On TCP, the message arrives later if segments are lost or earlier messages are in flight.
+        """
         due = message.due if due < 0 else due
         if self.tcp:
             if message.kind >= 0 and self.loss_ppm:
@@ -408,8 +431,7 @@ class Transport(Wire):
             self._trace(message, due, None)
 
     def stop(self, message: Delivery, lane: Lane) -> None:
-        """A message meets a cut or a dead host: it is dropped, or waits, as the scenario's cut mode
-        says."""
+        """Drop or hold a message that a partition or host crash blocks, according to `cut_mode`."""
         fault = self.culprit(lane.src, lane.dst)
         if message.kind >= 0:
             self.cut_messages += 1
@@ -424,13 +446,13 @@ class Transport(Wire):
         self._trace(message, None, "cut")
 
     def drop(self, message: Delivery, why: str) -> None:
-        """A message is lost."""
+        """Count and trace a lost message under the reason `why`."""
         if message.kind >= 0:
             self.dropped[why] = self.dropped.get(why, 0) + 1
             self._trace(message, None, why)
 
     def _trace(self, message: Delivery, due: int | None, why: str | None) -> None:
-        """Note what became of a message, where those of its time are traced."""
+        """Record a message's arrival time or loss, if it was sent during the traced interval."""
         if self.trace is not None and message.kind >= 0:
             first, last = self.scenario.trace_us
             sent, src, dst = message.sent, message.src, message.dst
@@ -439,30 +461,32 @@ class Transport(Wire):
                 self.trace[src, message.counter] = [sent, src, dst, kind, name, due, why]
 
     def traced(self) -> list[TraceEvent]:
-        """The messages of the traced window, in the order of sending."""
+        """Return the traced messages in the order in which they were sent."""
         return [
             TraceEvent(*row) for row in sorted((self.trace or {}).values(), key=lambda row: row[:3])
         ]
 
-    # ---- who reaches whom, and which fault is to blame -------------------------------------------
+    # ---- Reachability, and attributing lost messages to faults -----------------------------------
     def update_reachability(self) -> None:
-        """Recompute who reaches whom, after any cut, heal, crash or restart."""
+        """Recompute which nodes can reach each other after a partition, heal, crash or restart."""
         self.unreachable = [self.dead & ~(1 << a) for a in range(self.n)]
         self.cut_by = {pair: index for index, cut in self.cuts.items() for pair in cut}
-        for a, b in self.cut_by:  # any order: the rows are the same
+        for a, b in self.cut_by:  # The order does not affect the result.
             self.unreachable[a] |= 1 << b
         self.look_again()
 
     def apart(self, one: int, other: int) -> bool:
-        """Whether packets are stopped between two nodes, one way or the other."""
+        """Return whether packets between two nodes are blocked in at least one direction."""
         return bool((self.unreachable[one] >> other | self.unreachable[other] >> one) & 1)
 
     def _cut_by_partition(self, lane: Lane) -> bool:
         return (lane.src, lane.dst) in self.cut_by
 
     def culprit(self, src: int, dst: int) -> int:
-        """The newest fault that stops this direction (or, where only acknowledgements are cut, the
-        other)."""
+        """Return the index of the newest fault that blocks traffic from `src` to `dst`, or -1.
+
+        A fault that blocks only the acknowledgements also counts.
+        """
         if (index := self.cut_by.get((src, dst))) is not None:
             return index
         if (index := self.cut_by.get((dst, src))) is not None:
@@ -471,7 +495,7 @@ class Transport(Wire):
         return crashes[-1][0] if crashes else -1
 
     def held_by(self, node: int, kinds: tuple[str, ...]) -> list[tuple[int, str]]:
-        """The faults under way that struck a node in one of these ways: index, and which."""
+        """Return (fault index, effect) for each active fault that has one of `kinds` on `node`."""
         return [
             (index, how)
             for index, active in self.active.items()
@@ -480,7 +504,9 @@ class Transport(Wire):
         ]
 
     def touch(self, index: int, how: str) -> None:
-        """Count what a fault did to a message."""
+        """Count one message that the fault `index` has affected, under a label such as
+        `dropped`.
+        """
         if index >= 0:
             touched = self.windows[index].touched
             touched[how] = touched.get(how, 0) + 1

@@ -1,9 +1,11 @@
-"""Where a node's traffic goes: what a node asks of whatever carries it.
+"""The interface through which a node sends messages and opens or closes connections.
 
-Decides: how traffic is written down that goes to the network later (engines on Ray).
-On engine `local` the network itself is the wire, and judges everything at once.
-Times are virtual microseconds; a message's `counter` is its sender's own; `kind` is its class, `size`
-its bytes.
+On the `local` engine, a node's wire is the `Network`, a subclass that processes each call at once.
+In a node actor, the wire is a plain `Wire`, which buffers the calls as "deeds" for the network
+actor.
+
+In all methods, `t` is the virtual time in microseconds and `counter` is the sender's sequence
+number. `kind` has the message's kind bits (events.py), and `size` is in bytes.
 """
 
 from __future__ import annotations
@@ -12,47 +14,46 @@ from typing import Any, Final
 
 from mypy_extensions import mypyc_attr
 
-ANNOUNCED: Final = -1  # a deed's kind, where it is not a message
+ANNOUNCED: Final = -1  # Negative kinds mark deeds that are not messages.
 CLOSED: Final = -2
 DIALED: Final = -3
-EXITED: Final = "exited"  # what a process announces as it ends by itself
+EXITED: Final = "exited"  # A process announces this role when it terminates itself.
 LEFT: Final = "removed"
 
 
 @mypyc_attr(allow_interpreted_subclasses=True)
 class Wire:
-    """What carries a node's traffic: here, it writes down what the network will judge."""
+    """A buffer for a node's network calls, which the network actor processes later."""
 
-    # Plain Python runs a tenth faster where nodes and networks, which have dozens of attributes, have
-    # slots. Compiled classes need none.
+    # Slots make plain Python about 10% faster, because nodes and networks have dozens of
+    # attributes. Compiled classes do not need them.
     __slots__ = ("deeds",)
 
     def __init__(self) -> None:
-        # (time, node, counter, dst, kind, size, body); a message to several is one deed
+        # Each deed is (time, node, counter, dst, kind, size, body). `dst` can be several nodes.
         self.deeds: list[tuple[int, int, int, int | tuple[int, ...], int, int, Any]] = []
 
     def post(
         self, t: int, src: int, counter: int, dst: int, body: Any, kind: int, size: int
     ) -> None:
-        """Carry a message to `dst`."""
+        """Send a message from `src` to `dst`."""
         self.deeds.append((t, src, counter, dst, kind, size, body))
 
     def carry(
         self, t: int, src: int, counter: int, dsts: tuple[int, ...], body: Any, kind: int, size: int
     ) -> None:
-        """`post` to each of `dsts`, in that order; the sender's counter goes up by 2 each."""
+        """Send one message to each of `dsts` in order. `counter` rises by 2 for each receiver."""
         if dsts:
             self.deeds.append((t, src, counter, dsts, kind, size, body))
 
     def connect(self, t: int, src: int, dst: int, name: str = "") -> None:
-        """A node dials a peer, for the connection with this name."""
+        """Start opening the connection called `name` from `src` to `dst`."""
         self.deeds.append((t, src, 0, dst, DIALED, 0, name))
 
     def close(self, t: int, src: int, dst: int, name: str = "") -> None:
-        """A node closes its end of a connection."""
+        """Close the end that `src` has of its connection with `dst`."""
         self.deeds.append((t, src, 0, dst, CLOSED, 0, name))
 
     def announce(self, t: int, node: int, name: str) -> None:
-        """A node has a new role; or its process ends by itself (EXITED, LEFT); or its disk has what it
-        persisted (PERSISTED, simulation/nodes/fault_trigger_disk.py)."""
+        """Report a node's new role, its exit (EXITED or LEFT) or a disk sync (PERSISTED)."""
         self.deeds.append((t, node, 0, 0, ANNOUNCED, 0, name))

@@ -1,10 +1,9 @@
-"""One node's client: what it asks when, and its history.
+"""The client on each node, which generates the workload and records the history.
 
-Decides: when which request is due; which process asks it; that an operation ends once, and a read of
-unknown outcome is `fail`.
-May not know: policies, the network.
-Source: open loop after Schroeder, Wierman and Harchol-Balter, NSDI 2006 (latency counts from the
-intended time).
+The client is open-loop: it sends each request at its scheduled time, even if earlier requests are
+pending, and latency counts from that time (Schroeder, Wierman and Harchol-Balter, NSDI 2006). As in
+Jepsen, a logical process has at most one pending operation and is retired after an unknown outcome.
+A read with an unknown outcome is recorded as `fail`, because it changed nothing.
 """
 
 from __future__ import annotations
@@ -28,13 +27,16 @@ OUTCOMES = ("ok", "fail", "info")
 
 
 class Client:
-    """One node's client: its requests to come, those under way, and its finished history."""
+    """A node's workload generator, with its pending operations and its completed history."""
 
     def __init__(
         self, workload: Workload, node: int, nodes: int, seed: int, deletes: str = "delete"
     ) -> None:
-        """`deletes`: what a delete is here, `delete` (of a key), `remove` (of an element that a
-        read of the key answered) or `subtract` (a counter's write of an amount below 0)."""
+        """Create the client of `node`.
+
+        `deletes` is the policy's kind of delete: `delete` for a key, `remove` for a set element
+        that an earlier read returned, or `subtract` for a negative write to a counter.
+        """
         self.workload = workload
         self.node = node
         self.nodes = nodes
@@ -50,8 +52,8 @@ class Client:
         self.levels = cumulative_level_weights(workload)
         self.choices = Stream(seed, "level", node) if self.levels else self.stream
         self.deletes = deletes
-        self.of_logs = False  # whether it appends and polls, in place of writing and reading
-        # by key the elements that the last read found; where elements are removed
+        self.of_logs = False  # Whether the client appends and polls instead of writing and reading.
+        # For each key, the set elements that the last read returned, from which `remove` picks.
         self.seen: dict[str, list[Any]] = {}
         self.zipf = (
             zipf_thresholds(workload.keys, repr(workload.zipf_exponent))
@@ -63,28 +65,28 @@ class Client:
         self.deadline_us = workload.deadline_us
         self.writes = 0
         self.asked = 0
-        self.free: list[int] = []  # processes without an operation under way, the newest freed last
+        self.free: list[int] = []  # Idle processes, with the most recently used last.
         self.slots = 0
-        self.open: dict[int, Operation] = {}  # those under way, by request id, the oldest first
-        # requests not yet handed over that say more: `level`, `to` and `once` of a Request
+        self.open: dict[int, Operation] = {}  # Pending operations by request id, oldest first.
+        # The fields `level`, `to` and `once` of requests that the replica has not received yet.
         self.wishes: dict[int, tuple[str, int, bool]] = {}
         self.history: list[Operation] = []
         self.late_answers = 0
 
     def first(self) -> int:
-        """When the first request is due."""
+        """Return the time of the client's first request."""
         if not self.workload.rate:
             return NEVER_US
         return self.gap() if self.gaps else self.even_gap * (self.node + 1) // self.nodes
 
     def gap(self) -> int:
-        """Microseconds to the next request."""
+        """Sample the number of microseconds until the next request."""
         if self.gaps is None:
             return self.even_gap
         return self.gaps.drawn(self.stream.word()) or 1
 
     def next_request(self) -> tuple[str, str, Any]:
-        """What is asked now: (f, key, value)."""
+        """Sample the next request as (operation, key, value)."""
         word = self.stream.word()
         low = word & 0xFFFFFFFF
         key = self.names[
@@ -104,7 +106,7 @@ class Client:
                 seen = self.seen.get(key)
                 if seen:
                     if self.update_ppm:
-                        self.stream.bits()  # as for a write, which this is where nothing was seen
+                        self.stream.bits()  # Consume as many random numbers as a write does.
                     return "remove", key, seen[(bits & 0xFFFFFFFF) * len(seen) >> 32]
         if self.workload.increments:
             return "increment", key, 1
@@ -117,17 +119,17 @@ class Client:
         return "write", key, -value if subtract else value
 
     def requests(self) -> Iterator[tuple[str, str, Any, int]]:
-        """All that is asked, each with the microseconds to the next: (f, key, value, gap)."""
+        """Yield requests forever as (operation, key, value, microseconds until the next one)."""
         while True:
             yield (*self.next_request(), self.gap())
 
     def level(self) -> str:
-        """The consistency that the next request asks for; "": the store's own."""
+        """Sample the next request's consistency level. "" means the policy's own setting."""
         bits = self.choices.below(1_000_000)
         return next((name for below, name in self.levels if bits < below), "")
 
     def begin(self, now: int, f: str, key: str, value: Any, final: bool = False) -> int:
-        """An operation is invoked by a free process, or a new one.  Returns its request id."""
+        """Start an operation on an idle or new process, and return its request id."""
         if self.of_logs and f in OF_LOGS:
             f, value = OF_LOGS[f], 0 if final else value
         if self.free:
@@ -136,7 +138,8 @@ class Client:
             process = self.node + self.nodes * self.slots
             self.slots += 1
         self.asked = request = self.asked + 1
-        patience = self.deadline_us if f != "acquire" else NEVER_US - now  # it stands in line
+        # Lock requests never time out.
+        patience = self.deadline_us if f != "acquire" else NEVER_US - now
         self.open[request] = Operation(
             process=process,
             node=self.node,
@@ -154,15 +157,15 @@ class Client:
         return request
 
     def oldest_deadline(self) -> int | None:
-        """When the oldest open operation is given up; None where none is open."""
+        """Return the deadline of the oldest pending operation that has one, or None."""
         for operation in self.open.values():
-            deadline: int = operation.deadline  # type: ignore[assignment]  # an open one has it
+            deadline: int = operation.deadline  # type: ignore[assignment]  # Always set here.
             if deadline < NEVER_US:
                 return deadline
         return None
 
     def expire(self, now: int) -> None:
-        """Give up every operation whose deadline has come."""
+        """End every operation whose deadline has passed with a timeout."""
         due = [
             request for request, operation in self.open.items() if (operation.deadline or 0) <= now
         ]
@@ -170,23 +173,27 @@ class Client:
             self.finish(now, request, "info", None, "timeout")
 
     def unfinished(self, now: int) -> list[Operation]:
-        """The operations still open, as a history that ends `now` shows them: a write is `info`, a
-        read `fail`. They stay open."""
+        """Return copies of the pending operations as timeouts, for a history that ends at `now`."""
         return [_end(copy(one), now, "info", "timeout") for one in self.open.values()]
 
     def lose(self, now: int, error: str) -> None:
-        """The connection to the store is gone with every operation under way."""
+        """End all pending operations with `error`, because the connection to the server was
+        lost.
+        """
         for request in list(self.open):
             self.finish(now, request, "info", None, error)
 
     def finish(self, now: int, request: int, outcome: str, result: Any, error: str | None) -> bool:
-        """An operation ends; False for an answer that came too late, which is only counted. After an
-        `info` its process is not used again: the operation may still take effect."""
+        """Complete an operation. Returns False if it had already ended, and counts the late reply.
+
+        After the outcome `info`, the process is retired, because the operation may still take
+        effect.
+        """
         operation = self.open.pop(request, None)
         if operation is None:
             self.late_answers += 1
             return False
-        if outcome == "ok":  # most are
+        if outcome == "ok":  # This is the common case.
             operation.type, operation.error = "ok", error
             operation.result, operation.complete = result, now
             self.free.append(operation.process)
@@ -199,8 +206,7 @@ class Client:
 
 
 def _end(operation: Operation, now: int, outcome: str, error: str | None) -> Operation:
-    """Write down that an operation has no result. A read, or a poll, of unknown outcome changed
-    nothing: it is `fail`."""
+    """Set the outcome of an operation without a result. An unknown read or poll becomes `fail`."""
     if outcome == "info" and operation.f in ("read", "poll"):
         outcome = "fail"
     elif outcome not in OUTCOMES:
@@ -213,7 +219,7 @@ def _end(operation: Operation, now: int, outcome: str, error: str | None) -> Ope
 
 
 def cumulative_level_weights(workload: Workload) -> tuple[tuple[int, str], ...]:
-    """Each level with its share of a million, added up."""
+    """Return (cumulative parts per million, level) for the workload's consistency levels."""
     sums = accumulate(round(share * 1_000_000) for _, share in workload.levels)
     return tuple(zip(sums, (level for level, _ in workload.levels)))
 
@@ -227,18 +233,20 @@ def _usual_script(workload: Workload, node: int, nodes: int, seed: int) -> Scrip
     first, requests = client.first(), client.requests()
     unusual = client.zipf or client.update_ppm or workload.increments or workload.ttl_us
     if IN_BLOCKS and client.gaps is not None and not unusual:
-        singly = islice(requests, ALONE // 2 - 1)  # two outputs each, and the first gap
+        # Each request uses two random numbers, and the first gap uses one.
+        singly = islice(requests, ALONE // 2 - 1)
         requests = chain(singly, chain.from_iterable(sample_request_batches(client, client.gaps)))
     return first, tee(requests, 1)[0]
 
 
 def request_schedule(client: Client, seed: int) -> Script:
-    """When a client's first request is due, and all its requests.
+    """Return the time of a client's first request, and an iterator over all its requests.
 
-    Trials that share a seed and a workload ask alike, whatever their policy and faults: what one of
-    them drew the others of this process read. With the disks' times (machine.py) that saves 6 % of
-    the main job's simulation in plain Python, 3 % compiled. But what is deleted can depend on what
-    was read, and a subclass may ask what it likes."""
+    Trials with the same seed and workload send the same requests, so the samples are cached in the
+    process. Together with the cached disk times (machine.py), this saves 6% of the built-in sweep's
+    simulation time in plain Python and 3% when compiled. The cache is not used for deletes, which
+    can depend on earlier reads, or for subclasses of `Client`.
+    """
     if client.delete_ppm or type(client) is not Client:
         return client.first(), client.requests()
     first, requests = _usual_script(client.workload, client.node, client.nodes, seed)

@@ -1,7 +1,6 @@
-"""A node's disk where a fault waits for what it persists (scenario/fault_triggers.py).
+"""A disk that reports completed syncs, for faults with the trigger `on = "persisted"`.
 
-Decides: nothing; it tells the network when it has what a handler persisted, and is a disk as any
-other (machine.py). Trials without such a fault have none, and pay nothing.
+Nodes use this disk only if the scenario has such a fault, so other trials are not slowed down.
 """
 
 from __future__ import annotations
@@ -15,7 +14,7 @@ from capray.simulation.nodes.machine import Disk
 
 
 class ReportingDisk(Disk):
-    """A disk that reports each sync."""
+    """A disk that tells the network about each completed sync."""
 
     def __init__(self, times: Iterator[int], node: int, wire: Wire) -> None:
         super().__init__(times)
@@ -23,21 +22,23 @@ class ReportingDisk(Disk):
         self.wire = wire
 
     def sync(self, t: int, factor: int) -> int:
-        """When a sync asked for at `t` is complete."""
+        """Request a sync and return its completion time. Report an instant sync right away."""
         done = super().sync(t, factor)
         if done == t:
             self.wire.announce(t, self.node, PERSISTED)
         return done
 
     def completed(self, t: int, records: int) -> None:
-        """At `t`, the first `records` of the journal are synced; 0: nothing was written for this."""
+        """Mark the first `records` records as synced, and report the sync if any of them are
+        new.
+        """
         before = self.synced
         super().completed(t, records)
-        if self.synced > before:  # else it was told as the disk was done, during a pause
+        if self.synced > before:  # A sync that completed during a pause was reported then.
             self.wire.announce(t, self.node, PERSISTED)
 
 
 def wrap_disk_for_triggers(disk: Disk, scenario: Scenario, node: int, wire: Wire) -> Disk:
-    """A node's new disk, as one that says what it has where a fault of the schedule waits for that."""
+    """Return a `ReportingDisk` if a fault waits for a disk sync, and otherwise `disk` itself."""
     waits = any(fault.event == PERSISTED for fault in scenario.faults)
     return ReportingDisk(disk.times, node, wire) if waits else disk

@@ -1,13 +1,9 @@
-"""A node's machine in one trial: its host and its process, its clock, its disk.
+"""The state of a node's host and process: crashes, pauses, slowdowns, clocks and the disk.
 
-Decides: what is up, paused, slow or skewed; what a crash loses and what a restart finds; what a
-node's clock shows, and how long a timer on it takes; how long a synced write waits.
-May not know: events and their order (capray.simulation.nodes.node), links, other nodes, what a
-record in the journal says, Ray.
-
-The clock is an offset and a drift against virtual time, in integers. The disk is one queue: syncs
-that come while one is under way share the next (group commit, as ZooKeeper, etcd and PostgreSQL
-do).
+`Machine` is the base class of `Process` and `Node`, and it holds everything that faults change. The
+clock has an integer offset and drift relative to virtual time. The disk performs one sync at a
+time, and all syncs requested in the meantime share the next one (group commit, as in ZooKeeper,
+etcd and PostgreSQL).
 """
 
 from __future__ import annotations
@@ -30,7 +26,7 @@ from capray.simulation.nodes.peers import Peers
 
 
 class Machine:
-    """What faults change of a node, and what they leave."""
+    """The part of a simulated node that faults act on: its process state, clock and disk."""
 
     __slots__ = (
         *("away", "busy", "disk", "drift_ppm", "fresh", "generation", "host_up", "id", "ignored"),
@@ -48,7 +44,7 @@ class Machine:
         self.disk = Disk(sync_times(inverse_cdf_table(scenario.storage), seed, node))
         self.service_us = scenario.service_us
         self.kernel_phase = kernel_phase(seed, node, scenario.link_used.one_kernel)
-        # visitors' clocks are right
+        # Remote clients have no clock offset or drift.
         self.own_offset_us = (*scenario.clock_offset_us, 0)[
             min(node, len(scenario.clock_offset_us))
         ]
@@ -56,34 +52,36 @@ class Machine:
         self.drift_ppm = (*scenario.clock_drift_ppm, 0)[min(node, len(scenario.clock_drift_ppm))]
         self.true_clock = not (self.offset_us or self.drift_ppm)
         self.replica: Replica = self._boot()
-        self.generation = 0  # of the process: a crash ends all that was under way
-        # it is no member (an outsider): it has no process, and no clients
+        self.generation = 0  # Counts crashes, so that events from before a crash can be ignored.
+        # A node that is not a member runs no process and no client.
         self.away = node in scenario.outsiders
-        self.fresh = ""  # its disk is empty, and it has not booted since: by `join` or `wipe`
-        # a crash is under way, even if it met no process; not so where a process has ended by itself
+        self.fresh = ""  # `join` or `wipe` if the disk was erased since the last boot.
+        # Whether a crash fault is active. This is False if the process exited by itself.
         self.stopped = False
         self.up = not self.away
         self.host_up = True
-        self.paused: list[int] = []  # the pauses under way
+        self.paused: list[int] = []  # The indexes of the active pause faults.
         self.stash: list[Entry] = []
         self.tcp = scenario.transport == "tcp"
         strangers = range(scenario.hosts) if self.away else scenario.outsiders
         self.peers = Peers(scenario.hosts, set(strangers) - {node} if self.tcp else set())
         self.timers: dict[Any, int] = {}
-        self.busy = 0  # until when a message is being served
+        self.busy = 0  # The time at which all queued messages will have been served.
         self.slow = 1
         self.slow_service_us = 0
-        self.least_service_us = self.service_us  # 0: messages are served at once
+        self.least_service_us = self.service_us  # If this is 0, messages never queue.
         self.touched: dict[int, dict[str, int]] = {}
-        self.slowness: dict[int, tuple[int, int]] = {}  # fault -> factor, least service
-        self.skews: dict[int, int] = {}  # fault -> by how much it set the clock
+        self.slowness: dict[int, tuple[int, int]] = {}  # (factor, minimum service time) by fault.
+        self.skews: dict[int, int] = {}  # The clock offset of each active skew fault.
         self.ignored: dict[str, int] = {}
         self.plain = False
         self._update_plain()
 
     def _update_plain(self) -> None:
-        """Note in `plain` whether nothing is wrong here, so that messages can be handled at once. To be
-        called after any change to these."""
+        """Recompute `plain`, which says that the node is healthy and can use the fast path.
+
+        Call this after changing any of the fields that it reads.
+        """
         self.plain = (
             self.up
             and self.true_clock
@@ -98,12 +96,14 @@ class Machine:
         return replica
 
     def clock(self, t: int) -> int:
-        """This node's clock at virtual time `t`."""
+        """Return this node's wall clock reading at virtual time `t`."""
         return t if self.true_clock else clock_reading(t, self.offset_us, self.drift_ppm)
 
-    # ---- slow, skewed ----------------------------------------------------------------------------
+    # ---- Slowdowns and clock skew ----------------------------------------------------------------
     def _set_pace(self, index: int, factor: int, service_us: int) -> None:
-        """A fault slows this machine, or no longer (factor 0); several at once: the worst counts."""
+        """Apply a slowdown, or remove it if `factor` is 0. Of several slowdowns, the worst
+        applies.
+        """
         self.slowness.pop(index, None)
         if factor:
             self.slowness[index] = factor, service_us
@@ -113,7 +113,7 @@ class Machine:
         self.least_service_us = self.service_us or self.slow_service_us
 
     def _set_clock(self, index: int, offset_us: int) -> None:
-        """A fault sets this machine's clock, or back (0); several at once add up."""
+        """Apply a fault's clock offset, or remove it with 0. Offsets of several faults add up."""
         self.skews.pop(index, None)
         if offset_us:
             self.skews[index] = offset_us
@@ -123,7 +123,7 @@ class Machine:
         self.replica.clock_set_us = self.offset_us
 
     def _slowed(self) -> None:
-        """Count a service or a sync for every slow fault under way."""
+        """Count one slowed message or disk sync for each active slowdown fault."""
         for index in self.slowness:
             counts = self.touched[index]
             counts["slowed"] = counts.get("slowed", 0) + 1
@@ -134,8 +134,7 @@ class Machine:
         self.touched.setdefault(index, {"held": 0})
 
     def _resume(self, index: int) -> list[Entry]:
-        """The process goes on, unless another pause is under way: what waited, in the order in
-        which it came."""
+        """End one pause, and return the held events in order if no other pause is active."""
         if index not in self.paused:
             return []
         self.paused.remove(index)
@@ -153,8 +152,7 @@ class Machine:
 
     # ---- down ------------------------------------------------------------------------------------
     def _crash(self, host: bool) -> int:
-        """The process is gone, or the whole host. Returns how many records that were not synced went
-        with it."""
+        """Crash the process or the whole host, and return the number of unsynced records lost."""
         unsynced = self.disk.crash(host)
         self.host_up = self.host_up and not host
         self.up = self.plain = False
@@ -167,7 +165,7 @@ class Machine:
         return unsynced
 
     def _restart(self, t: int) -> bool:
-        """The process boots again and is told what its disk kept; False where it is up already."""
+        """Boot a new replica from the journal. Returns False if the node is up or is no member."""
         by_itself = not self.stopped
         self.host_up, self.stopped = True, False
         if self.up or self.away:
@@ -184,15 +182,17 @@ class Machine:
         else:
             self.replica.on_restart(self.disk.recover())
             effects = self.replica.effects
-            if by_itself:  # no fault's end says in the record that it is back
+            if by_itself:  # No fault ends here, so the record needs a restart marker.
                 tells = any(effect[0] == VERSION for effect in effects)
                 effects.insert(0, _back(forgot=tells))
         return True
 
 
 def _back(forgot: bool) -> tuple[Any, ...]:
-    """A marker in the record: the process is back. `forgot`: what it held before no longer counts, only
-    what it tells from now on. Else it still holds that."""
+    """Build the effect that marks a restart in the record.
+
+    With `forgot`, only the versions that the replica reports from now on count as held.
+    """
     return VERSION, "", None, (0,), "apply" if forgot else "late", ()
 
 
@@ -200,14 +200,16 @@ PPM = 1_000_000
 
 
 def clock_reading(t: int, offset_us: int, drift_ppm: int) -> int:
-    """What the clock shows at virtual time `t`, microseconds."""
+    """Return the reading, in microseconds, of a clock with offset and drift at virtual time `t`."""
     return t + offset_us + t * drift_ppm // PPM
 
 
 def true_delay(t: int, delay: int, drift_ppm: int) -> int:
-    """How much virtual time passes from `t` until the clock has advanced by `delay`: never a
-    microsecond less, or a replica that looks at its clock would find its deadline not yet come, and
-    set the timer again for no time at all."""
+    """Return the virtual time from `t` until a drifting clock has advanced by `delay`.
+
+    The result is rounded up. Otherwise a replica could find that its deadline has not come yet, and
+    keep setting timers of zero length.
+    """
     due = clock_reading(t, 0, drift_ppm) + delay
     true = delay * PPM // (PPM + drift_ppm)
     while clock_reading(t + true, 0, drift_ppm) < due:
@@ -216,7 +218,7 @@ def true_delay(t: int, delay: int, drift_ppm: int) -> int:
 
 
 def _draws(times: InverseCdf, stream: Stream) -> Iterator[int]:
-    while True:  # a function: of a generator expression mypyc makes a whole list
+    while True:  # mypyc would turn a generator expression into a list.
         yield times.least if times.constant else times.drawn(stream.word())
 
 
@@ -226,38 +228,38 @@ def _drawn_times(times: InverseCdf, seed: int, node: int) -> Iterator[int]:
     drawn = _draws(times, stream)
     if IN_BLOCKS and not times.constant:
         drawn = chain(islice(drawn, ALONE), chain.from_iterable(sample_time_batches(times, stream)))
-    return tee(drawn, 1)[0]  # which can be copied: so each trial reads them from the first
+    return tee(drawn, 1)[0]  # A tee can be copied, so each trial reads from the start.
 
 
 def sync_times(times: InverseCdf, seed: int, node: int) -> Iterator[int]:
-    """What a disk's syncs take, one after another. Trials that share a seed have the same disks:
-    what one of them drew the others of this process read."""
+    """Return the durations of a disk's successive syncs.
+
+    Trials with the same seed get the same durations, so the samples are cached in the process.
+    """
     return copy(_drawn_times(times, seed, node))
 
 
 class Disk:
-    """`journal` holds every record written, oldest first; the first `synced` of them would survive
-    the host."""
+    """A node's journal and its sync queue. The first `synced` records survive a host crash."""
 
     def __init__(self, times: Iterator[int]) -> None:
-        """`times`: what each sync takes."""
+        """Create an empty disk whose successive syncs take the durations in `times`."""
         self.times = times
         self.journal: list[Any] = []
         self.synced = 0
-        self.forgot = False  # since the last boot: a crash took records, or none was written
-        self.filled: list[int] = []  # by which faults it is full
-        self.busy = 0  # until when a sync is under way
-        self.next = 0  # when the sync after that is complete (0: none is wanted)
+        self.forgot = False  # Whether a crash has lost records or left the journal empty.
+        self.filled: list[int] = []  # The indexes of the active disk-full faults.
+        self.busy = 0  # The time at which the current sync completes.
+        self.next = 0  # The time at which the next sync completes, or 0 if none is queued.
 
     def sync(self, t: int, factor: int) -> int:
-        """When a sync asked for at `t`, `factor` times as slow as usual, is complete; `t` where it
-        takes no time."""
+        """Request a sync at time `t`, slowed by `factor`, and return the time when it completes."""
         cost = factor * next(self.times)
         if cost == 0:
             self.synced = len(self.journal)
             return t
         if self.next and t >= self.busy:
-            self.busy, self.next = self.next, 0  # the awaited sync is the one under way now
+            self.busy, self.next = self.next, 0  # The queued sync has become the current one.
         if t >= self.busy:
             self.busy = t + cost
             return self.busy
@@ -266,18 +268,20 @@ class Disk:
         return self.next
 
     def last_sync(self, t: int) -> int:
-        """When the last sync asked for so far is complete; 0 where that was before `t`."""
+        """Return when the last requested sync completes, or 0 if it completed before `t`."""
         last = self.next or self.busy
         return last if last >= t else 0
 
     def completed(self, t: int, records: int) -> None:
-        """At `t`, the first `records` of the journal are synced."""
+        """Mark the first `records` records of the journal as synced."""
         if records > self.synced:
             self.synced = records
 
     def crash(self, host: bool) -> int:
-        """The process is gone, or with `host` all that was not synced too. Returns how many records
-        that was."""
+        """Cancel pending syncs, and return how many records are lost.
+
+        Only a host crash loses records, namely those that were not synced.
+        """
         self.busy = self.next = 0
         lost = len(self.journal) - self.synced if host else 0
         if host:
@@ -286,10 +290,12 @@ class Disk:
         return lost
 
     def erase(self) -> None:
-        """The disk is empty."""
+        """Delete the whole journal."""
         self.journal, self.synced, self.forgot = [], 0, True
 
     def recover(self) -> list[Any]:
-        """What a booting process reads, and syncs as it reads it (as PostgreSQL's recovery does)."""
+        """Return the journal for a restart, and mark it as synced, as PostgreSQL's recovery
+        does.
+        """
         self.synced = len(self.journal)
         return list(self.journal)

@@ -1,8 +1,7 @@
-"""What a replica holds, as far as it told the record.
+"""Reconstruct a replica's data from the versions that it has reported.
 
-Decides: the newest value of a key, for policies that have no `peek` of their own; what an emptied disk
-drops.
-May not know: the replica.
+A node uses this to show values for a policy without `peek`, and to record which writes are lost
+when its disk is wiped.
 """
 
 from __future__ import annotations
@@ -14,12 +13,14 @@ from capray.record.record import Version
 
 
 def newest_held(versions: Iterable[Version], key: str) -> Any:
-    """The newest value of a key after these announcements of one replica; all of them, as a list,
-    where they are merged. None where it holds none."""
+    """Return the newest value of `key` according to one replica's reported versions.
+
+    The result is a list if the replica merges values, and None if the replica has no value.
+    """
     held: dict[tuple[int, ...], Any] = {}
     merged: list[Any] = []
     for version in versions:
-        if not version.key:  # back from a crash: what it holds it tells anew
+        if not version.key:  # After this restart marker, the replica reports its data again.
             held, merged = {}, []
         if version.key != key:
             continue
@@ -36,7 +37,7 @@ def newest_held(versions: Iterable[Version], key: str) -> Any:
 
 
 def make_discard_versions(versions: Iterable[Version], at: int, node: int) -> list[Version]:
-    """What a replica held after these announcements, as dropped at this time."""
+    """Return a `discard` version at time `at` for each write that a replica still holds."""
     held: dict[tuple[str, tuple[int, ...]], Version] = {}
     for version in versions:
         place = version.key, version.order

@@ -1,9 +1,9 @@
-"""One node of one trial: its machine, its client, and the events that meet them.
+"""A simulated node, which dispatches each event to its replica's handlers.
 
-Decides: in which order a node's events happen; when a request or a message meets a machine that is
-down, paused or busy. What becomes of a handler's effects is in process.py.
-May not know: links, other nodes, Ray. Events of a node run in the total order (time, class, source,
-source's counter).
+`Node.handle` receives message deliveries, timers, client requests and fault events. Depending on
+whether the node is running, crashed, paused or busy, the event goes to the replica, is dropped or
+waits. `process.py` then carries out the effects that the handler recorded. A node's events run in
+the order (time, class, source, source's counter).
 """
 
 from __future__ import annotations
@@ -44,15 +44,20 @@ from capray.simulation.nodes.remote_client import RemoteClient
 
 
 class Node(Process):
-    """A node's state in one trial. `queue`: its event heap (engine `local`: all nodes share one).
-    Clocks, disk and `busy` are its `Machine`'s, effects its `Process`'s: one object, for speed."""
+    """One server or remote client in a trial.
+
+    `queue` is the node's event heap, which all nodes share on the `local` engine. `Machine` adds
+    clocks and the disk, and `Process` adds effects. They are base classes because one object is
+    faster than three.
+    """
 
     __slots__ = ("blocking", "deadline_at", "ends_by_name", "load_us", "opens_by_name", "requests")
 
     def __init__(
         self, scenario: Scenario, node: int, seed: int, queue: list[Entry], wire: Wire
     ) -> None:
-        # nodes from `scenario.nodes` on are clients' machines; their replica is the client's library
+        # Hosts numbered from `scenario.nodes` are remote clients, whose replica is a client
+        # library.
         kind = RemoteClient if node >= scenario.nodes else Client
         deletes = scenario.policy_class.deletes(scenario.policy_settings)
         client = kind(scenario.workload_of(node), node, scenario.hosts, seed, deletes)
@@ -65,19 +70,19 @@ class Node(Process):
         self.ends_by_name = takes_connection_name(policy, "on_disconnected")
         self.blocking = scenario.workload.arrivals == "blocking"
         self.load_us = scenario.load_us
-        self.deadline_at = 0  # when the next deadline event is due (0: none)
+        self.deadline_at = 0  # The time of the next deadline event, or 0 if none is scheduled.
         self._push(0, FAULT, "start")
         first, self.requests = request_schedule(client, seed)
         if first < self.load_us:
             self._push(first, REQUEST, ARRIVAL)
-        # where nobody asks but the schedule, there are no last reads
+        # A scenario with only scheduled requests has no final reads.
         last = bool(scenario.workload.rate) or not scenario.requests
         if last and node < scenario.nodes and scenario.final_us < scenario.end_us:
             self._push(scenario.final_us, REQUEST, FINAL)
 
     # ---- events ----------------------------------------------------------------------------------
     def handle(self, event: Entry) -> None:
-        """Run one event."""
+        """Run one event that is addressed to this node."""
         t: int = event[0]
         cls: int = event[2]
         if cls == DELIVERY:
@@ -99,7 +104,7 @@ class Node(Process):
             self._fault(t, event)
 
     def _receive(self, t: int, event: Entry) -> None:
-        """Hand the replica a message, or news of a connection. `Trial.advance` copies the usual case."""
+        """Pass a message or connection notice to the replica. `Trial.advance` inlines this."""
         src: int = event[3]
         kind: int = event[6]
         replica = self.replica
@@ -114,10 +119,10 @@ class Node(Process):
             self._ignore("closed")
 
     def hear(self, t: int, peer: int, kind: int, news: Notice) -> None:
-        """Hand the replica news of a connection, if it is news to this node."""
+        """Call `on_disconnected` and `on_connected` for the changes that a notice reports."""
         ended, stands = self.peers.hear(peer, kind, news)
         replica = self.replica
-        told: Any = replica  # its handlers may take a name
+        told: Any = replica  # The handlers may have an extra `name` parameter.
         if ended and self.ends_by_name:
             told.on_disconnected(peer, news.name)
         elif ended:
@@ -130,7 +135,7 @@ class Node(Process):
             self.carry_out(t, replica.effects)
 
     def _serving(self, t: int) -> bool:
-        """Whether a message must wait for its turn: service takes time, or others wait."""
+        """Return whether a message must queue, because of service time or earlier messages."""
         if self.least_service_us:
             return True
         if self.busy and self.busy < t:
@@ -139,13 +144,13 @@ class Node(Process):
         return self.busy > 0
 
     def _serve(self, t: int, event: Entry) -> None:
-        """A message (or request) waits for its turn, and is handled when its service is complete."""
+        """Queue a message or request, and schedule its handling for the end of its service time."""
         self.busy = max(self.busy, t) + max(self.service_us * self.slow, self.slow_service_us)
         self._slowed()
         self._push(self.busy, TIMER, SERVED, self.generation, event)
 
     def meet_timer(self, t: int, event: Entry) -> None:
-        """Run an event of the class TIMER."""
+        """Run a TIMER event: a replica's timer, a disk sync, a finished service or a deadline."""
         what: int = event[5]
         if what == DEADLINE:
             self.deadline_at = 0
@@ -161,7 +166,7 @@ class Node(Process):
         elif what == REPLICA_TIMER:
             name = event[7]
             if self.timers.get(name) != event[4]:
-                return  # it was cancelled, or set anew
+                return  # The timer was cancelled or replaced.
             del self.timers[name]
             replica = self.replica
             replica.now = t if self.true_clock else self.clock(t)
@@ -174,31 +179,32 @@ class Node(Process):
             self._be_served(t, event[7])
 
     def _be_served(self, t: int, waited: Entry) -> None:
-        """The service of a message, or of a request, is complete."""
+        """Pass a queued message or request to the replica, now that its service time is over."""
         if waited[2] == DELIVERY:
             self._receive(t, waited)
         else:
             self._ask(t, request=waited[6])
 
     def _go_on_synced(self, t: int, waiting: list[tuple[Any, ...]]) -> None:
-        """The disk has what these effects waited for."""
+        """Carry out the effects that were waiting for a disk sync."""
         self.replica.now = self.clock(t)
-        if len(waiting) == 1 and waiting[0][0] == SYNCED:  # as `carry_out` would, much cheaper
+        if len(waiting) == 1 and waiting[0][0] == SYNCED:  # A faster equivalent of `carry_out`.
             self._call_synced(waiting[0][1], waiting[0][2])
         else:
             self.carry_out(t, waiting)
-        if self.replica.effects:  # of methods that waited for the disk
+        if self.replica.effects:  # The callbacks of `when_synced` recorded these effects.
             self.carry_out(t, self.replica.effects)
 
     # ---- clients ---------------------------------------------------------------------------------
     def meet_request(self, t: int, event: Entry) -> None:
-        """Run an event of the class REQUEST."""
+        """Run a REQUEST event, which starts or resumes a client's request."""
         what: int = event[5]
         if what == ARRIVAL:
             f, key, value, gap = next(self.requests)
             client = self.client
             if self.plain and self.deadline_at and not (self.blocking or client.levels):
-                self._hand_over(t, client.begin(t, f, key, value, False))  # `_begin`, as most are
+                # The fast path of `_begin`.
+                self._hand_over(t, client.begin(t, f, key, value, False))
             elif not (self.away or (self.blocking and client.open)):
                 self._begin(t, f, key, value, False, client.level() if client.levels else "")
             if (after := t + gap) < self.load_us:
@@ -233,22 +239,25 @@ class Node(Process):
         return request
 
     def _ask(self, t: int, request: int, may_wait: bool = False) -> None:
-        """A request meets the node as it is: down, paused, ready, or busy, so that it `may_wait`."""
+        """Fail, hold, queue or deliver a request, depending on the state of the node.
+
+        `may_wait` is False if the request has already waited for its service time.
+        """
         if self.unplugged and may_wait:
-            return  # the outside client's request does not arrive, and ends at its deadline
+            return  # The outside client's request does not arrive, so it times out.
         if not self.up:
-            if self.host_up or not self.clients_outside:  # else nobody answers, the deadline will
+            if self.host_up or not self.clients_outside:  # Otherwise the request times out.
                 why = "connection refused" if self.host_up else "host down"
                 self.client.finish(t, request, "fail", None, why)
         elif self.paused:
             self._hold((t, self.id, REQUEST, self.id, 0, BEGUN, request))
         elif may_wait and not self.plain and self._serving(t):
             self._serve(t, (t, self.id, REQUEST, self.id, 0, BEGUN, request))
-        elif request in self.client.open:  # and was not given up before the node came to it
+        elif request in self.client.open:  # The request may have timed out while it waited.
             self._hand_over(t, request)
 
     def _hand_over(self, t: int, request: int) -> None:
-        """The replica is asked."""
+        """Pass a pending request to the replica's `on_request`."""
         client, replica = self.client, self.replica
         replica.now = t if self.true_clock else self.clock(t)
         one = client.open[request]
@@ -262,12 +271,14 @@ class Node(Process):
             self.carry_out(t, replica.effects)
 
     def call(self, t: int, f: str, key: str, value: Any) -> int:
-        """Ask by hand, now (the interactive cluster).  Returns the request's id."""
+        """Submit a request from the interactive cluster at time `t`, and return its id."""
         return self._begin(t, f, key, value, once=True)
 
     def peek(self, key: str) -> Any:
-        """What the replica holds for `key`, for a human's eye; None while its process is down. Of a
-        policy that does not say, it is what follows from its `applied`."""
+        """Return the replica's current value for `key`, or None while the process is down.
+
+        If the policy has no `peek`, the value is derived from the versions that it reported.
+        """
         if not self.up:
             return None
         if self.scenario.policy_class.peek is Replica.peek:
@@ -279,9 +290,9 @@ class Node(Process):
             self.deadline_at = due
             self._push(due, TIMER, DEADLINE)
 
-    # ---- what the schedule has in store for a node -------------------------------------------------
+    # ---- Fault events ----------------------------------------------------------------------------
     def _fault(self, t: int, event: Entry) -> None:
-        """Meet an event of the schedule: a word of HAPPENINGS, and what that takes."""
+        """Run a fault event by calling its entry in HAPPENINGS, unless a pause holds the event."""
         what: str = event[5]
         if self.paused and what in HELD_BY_A_PAUSE:
             self._hold(event)
@@ -290,18 +301,18 @@ class Node(Process):
             self._update_plain()
 
     def _start(self, t: int) -> None:
-        if self.up:  # or else a fault at time 0 was first, and restart boots it
+        if self.up:  # After a crash at time 0, the restart boots the replica instead.
             self.replica.now = self.clock(t)
             self.replica.on_start()
             self.carry_out(t, self.replica.effects)
 
     def _boot_again(self, t: int, index: int = -1) -> None:
-        """A crash is over, and nothing else holds the process."""
+        """Restart the process after the last crash that kept it down has ended."""
         if self._restart(t):
             self.carry_out(t, self.replica.effects)
 
     def _join(self, t: int) -> None:
-        """This node becomes a member, with an empty disk."""
+        """Start this node as a new member with an empty disk."""
         self.away = False
         self._lose_all(t, "join")
         if not self.stopped:
@@ -312,14 +323,14 @@ class Node(Process):
         self._lose_all(t, "wipe")
 
     def _change(self, t: int, fault: int, *asked: Any) -> None:
-        """An administrator asks this node to have the members changed."""
+        """Pass an administrator's membership change to the replica, if the process is running."""
         if self.up:
             self.replica.now = self.clock(t)
             self.replica.on_change(Change(fault, *asked))
             self.carry_out(t, self.replica.effects)
 
     def _ask_later(self, t: int, f: str, key: str, value: Any, level: str, to: int) -> None:
-        """The schedule's own request: after all else of this instant, as requests are."""
+        """Queue a scheduled request, which runs after the other events of this instant."""
         self._push(t, REQUEST, SCHEDULED, (f, key, value, False, level, to, True))
 
     def _go_down(self, t: int, host: bool, index: int) -> None:
@@ -331,20 +342,22 @@ class Node(Process):
         counts["unsynced"] = counts.get("unsynced", 0) + unsynced
 
     def _stay_down(self, t: int, holder: int, host_up: bool) -> None:
-        """A crash has ended, and another one, `holder`, goes on."""
+        """Keep the process down at the end of one crash, because the fault `holder` continues."""
         self.host_up = host_up
         counts = self.touched.setdefault(holder, {"processes": 0, "unsynced": 0})
         counts["processes"] = max(1, counts.get("processes", 0))
 
     def _go_on(self, t: int, index: int) -> None:
-        """A pause ends: what waited happens now, in its order."""
+        """End a pause, and run the events that the pause held, in order."""
         waiting = self._resume(index)
         self.peers.wake(waiting)
         for event in waiting:
             self.handle((t, *event[1:]))
 
     def _stand_still(self, t: int, index: int) -> None:
-        """A pause begins: whom the process was serving waits, too."""
+        """Pause the process, and also hold the messages and requests that are queued for
+        service.
+        """
         self._pause(index)
         if self.paused and self.busy > t:
             self.busy = 0
@@ -365,7 +378,7 @@ class Node(Process):
         self.disk.filled.remove(index)
 
     def _change_pace(self, t: int, index: int, factor: int = 0, service_us: int = 0) -> None:
-        """Slowness begins, or ends (factor 0): what waits goes on at the new pace."""
+        """Start a slowdown, or end it if `factor` is 0, and reschedule the queued messages."""
         self._set_pace(index, factor, service_us)
         if self.busy > t:
             self.busy = t
@@ -373,8 +386,9 @@ class Node(Process):
                 self._serve(t, served)
 
 
-# What a schedule has for a node: called with it, the time, and what the network told (`tell`). What
-# begins as "pause" ends as "end-pause" (active_fault.py).
+# The handler for each fault event. It receives the node, the time and the arguments of
+# `Network.tell`. An effect that begins with "pause" ends with "end-pause", and so on
+# (active_fault.py).
 HAPPENINGS: Final[dict[str, Callable[..., None]]] = {
     "start": Node._start,
     "join": Node._join,

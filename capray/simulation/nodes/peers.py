@@ -1,10 +1,9 @@
-"""What a node knows of its connections.
+"""A node's own view of its TCP connections.
 
-Decides: which news of a connection is news to a replica, and which messages it still takes.
-May not know: what a connection is like right now. The network knows that
-(simulation/net/sockets.py), and a node learns it later, by a `Notice` that travels as messages do.
-So both count a pair's connections (its epoch) and how often a node hung up: news that bears another
-count is of an earlier connection.
+The true state of a connection is in the network (simulation/net/sockets.py). A node learns about
+changes later, from a `Notice` that travels like a message. Both sides number the successive
+connections of a pair (the epoch) and count how often a node has closed one, so the node can ignore
+a notice about an earlier connection.
 """
 
 from __future__ import annotations
@@ -24,21 +23,21 @@ from capray.simulation.events import (
     connections_ended_in_pause,
 )
 
-Which = tuple[int, int]  # a connection: the peer, and the number of its name
+Which = tuple[int, int]  # A connection, identified by the peer and the code of its name.
 
 
 class ConnectionEnd:
-    """A node's end of the connections that it has with a peer under one name."""
+    """A node's end of the successive connections with one peer under one name."""
 
     __slots__ = ("epoch", "hung_up", "number")
 
     def __init__(self, number: int, epoch: int) -> None:
-        self.number = number  # of the name
-        self.epoch = epoch  # of the one that is open; -1: none is
-        self.hung_up = 0  # how often this node closed one
+        self.number = number  # The code of the connection's name.
+        self.epoch = epoch  # The epoch of the open connection, or -1 if none is open.
+        self.hung_up = 0  # How often this node has closed the connection.
 
 
-# one each for all peers, since most never have any
+# These empty containers are shared, because most peers never need their own.
 NO_ENDS: Final[dict[str, ConnectionEnd]] = {}
 NONE_NAMED: Final[set[int]] = set()
 
@@ -49,11 +48,12 @@ class Peers:
     __slots__ = ("closed", "ended", "ends", "named")
 
     def __init__(self, hosts: int, closed: set[int]) -> None:
-        self.ends = [NO_ENDS] * hosts  # by peer and name, once anything has happened to one
-        # what a message needs to know of them
-        self.closed = closed  # the peers with which the connection without a name is not open
-        self.named = [NONE_NAMED] * hosts  # by peer, the numbers of the open ones with a name
-        # those that ended during a pause: until the process hears of it, what it sends there is lost
+        self.ends = [NO_ENDS] * hosts  # Indexed by peer and name, and created on first use.
+        # The next two fields summarise `ends`, so that delivering a message is fast.
+        self.closed = closed  # The peers whose default connection is not open.
+        self.named = [NONE_NAMED] * hosts  # For each peer, the codes of the open named connections.
+        # The connections that closed during a pause. Messages sent on them are lost until the
+        # process has handled the notice.
         self.ended: set[Which] = set()
 
     def _new_end(self, peer: int, name: str) -> ConnectionEnd:
@@ -66,20 +66,22 @@ class Peers:
         return end
 
     def takes(self, src: int, kind: int) -> bool:
-        """Whether a message is handed over: its connection is open, or it needs none."""
+        """Return whether a message is accepted, because its connection is open or it needs none."""
         if kind < NAMED:
             return kind >= CLIENT_LANE or src not in self.closed
         return kind & SPECIAL in self.named[src] or bool(kind & (CLIENT_LANE | ORPHANED))
 
     def hear(self, peer: int, kind: int, news: Notice) -> tuple[bool, bool]:
-        """Take news of a connection. Returns whether one has ended, and whether a new one stands: both
-        where the old one was half-open."""
+        """Apply a connection notice, and return (a connection closed, a connection opened).
+
+        Both are true if a new connection replaces a half-open one.
+        """
         end = self.ends[peer].get(news.name) or self._new_end(peer, news.name)
         if self.ended:
             self.ended.discard((peer, end.number))
         hung_up, known = news.hung_up, end.epoch
         if hung_up >= 0 and hung_up != end.hung_up:
-            return False, False  # the answer to a dial that this node has given up since
+            return False, False  # This node has since abandoned that connection attempt.
         if kind == CONNECTED:
             end.epoch = news.epoch
             if end.number:
@@ -93,8 +95,11 @@ class Peers:
         return ends, False
 
     def close(self, peer: int, name: str) -> bool:
-        """This node closes its end. False where a new connection stands in its place, of which the
-        process does not know yet."""
+        """Close this node's end of a connection, and return whether the network must be told.
+
+        The result is False if the connection had already ended during a pause, because the network
+        may have a newer connection that must stay open.
+        """
         end = self.ends[peer].get(name) or self._new_end(peer, name)
         if end.epoch >= 0:
             self._forget(peer, end)
@@ -111,14 +116,14 @@ class Peers:
             self.closed.add(peer)
 
     def lose(self, peers: set[int]) -> None:
-        """The process is gone: the next one takes no connection for open."""
+        """Mark all connections with `peers` as closed, because the process has crashed."""
         self.closed, self.ended = peers, set()
         for peer in peers:
             for end in self.ends[peer].values():
                 self._forget(peer, end)
 
     def wake(self, waiting: list[Entry]) -> None:
-        """A pause ends: note the open connections that have ended meanwhile."""
+        """At the end of a pause, note which open connections have closed in the meantime."""
         self.ended = {
             (peer, number)
             for peer, number in connections_ended_in_pause(waiting)

@@ -1,9 +1,9 @@
-"""A node's process: what becomes of what a handler of its replica has recorded.
+"""Carry out the effects that a replica's handler has recorded.
 
-Decides: what leaves the node at once, and what waits for the disk; how a process ends that ends by
-itself.
-May not know: events and their order (node.py), links, other nodes. What leaves the node goes to `wire`,
-which is the network itself (engine `local`) or a list that is carried to it (engine `actors`).
+`Process.carry_out` sends messages, sets timers, writes to the journal and responds to clients.
+Effects that follow a synced write wait for the disk. Outgoing messages go to `wire`. On the `local`
+engine the wire is the network itself, and on the `actors` engine it is a buffer that is sent to the
+network actor. `node.py` decides when handlers run.
 """
 
 from __future__ import annotations
@@ -50,11 +50,11 @@ from capray.simulation.nodes.fault_trigger_disk import wrap_disk_for_triggers
 from capray.simulation.nodes.machine import Machine, true_delay
 from capray.simulation.nodes.newest_recorded_value import make_discard_versions
 
-SYNCED: Final = -1  # in the place of WHEN_SYNCED, once the disk has what it waited for
+SYNCED: Final = -1  # Replaces the tag WHEN_SYNCED in effects that are waiting for the disk.
 
 
 class Process(Machine):
-    """What a node's machine runs, and what it has said so far."""
+    """The part of a simulated node that carries out effects and collects the replica's reports."""
 
     __slots__ = (
         *("client", "clients_outside", "counter", "facts", "members", "numbers", "queue"),
@@ -76,11 +76,13 @@ class Process(Machine):
         self.client = client
         self.disk = wrap_disk_for_triggers(self.disk, scenario, node, wire)
         self.clients_outside = scenario.workload.client_placement == "outside"
-        # else `call_synced` is left out: it is dear to hand arguments on
+        # `call_synced` is skipped unless it is overridden, because forwarding arguments is slow.
         self.wrapped = type(self.replica).call_synced is not Replica.call_synced
         self.facts: dict[type[Message], tuple[int, int]] = {}
-        self.numbers: dict[str, int] = {}  # `connection_name_code` each name that it has sent on
-        self.counter = 0  # of events and messages; even, so that a datagram's double has the next
+        self.numbers: dict[str, int] = {}  # Caches `connection_name_code` by name.
+        # Numbers this node's events and messages. It is always even, so that the duplicate of a
+        # datagram can use the next number.
+        self.counter = 0
         self.versions: list[Version] = []
         self.members: list[MemberEvent] = []
 
@@ -90,8 +92,11 @@ class Process(Machine):
 
     # ---- effects ---------------------------------------------------------------------------------
     def carry_out(self, t: int, effects: list[tuple[Any, ...]]) -> None:
-        """Carry out what a handler has recorded, in its order, and clear it; what follows a synced
-        persist waits for the disk (one of the two hottest functions of a trial)."""
+        """Carry out a handler's effects in order at time `t`, and clear the list.
+
+        Effects after a synced `persist` wait for the disk. This is one of the two hottest functions
+        of a trial.
+        """
         me, peers = self.id, self.peers
         todo = drop_dead_connection_sends(effects, peers.ended) if peers.ended else effects
         for effect in todo:
@@ -118,7 +123,7 @@ class Process(Machine):
                 _, key, value, order, how, superseded = effect
                 self.versions.append(Version(t, me, key, value, order, how, superseded))
             elif tag == PERSIST:
-                if self.disk.filled:  # the process ends, with all that was to follow
+                if self.disk.filled:  # A write to a full disk terminates the process.
                     self.touched[self.disk.filled[-1]]["processes"] += 1
                     self._exit(t, False)
                     return
@@ -148,8 +153,10 @@ class Process(Machine):
         self.counter += 2 * len(dsts)
 
     def _facts(self, message: Message) -> tuple[int, int]:
-        """A message's class for the network, and its bytes, looked at once for all messages of its
-        type; -1 for bytes that each message has of its own."""
+        """Return a message's kind bits and size, and cache them for its class if they are constant.
+
+        The size is -1 if each message of the class has its own size.
+        """
         what = type(message)
         require_declared_message(
             self.scenario.policy_class.__qualname__, self.scenario.messages, what
@@ -170,7 +177,7 @@ class Process(Machine):
     def _set_timer(self, t: int, name: Any, delay: int) -> None:
         if self.drift_ppm:
             delay = true_delay(t, delay, self.drift_ppm)
-        due, me = t + delay if delay > 0 else t, self.id  # time does not run backwards
+        due, me = t + delay if delay > 0 else t, self.id  # A negative delay counts as 0.
         self.timers[name] = self.counter = counter = self.counter + 2
         push(self.queue, (due, me, TIMER, me, counter, REPLICA_TIMER, self.generation, name))
 
@@ -197,23 +204,25 @@ class Process(Machine):
         elif tag == EXIT:
             self._exit(t, effect[1])
 
-    # ---- members that come and go ----------------------------------------------------------------
+    # ---- Process exit and disks ------------------------------------------------------------------
     def _exit(self, t: int, removed: bool) -> None:
-        """The process ends by itself; the network resets its connections when it hears of it."""
+        """Terminate the process, and tell the network, which then resets its connections."""
         self.client.lose(t, "connection reset")
         self._crash(False)
         self.away, self.stopped = removed, False
         self.wire.announce(t, self.id, LEFT if removed else EXITED)
 
     def _lose_all(self, t: int, why: str) -> None:
-        """The disk is emptied: for the record, each write that was held here is dropped."""
+        """Erase the disk, and record every write that this node held as discarded."""
         self.disk.erase()
         self.fresh = why
         self.versions += make_discard_versions(self.versions, t, self.id)
 
     def _sync(self, t: int, effects: list[tuple[Any, ...]], persist: tuple[Any, ...]) -> bool:
-        """Sync the journal for one of a handler's effects; True where those after it wait. What the
-        handler still writes is synced with it."""
+        """Start a disk sync for the effect `persist`, and return whether later effects must wait.
+
+        The same sync also covers the records that the handler persists later.
+        """
         if self.slowness:
             self._slowed()
         disk = self.disk
@@ -236,7 +245,7 @@ class Process(Machine):
         return True
 
     def _await_disk(self, due: int, records: int, waiting: list[tuple[Any, ...]]) -> None:
-        """Have effects wait until `due`, when the disk has so many records."""
+        """Schedule the effects in `waiting` for time `due`, when `records` records are synced."""
         me = self.id
         self.counter = counter = self.counter + 2
         push(
@@ -244,12 +253,11 @@ class Process(Machine):
         )
 
     def _when_synced(self, t: int, method: Callable[..., None], about: tuple[Any, ...]) -> None:
-        """Call a replica's method once the last sync asked for is complete, and news that came in a
-        pause are heard."""
+        """Call `method` after the pending sync and after connection notices held during a pause."""
         if (last := self.disk.last_sync(t)) or self.peers.ended:
-            self._await_disk(last or t, 0, [(SYNCED, method, about)])  # it asks for no sync
+            self._await_disk(last or t, 0, [(SYNCED, method, about)])  # This starts no new sync.
         else:
-            self._call_synced(method, about)  # its effects follow those under way
+            self._call_synced(method, about)  # Its effects are appended to the current list.
 
     def _call_synced(self, method: Callable[..., None], about: tuple[Any, ...]) -> None:
         if self.wrapped:
@@ -261,8 +269,11 @@ class Process(Machine):
 def drop_dead_connection_sends(
     effects: list[tuple[Any, ...]], ended: set[tuple[int, int]]
 ) -> list[tuple[Any, ...]]:
-    """A handler's effects without what it sends on connections that have ended, which it takes for open
-    still. What waits for the disk leaves later, by new ones."""
+    """Return `effects` without the sends on connections that closed while the node was paused.
+
+    The replica still considers those connections open. Sends that wait for the disk are kept,
+    because they leave later on new connections.
+    """
     kept: list[tuple[Any, ...]] = []
     for at, effect in enumerate(effects):
         tag: int = effect[0]

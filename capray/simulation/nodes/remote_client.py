@@ -1,8 +1,8 @@
-"""A client on a machine of its own: it asks what all clients ask, and its library picks the server.
+"""The workload and history of a remote client, which runs on its own host.
 
-Decides: what the history says of the server: the one that was asked last; that each try of a
-transaction is an operation of its own, which no deadline ends.
-May not know: how a library chooses.
+A remote client generates the same requests as a node's own client, but a client library
+(`capray.clients`) chooses the server. Each operation in the history names the last server that was
+tried. Each attempt of a transaction is a separate operation, and the deadline does not end it.
 """
 
 from __future__ import annotations
@@ -22,13 +22,16 @@ from capray.simulation.nodes.client import Client
 
 
 class RemoteClient(Client):
-    """A client whose operations name the server that was asked, and the client itself."""
+    """A client on its own host, whose operations name both the client and the server it used."""
 
     library: Library
 
     def first(self) -> int:
-        """When the first request is due. Transactions that block pause at random, so that clients
-        do not keep step; doctors begin together."""
+        """Return the time of the client's first request.
+
+        Blocking transaction clients get random pauses, so that they do not run in lockstep. In the
+        `on_call` workload, all clients start together.
+        """
         library, load = self.library, self.workload
         if isinstance(library, Application) and load.rate:
             if library.settings.work == "on_call":
@@ -38,7 +41,7 @@ class RemoteClient(Client):
         return super().first()
 
     def requests(self) -> Iterator[tuple[str, str, Any, int]]:
-        """All that is asked: of an application, transactions."""
+        """Return the client's requests, which are transactions if its library runs transactions."""
         library, usual = self.library, super().requests()
         if not isinstance(library, Application):
             return usual
@@ -48,7 +51,7 @@ class RemoteClient(Client):
         return generate_transactions(how, client, self.keys, usual, self.stream)
 
     def begin(self, now: int, f: str, key: str, value: Any, final: bool = False) -> int:
-        """An operation is invoked. A transaction goes on for as long as its application waits."""
+        """Start an operation and return its request id. A transaction gets no deadline."""
         request = super().begin(now, f, key, value, final)
         if f in TRANSACTS:
             self.open[request].deadline = NEVER_US
@@ -57,7 +60,9 @@ class RemoteClient(Client):
     def finish(
         self, now: int, request: int, outcome: str, result: object, error: str | None
     ) -> bool:
-        """An operation ends; note who was asked."""
+        """Complete an operation and record its server. Returns False if the response was too
+        late.
+        """
         if not super().finish(now, request, outcome, result, error):
             return False
         operation, library = self.history[-1], self.library
@@ -69,7 +74,7 @@ class RemoteClient(Client):
                 library.tries[one.again.request] = one.again
             self._describe(operation, one, now)
             return True
-        if operation.f == "update":  # in a history's terms: what it was based on stands in it
+        if operation.f == "update":  # Record an update as a cas or a write, with the value it read.
             operation.f = "cas" if self.library.checks else "write"
             read = (
                 result if outcome == "ok" or result is not None else self.library.read.get(request)
@@ -83,11 +88,11 @@ class RemoteClient(Client):
         return True
 
     def unfinished(self, now: int) -> list[Operation]:
-        """The operations still open, as a history that ends `now` shows them."""
+        """Return the pending operations and lock notifications for a history that ends at `now`."""
         found, library = super().unfinished(now), self.library
         for request, operation in zip(self.open, found):
             if operation.f in TRANSACTS and isinstance(library, Application):
-                # the application of a machine that stands still has not heard of it
+                # If the client is paused, its library has not seen the request yet.
                 one = library.tries.get(request) or TransactionAttempt(
                     request,
                     parse_transaction_request(operation.f, str(operation.key), operation.value, 0),
@@ -100,7 +105,7 @@ class RemoteClient(Client):
         return found + [self._news(*news) for news in library.news]
 
     def _describe(self, operation: Operation, one: TransactionAttempt, now: int) -> None:
-        """Write a try into its operation. Without a COMMIT nothing was done."""
+        """Copy a transaction attempt into its operation. An attempt without a COMMIT has failed."""
         if operation.type == "info" and not one.may_be_done:
             operation.type, operation.complete = "fail", now
         operation.f, operation.key = "txn", None
@@ -109,7 +114,7 @@ class RemoteClient(Client):
         self._name(operation, one.server)
 
     def _news(self, at: int, f: str, key: str, why: str) -> Operation:
-        """The user was told that it does not hold a lock any more, or does again."""
+        """Build the operation that records that a client has lost or regained a lock."""
         client = self.node - self.library.nodes
         return Operation(
             process=self.node,
