@@ -158,7 +158,7 @@ testing a policy. [Writing a policy](../own-policy.md) is the tutorial.
     parts = [
         describe_object(f"capray.replica.{name}", value)
         for name, value in offered
-        if callable(value)
+        if callable(value) and not name.startswith("_")
     ]
     parts += [
         describe_object(f"capray.replica.testing.{name}", getattr(capray.replica.testing, name))
