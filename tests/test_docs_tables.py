@@ -1,13 +1,14 @@
-"""What stands between `<!-- mark -->` and `<!-- end -->` in docs/ is what capray says today.
+"""Check that the generated parts of the manual are up to date, and regenerate them as a script.
 
-`python tests/test_docs_tables.py` writes it all anew, and the lesson's pictures. A mark is a
-command, whose output is shown (docs_outputs.py), a table of many trials (docs_measured.py), or one
-of MARKS.
+A generated part stands between `<!-- mark -->` and `<!-- end -->`. The mark is a command whose
+output is shown (docs_outputs.py), a table that needs many trials (docs_measured.py), or a key of
+MARKS. `python tests/test_docs_tables.py` rewrites these parts, the reference pages and the pictures.
 """
 
 import ast
 import os
 import re
+import shutil
 import sys
 import textwrap
 from functools import cache, partial
@@ -40,54 +41,93 @@ from capray.simulation.trial import simulate
 from capray.studies import replace_member
 from capray.studies.framework.measured_vs_published import group_by
 from capray.studies.framework.study import read_study_results
+from capray.studies.partition_sweep import GRIDS, build_partition_sweep
 from capray.studies.real_server_validation import measured_servers
 from capray.studies.real_servers_data import RUNS
+from capray.sweep.grid import points
 from capray.sweep.run import build_default_row
 
 DOCS = ROOT / "docs"
 ANEW = "run: python tests/test_docs_tables.py"
-READ_FROM = {"H": "", "V": "versions", "C": "counters"}
+READ_FROM = {"H": "History", "V": "Replica versions", "C": "Counters"}
+# The manual's site contains only files in docs/, so these stored figures are copied there.
+COPIED = {"partial-partitions.png": ROOT / "results/ci-partial-partitions/figures/table.png"}
 # a mark, perhaps with a seal, and what stands under it
 BETWEEN = re.compile(r"<!-- ([^\n]+?)(?:: ([0-9a-f]{8}))? -->\n(.*?)<!-- end -->", re.DOTALL)
 MARKED = [(page, *found) for page in PAGES[1:] for found in BETWEEN.findall(page.read_text())]
 
 
 def measures(heading: str) -> str:
-    """The definitions under a heading, as the report has them."""
-    found = []
-    for one in DEFINED[heading]:
-        beside = "; ".join(filter(None, (READ_FROM[one.of], one.source)))
-        found.append((f"`{one.measure}`", f"{one.text} ({beside})" if beside else one.text))
-    return rows(("measure", "definition"), found)
+    """Tabulate the definitions of one group of metrics, which the report also shows."""
+    found = [
+        (f"`{one.measure}`", one.text, READ_FROM[one.of], one.source) for one in DEFINED[heading]
+    ]
+    return rows(("Metric", "Definition", "Computed from", "Source"), found)
 
 
 def servers() -> str:
-    """The medians of the measured runs."""
-    heading = "store|cut|runs|minority: reads, writes|majority: reads, writes|failover|recovery: reads, writes|stale reads|lost writes"
+    """Tabulate the medians of the real runs, first the availability and then the other metrics."""
+    availability = {
+        "av_dur_min_r": "Minority reads (%)",
+        "av_dur_min_w": "Minority writes (%)",
+        "av_dur_maj_r": "Majority reads (%)",
+        "av_dur_maj_w": "Majority writes (%)",
+    }
+    others = {
+        "failover_w": "Failover time (s)",
+        "rec_first_ok_r": "Recovery of reads (s)",
+        "rec_first_ok_w": "Recovery of writes (s)",
+        "stale": "Stale reads",
+        "stale_max_s": "Largest staleness (s)",
+        "lost_acked": "Lost writes",
+    }
+    first, second = [], []
+    for (system, variant, runs), real in zip(RUNS, measured_servers().values(), strict=True):
+        names = (f"`{system}`", f"`{variant}`")
+        first.append(
+            (*names, str(runs), *(f"{100 * real[key].median:.3g}" for key in availability))
+        )
+        second.append(
+            (*names, *(f"{real[key].median:.3g}" if key in real else "" for key in others))
+        )
+    return "\n".join(
+        (
+            rows(("Configuration", "Partition", "Runs", *availability.values()), first),
+            rows(("Configuration", "Partition", *others.values()), second),
+        )
+    )
+
+
+def scales() -> str:
+    """Tabulate the grid of the built-in partition sweep for each scale and cluster size."""
     found = []
-    for (system, variant, runs), found_there in zip(RUNS, measured_servers().values(), strict=True):
-        median = {name: f"{spread.median:.3g}" for name, spread in found_there.items()}
+    for scale in GRIDS:
+        sweep = build_partition_sweep(scale)
+        seeds = f"{sweep.seeds} to {sweep.until.max_seeds}" if sweep.until else str(sweep.seeds)
+        for nodes, group in sorted(group_by(points(sweep), lambda point: point.nodes).items()):
+            seconds = dict.fromkeys(point.duration.removesuffix("s") for point in group)
+            labels = {point.variant.label for point in group}
+            found.append((f"`{scale}`", str(nodes), ", ".join(seconds), str(len(labels)), seeds))
+    return rows(("`--scale`", "Nodes", "Partition durations (s)", "Configurations", "Seeds"), found)
 
-        def pair(*names: str, median: dict[str, str] = median) -> str:
-            return ", ".join(median.get(name, "-") for name in names)
 
-        stale = median["stale"] + (
-            f" ({median['stale_max_s']} s)" if float(median["stale"]) else ""
-        )
-        found.append(
-            (
-                system,
-                variant,
-                str(runs),
-                pair("av_dur_min_r", "av_dur_min_w"),
-                pair("av_dur_maj_r", "av_dur_maj_w"),
-                median["failover_w"],
-                pair("rec_first_ok_r", "rec_first_ok_w"),
-                stale,
-                median["lost_acked"],
-            )
-        )
-    return rows(tuple(heading.split("|")), found)
+def cost_by_policy() -> str:
+    """Tabulate the stored counts of tests/counts.txt, with the fewest function calls first."""
+    lines = (ROOT / "tests" / "counts.txt").read_text().splitlines()
+    _, *counts = (line.split() for line in lines if not line.startswith("#"))
+    found = [
+        (f"`{policy}`", *(f"{int(count):,}" for count in numbers))
+        for policy, *numbers in sorted(counts, key=lambda line: int(line[-1]))
+    ]
+    heading = (
+        "Policy",
+        "Messages",
+        "Queued events",
+        "Messages on the slow path",
+        "Connection attempts",
+        "Function calls",
+    )
+    return rows(heading, found)
 
 
 def folders() -> str:
@@ -112,8 +152,9 @@ def public_names() -> str:
 
 
 def policies() -> str:
-    """Every store with what it claims."""
-    return rows(("policy", "what it claims"), [(f"`{n}`", load(n).claims) for n in POLICIES])
+    """Tabulate the guarantees of every policy, with a link to the policy's reference page."""
+    found = [(f"[`{name}`](reference/policies/{name}.md)", load(name).claims) for name in POLICIES]
+    return rows(("Policy", "Guarantees that the database claims"), found)
 
 
 def order_of_members() -> str:
@@ -228,6 +269,8 @@ MARKS = {
     "folders": folders,
     "public names": public_names,
     "policies": policies,
+    "scales of the partition sweep": scales,
+    "cost by policy": cost_by_policy,
     "link presets": links,
     "disk presets": disks,
     "kinds of faults": kinds,
@@ -278,6 +321,11 @@ def test_the_lessons_pictures_are_those_that_capray_draws() -> None:
         assert (DOCS / name).read_text() == text, ANEW
 
 
+def test_the_copied_figures_equal_the_stored_results() -> None:
+    for name, source in COPIED.items():
+        assert (DOCS / name).read_bytes() == source.read_bytes(), ANEW
+
+
 def test_the_reference_pages_are_those_that_the_code_generates() -> None:
     stored = {str(path.relative_to(DOCS)): path for path in (DOCS / "reference").rglob("*.md")}
     assert stored.keys() == reference_pages().keys(), ANEW
@@ -306,6 +354,8 @@ def regenerate(arguments: list[str]) -> None:
         for name, text in {**pictures(), **reference_pages()}.items():
             (DOCS / name).parent.mkdir(parents=True, exist_ok=True)
             (DOCS / name).write_text(text)
+        for name, source in COPIED.items():
+            shutil.copyfile(source, DOCS / name)
 
 
 if __name__ == "__main__":

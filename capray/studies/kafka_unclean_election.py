@@ -11,7 +11,7 @@ reaches all who are not cut off.
 - `min.insync.replicas=2`: nothing is confirmed that one copy alone has. So whoever was in sync
   before may lead, and nothing is lost.
 
-A message has no answer if none came within a second. docs/policies.md has the settings.
+A message has no answer if none came within a second. docs/kafka.md has the settings.
 
     python experiments/kafka.py --scale ci --engine local
 """

@@ -219,7 +219,7 @@ def _described(source: Path) -> Iterator[tuple[Path, RecordedRun]]:
             yield folder / f"{name}.jsonl.gz", run
         return
     if file_extension(source) != ".toml":
-        accepts = 'a TOML file of [[runs]], or a folder with an index.json (docs/results.md, "In and out")'
+        accepts = "a TOML file of [[runs]], or a folder with an index.json (see docs/results.md)"
         raise invalid_value("runs", str(source), accepts)
     raw = read_toml(source)
     tables = raw.get("runs")

@@ -50,7 +50,7 @@ def test_a_released_program_runs(text, own_policy):
 
 def test_the_trial_by_hand_of_today_is_the_released_one_by_its_new_paths():
     (today,) = [
-        one.text for one in blocks(ROOT / "docs" / "results.md") if one.language == "python"
+        one.text for one in blocks(ROOT / "docs" / "ray-cluster.md") if one.language == "python"
     ]
     assert without_imports(today) == without_imports(BY_HAND)
     for line in ast.parse(today).body:

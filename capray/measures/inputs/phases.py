@@ -2,7 +2,7 @@
 
 Decides: to which phase, side and kind an operation counts, and how columns are named after them.
 May not know: versions, verdicts.
-Source: docs/measures.md, "A column's name".
+Source: docs/measures.md, "How column names are formed".
 
 An operation belongs to the phase in which it was *due* (`intended`; `invoke` where nobody recorded
 that): `before` the first fault, `during` (inside a fault window, [at, until)), `after` (any other

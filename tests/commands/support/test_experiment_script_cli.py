@@ -55,7 +55,7 @@ def test_a_script_takes_the_options_of_a_sweep_as_they_are_declared_there():
 
 def test_a_job_that_is_sent_to_a_cluster_shows_the_token():
     """Ray 2.60 sends it with RAY_AUTH_MODE=token only, and a head with a token refuses all others."""
-    (page,) = [one for one in PAGES if one.name == "results.md"]
+    (page,) = [one for one in PAGES if one.name == "ray-cluster.md"]
     sent = [
         line
         for block in blocks(page)

@@ -3,7 +3,7 @@ partitioned.
 
 Decides: how the plane is drawn: a numbered mark for each policy, its name beside it.
 May not know: how a policy's place is measured (report/cap_points.py), policies.
-Source: docs/measures.md, "The picture".
+Source: docs/measures.md, "The main figure".
 
 It is drawn for a known size, since names can be kept apart only in pixels; a page holds one for
 wide windows and one for telephones, where the marks' numbers stand for the names.

@@ -3,7 +3,7 @@
 Decides: what was swept, and which measures are drawn against it.
 May not know: where rows come from, how a page is made. A point is a mean over seeds with its 95 %
 interval (capray.sweep.stats); a click on it in the report shows its trials: `customdata` begins
-with label, nodes and duration. Sources: docs/measures.md, "Statistics" and "The picture".
+with label, nodes and duration. Sources: docs/measures.md, "Statistics" and "The main figure".
 """
 
 from __future__ import annotations
