@@ -93,7 +93,8 @@ class SameCaprayJobConfig(JobConfig):  # type: ignore[misc]
     In that case only, a setup hook imports the driver's copy before the worker runs anything.
     """
 
-    def __init__(self) -> None:
+    def __init__(self, *args: Any, **kwargs: Any) -> None:
+        super().__init__(*args, **kwargs)
         folder = HERE
 
         def import_drivers_capray() -> None:  # A nested function is pickled by value.
@@ -101,9 +102,9 @@ class SameCaprayJobConfig(JobConfig):  # type: ignore[misc]
             importlib.import_module("capray.errors")  # Later imports follow the package's path.
             sys.path.remove(folder)
 
-        is_shadowed = Path("capray").is_dir() and Path.cwd().resolve() != Path(HERE).resolve()
-        hook = {"worker_process_setup_hook": import_drivers_capray}
-        super().__init__(runtime_env=hook if is_shadowed else None)
+        if Path("capray").is_dir() and Path.cwd().resolve() != Path(HERE).resolve():
+            hook = {"worker_process_setup_hook": import_drivers_capray}
+            self.set_runtime_env({**self.runtime_env, **hook})
 
 
 class RayStartTimeout(InputError):

@@ -53,7 +53,9 @@ class TransactionLog(Protocol):
 class Session:
     """The backend process that serves one client connection."""
 
-    def __init__(self, open_socket: Callable[[Session], Socket], isolation: str) -> None:
+    def __init__(
+        self, open_socket: Callable[[Session], Socket], isolation: str = "read-committed"
+    ) -> None:
         self.socket = open_socket(self)
         self.isolation = isolation
         self.keeps_snapshot = isolation != "read-committed"
