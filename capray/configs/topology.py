@@ -172,6 +172,7 @@ def complete_kafka(draft: Draft) -> None:
         draft.settings |= {"brokers": brokers, "controllers": controllers}
     elif not controllers and not draft.is_set("controllers"):
         draft.notes.append("Every broker is assumed to be a KRaft controller too.")
+    _apply_topic_factor(draft)
     draft.assume(
         "default.replication.factor is not set, so Kafka's default of 1 applies. If you create "
         "topics with their own factor, add --set default.replication.factor=N.",
@@ -179,6 +180,22 @@ def complete_kafka(draft: Draft) -> None:
     )
     if not draft.is_set("acks"):
         draft.notes.append("No producer configuration sets acks, so the default acks=all applies.")
+
+
+def _apply_topic_factor(draft: Draft) -> None:
+    """Use the smallest replication factor of the topics that the files define, if there are any."""
+    topics = {entry.parents for entry in draft.entries if entry.key == "partitions"}
+    factors = [
+        (int(entry.value), entry.file)
+        for entry in draft.entries
+        if entry.parents in topics
+        and entry.names[0] in ("replicas", "replicationfactor")
+        and re.fullmatch("[1-9][0-9]?", entry.value)
+    ]
+    if factors:
+        setting, (factor, file) = "default_replication_factor", min(factors)
+        draft.settings[setting], draft.used[setting] = factor, f"{file}: a topic's factor"
+        draft.notes.append("The topic with the smallest replication factor is simulated.")
 
 
 def _kafka_roles(draft: Draft, section: Section) -> str:
@@ -201,6 +218,14 @@ def complete_redis(draft: Draft) -> None:
     """Put one Sentinel on each node, and give surplus Sentinels nodes of their own."""
     sentinels = sum("sentinel" in server.role for server in draft.servers)
     servers = len(draft.servers) - sentinels
+    replicas = sum(
+        section.nodes
+        for section in draft.sections
+        if section.role != "sentinel" and draft.value("replicaof", "slaveof", section=section)
+    )
+    if 0 < replicas < servers - 1:
+        servers = replicas + 1
+        draft.notes.append("Only one primary and the servers with --replicaof are simulated.")
     has_sentinel_keys = any(entry.parent == "sentinel" for entry in draft.entries)
     if not has_sentinel_keys and any(server.role == "chart replica" for server in draft.servers):
         servers += 1  # Without Sentinel, Bitnami's chart counts the primary separately.

@@ -25,7 +25,8 @@ _NOT_A_SERVER = re.compile(
     r"(?i)exporter|express|proxy|setup|admin|registry|pgpool|bouncer|commander|insight|console"
     r"|manager|backup|kafdrop|navigator|postgrest|etcdkeeper|reaper|mongos\b|benchmark|producer"
     r"|consumer|migrat|(?<![a-z])(?:ui|gui|web|init|connect|rest|cli|client|seed-data|app|api"
-    r"|monitor|topics?|tools?|cat|ksql\w*)(?![a-z])"
+    r"|monitor|test(?:s|er)?|check(?:er)?|load(?:er)?|gen|job|create|topics?"
+    r"|tools?|cat|ksql\w*)(?![a-z])"
 )
 _SERVER_PROGRAM = re.compile(
     r"(?:^|[\s/\"'])(etcd|patroni|mongod|mysqld|(?:redis|valkey)-(?:server|sentinel))(?=[\s\"']|$)"

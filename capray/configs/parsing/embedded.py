@@ -127,6 +127,9 @@ def parse_keyspaces(text: str) -> list[Entry]:
 
 
 def parse_client_code(text: str) -> list[Entry]:
-    """Return what a client or a setup script configures: connection strings, members, keyspaces."""
+    """Return the connection strings, members, keyspaces and topics in a client or a script."""
     text = re.sub(r"(?m)^[ \t]*#.*", "", text)
-    return [*parse_connection_strings(text), *parse_replica_set(text), *parse_keyspaces(text)]
+    entries = [*parse_connection_strings(text), *parse_replica_set(text), *parse_keyspaces(text)]
+    for factor in re.findall(r"--replication-factor[ =]([0-9]+)", text):  # from kafka-topics.sh
+        entries += [Entry("partitions", "", ("topic",)), Entry("replicas", factor, ("topic",))]
+    return entries
