@@ -8,8 +8,14 @@ starts quickly.
 
 from __future__ import annotations
 
+from pathlib import Path
+from typing import TYPE_CHECKING
+
 from capray.commands.support import options
 from capray.commands.support.options import command_line
+
+if TYPE_CHECKING:
+    from capray.sweep.grid import Sweep
 
 
 def sweep(
@@ -44,22 +50,11 @@ def sweep(
         engine_config_from_options,
         resolve_name_and_directory,
     )
-    from capray.commands.support.trial_options import drop_unset_options
     from capray.commands.sweep_progress_and_report import sweep_and_report
-    from capray.scenario.toml_format import read_toml
-    from capray.studies.partition_sweep import build_partition_sweep
     from capray.sweep.axes import parse_over
-    from capray.sweep.grid import apply_until_interval, extend_sweep, sweep_from_dict
+    from capray.sweep.grid import apply_until_interval, extend_sweep
 
-    if config:
-        from capray.commands.support.config_options import sweep_from_config
-
-        raw = sweep_from_config(config, read_toml(spec) if spec else {})
-        wanted = sweep_from_dict(raw | drop_unset_options(seeds=seeds), (spec or config[0]).stem)
-    elif spec is not None:
-        wanted = sweep_from_dict(read_toml(spec) | drop_unset_options(seeds=seeds), spec.stem)
-    else:
-        wanted = build_partition_sweep(scale, seeds)
+    wanted = _load_sweep(spec, config, scale, seeds)
     where = engine_config_from_options(
         engine,
         address,
@@ -81,3 +76,20 @@ def sweep(
     if engine == "real" and out is None:  # Keep the simulated results of the same sweep.
         directory = directory.with_name(f"{directory.name}-real")
     sweep_and_report(wanted, directory, where, json_, command_line(), open_, fresh, all_)
+
+
+def _load_sweep(spec: Path | None, config: list[Path], scale: str, seeds: int | None) -> Sweep:
+    """Return the sweep of a specification file and of `--config`, or else the built-in sweep."""
+    from capray.commands.support.trial_options import drop_unset_options
+    from capray.scenario.toml_format import read_toml
+    from capray.studies.partition_sweep import build_partition_sweep
+    from capray.sweep.grid import sweep_from_dict
+
+    if spec is None and not config:
+        return build_partition_sweep(scale, seeds)
+    raw = read_toml(spec) if spec else {}
+    if config:
+        from capray.commands.support.config_options import sweep_from_config
+
+        raw = sweep_from_config(config, raw)
+    return sweep_from_dict(raw | drop_unset_options(seeds=seeds), (spec or config[0]).stem)
