@@ -43,6 +43,9 @@ def reproduce_directory(directory: Path, engine: str, address: str | None, as_js
             "they are compared instead of reproduced; repeat the command in its manifest.json "
             f"with another --out, and then run `capray compare {directory} OTHER`"
         )
+    if engine == "real":
+        accepts = "a simulated engine, because real results are compared with `capray compare`"
+        raise invalid_value("engine", engine, accepts)
     if not manifest.get("digest"):
         accepts = (
             "a complete results directory; this one has no digest yet: run its command again first"

@@ -116,7 +116,7 @@ class Node:
                     return
             except ImportError:  # Waiting cannot repair a broken installation of the client.
                 raise
-            except Exception as error:  # noqa: BLE001 (A starting server causes many kinds of errors.)
+            except Exception as error:  # noqa: BLE001 (A starting server causes many errors.)
                 last_error = f", and its client reports {describe_error(error)!r}"
             await asyncio.sleep(POLL_INTERVAL_S)
         problem = (
@@ -209,7 +209,7 @@ class Node:
                     await self.database.write(str(operation.key), json.dumps(operation.value))
         except Rejected as rejection:
             outcome, error = "fail", str(rejection)[:MAX_ERROR_LENGTH]
-        except Exception as failure:  # noqa: BLE001 (After any other error, the outcome is unknown.)
+        except Exception as failure:  # noqa: BLE001 (The outcome is then unknown.)
             outcome, error = "info", describe_error(failure)
         self.client.finish(max(self.now_us(), operation.invoke), request_id, outcome, result, error)
 

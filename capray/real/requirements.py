@@ -97,7 +97,7 @@ def find_programs(database: type[Database], server_path: Sequence[str]) -> dict[
                 f"install it with {database.install_hint}, or " if database.install_hint else ""
             )
             raise InputError(
-                f"engine: the program {program} of {database.name} was not found; "
+                f"engine: real {database.name} servers need the program `{program}`; "
                 f"{install}name its directory with --server-path"
             )
         paths[program] = os.path.abspath(path)

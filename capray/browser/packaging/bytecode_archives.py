@@ -23,7 +23,7 @@ SAMPLE = HOME / "capray/browser/exercises/sample.py"
 NEEDLESS = """
     capray/benchmarks capray/choose capray/commands capray/rendering capray/report capray/studies
     capray/configs capray/sweep capray/why capray/browser/exercises capray/browser/web mpmath/tests
-    _pyrepl argparse asyncio concurrent curses dbm doctest email encodings ftplib http imaplib
+    capray/real _pyrepl argparse asyncio concurrent curses dbm doctest email encodings ftplib http imaplib
     logging mailbox multiprocessing optparse pdb pickletools poplib pydoc smtplib sqlite3 tarfile
     unittest urllib venv wsgiref xml xmlrpc _pydecimal _pyio
 """
