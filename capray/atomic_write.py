@@ -47,7 +47,9 @@ def make_write_error(field: str, error: OSError) -> InputError:
     """Turn an error of `replace_file` into the message for the user."""
     name, why = str(error.filename), error.strerror
     if error.errno in DISK_FAILED:
-        return InputError(f"{field}: {name!r} cannot be written ({why}); what was there is kept")
+        return InputError(
+            f"{field}: {name!r} cannot be written ({why}); any existing file is unchanged"
+        )
     return invalid_value(field, name, f"a file that can be written ({why})")
 
 

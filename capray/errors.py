@@ -103,7 +103,7 @@ def warn_unitless_duration(field: str, value: int) -> None:
     said = f"{field} {value} is read as {read}, since a duration without a unit is in microseconds"
     if bare < 1_000_000:
         meant = show_us(bare * 1000)
-        said += f"; {bare}ms is {'a thousand times that' if meant == f'{bare}ms' else meant}"
+        said += f"; {bare}ms is {'1,000 times as long' if meant == f'{bare}ms' else meant}"
     warn_input(said)
 
 
@@ -113,7 +113,7 @@ def describe_write_error(error: OSError) -> str:
         return ""
     return (
         f"file: {str(error.filename or 'standard output, or a file')!r} cannot be written "
-        f"({error.strerror}); what was finished is kept"
+        f"({error.strerror}); the work that was already finished is kept"
     )
 
 
@@ -146,7 +146,7 @@ def require_writable(**files: Path | str | None) -> None:
             continue
         path, there = Path(name), Path(name).parent
         if path.is_dir():
-            raise invalid_value(field, str(name), "a file, and this is a directory")
+            raise invalid_value(field, str(name), "a file, but this path is a directory")
         if not there.is_dir():
             raise invalid_value(
                 field, str(name), f"a file in a directory that exists ({there} does not)"
@@ -262,9 +262,9 @@ def duration_us(text: object, field: str = "duration") -> int:
     if match is None:
         if text == "0":
             return 0
-        least = "from 0 up, " if str(text).startswith("-") else ""
+        least = "of 0 or more " if str(text).startswith("-") else ""
         units = "200ms, 10s, 5min, 1h (units: us, ms, s, min, h, d)"
-        raise invalid_value(field, text, f"a duration {least}with a unit: {units}")
+        raise invalid_value(field, text, f"a duration {least}with a unit, such as {units}")
     whole, _, fraction = match[1].partition(".")
     scale = UNITS_US[match[2]]
     micros, rest = divmod(int(whole + fraction) * scale, int(10 ** len(fraction)))

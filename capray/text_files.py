@@ -31,7 +31,7 @@ FORMULA_START = r"[=+@\t\r-]"
 _GZIP = b"\x1f\x8b"
 # The magic numbers of binary formats, each with a description for the error message.
 _BINARY = (
-    (b"JEPSEN", "Jepsen's binary test.jepsen, and the history is history.edn beside it"),
+    (b"JEPSEN", "Jepsen's binary test.jepsen, so use history.edn from the same directory instead"),
     (b"PK\x03\x04", "a zip archive or a spreadsheet; save a spreadsheet as CSV"),
     (b"\xd0\xcf\x11\xe0", "a spreadsheet; save it as CSV"),
     (b"PAR1", "a Parquet table"),
@@ -40,8 +40,8 @@ _BINARY = (
     (b"\xff\xd8\xff", "a picture (JPEG)"),
     (b"GIF8", "a picture (GIF)"),
     (b"%PDF-", "a PDF document"),
-    (b"\x28\xb5\x2f\xfd", "packed by zstd; unpack it, or use gzip"),
-    (b"\xfd7zXZ", "packed by xz; unpack it, or use gzip"),
+    (b"\x28\xb5\x2f\xfd", "compressed with zstd; decompress it, or use gzip"),
+    (b"\xfd7zXZ", "compressed with xz; decompress it, or use gzip"),
 )
 # Replacements for the typographic quotes, spaces and invisible characters in pasted text.
 _AS_TYPED = str.maketrans(
@@ -92,14 +92,15 @@ def read_bytes(path: str | Path) -> bytes:
         # The bytes and the text both need memory.
         if size > _SMALL and 2 * size > (free := free_bytes()):
             raise UnreadableFile(
-                path, f"it has {format_size(size)}, and {format_size(free)} are free"
+                path,
+                f"its size is {format_size(size)}, but only {format_size(free)} of memory is free",
             )
         data = Path(path).read_bytes()
         return gzip.decompress(data) if data.startswith(_GZIP) else data
     except (EOFError, zlib.error, gzip.BadGzipFile):
         problem = "the gzip data are truncated or damaged"
     except MemoryError:
-        problem = "unpacked it takes more memory than is free"
+        problem = "the decompressed data needs more memory than is free"
     except OSError as error:
         problem = error.strerror or str(error)
     raise UnreadableFile(path, problem)
@@ -118,7 +119,7 @@ def decode_text(data: bytes, path: str | Path) -> str:
         byte = data[len(mark) + error.start]
         problem = f"not {encoding.upper()} text (byte 0x{byte:02x}); save the file as UTF-8"
         if encoding == "utf-8" and b"\0" in data[:1000]:
-            problem, line = "this is no text, but binary data", 0
+            problem, line = "this is binary data, not text", 0
         raise UnreadableFile(path, problem, line) from None
     return text.replace("\r\n", "\n").replace("\r", "\n") if "\r" in text else text
 

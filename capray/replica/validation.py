@@ -55,7 +55,8 @@ def require_declared_message(policy: str, messages: tuple[type[Message], ...], w
     if what not in messages:
         known = ", ".join(each.__name__ for each in messages) or "nothing"
         raise InputError(
-            f"policy: {policy} sends {what.__qualname__}, which is not accepted; its MESSAGES names {known}"
+            f"policy: {policy} sends {what.__qualname__}, which is not accepted; add the class to "
+            f"MESSAGES, which now lists {known}"
         )
 
 
@@ -89,8 +90,8 @@ def check(name: str, policy: Any) -> None:
         warn_input(f"policy {name}: {slip}")
     if field := _changeable_field(policy.MESSAGES):
         warn_input(
-            f"policy {name}: {field} can be changed after it is sent, and then engines disagree;"
-            " send a copy that nobody changes, or make it a tuple"
+            f"policy {name}: {field} can be changed after it is sent, which would make engines"
+            " give different results. Send a copy that is never modified, or use a tuple"
         )
 
 
@@ -132,7 +133,7 @@ def _instance_method(policy: type) -> str:
     for name in OF_SETTINGS:
         there = getattr_static(policy, name, None)
         if isfunction(there) and next(iter(signature(there).parameters), "") == "self":
-            return f"{name} takes a replica; it takes cls in its place, and @classmethod above it"
+            return f"{name} must be a @classmethod, because it is called before any replica exists"
     return ""
 
 
@@ -145,7 +146,7 @@ def _misspelt_handler(policy: type) -> str:
         for name in own:
             near = get_close_matches(name, known, 1, 0.85) if name.startswith("on_") else []
             if near and name not in known and name not in called:
-                return f"nothing calls its {name}; is {near[0]} meant?"
+                return f"the method {name} is never called. Did you mean {near[0]}?"
     return ""
 
 
@@ -164,8 +165,8 @@ def _hidden_method(policy: type) -> str:
                 hidden |= {_of_self(target): said for target in targets}
     for name in sorted(contract & called & hidden.keys()):
         return (
-            f"self.{name} = {hidden[name]} hides the method `{name}` of Replica, which it calls;"
-            " it takes another name for the attribute"
+            f"self.{name} = {hidden[name]} hides the method `{name}` of Replica, which the"
+            " policy calls. Rename the attribute"
         )
     return ""
 
@@ -191,18 +192,20 @@ def _of_self(expression: ast.expr) -> str:
 def _message_problem(messages: Any) -> str:
     """Describe the first mistake in a policy's `MESSAGES`, or return "" if there is none."""
     if not isinstance(messages, tuple):
-        return f"MESSAGES: {messages!r} is not accepted; it takes a tuple of Message's subclasses"
+        return f"MESSAGES: {messages!r} is not accepted; it takes a tuple of Message subclasses"
     for each in messages:
         if not (isinstance(each, type) and issubclass(each, Message) and each is not Message):
             takes = "subclasses of capray.replica.Message"
             return f"MESSAGES: {each!r} is not accepted; it takes {takes}"
     names = [each.__name__ for each in messages]
     if twice := [each for each in names if names.count(each) > 1]:
-        return f"MESSAGES: {twice[0]} is not accepted twice; it takes classes of different names"
+        return f"MESSAGES: {twice[0]} is not accepted twice; it takes classes with unique names"
     try:
         msgspec.msgpack.Decoder(Union[(*messages, Notice, bytes)])
     except (TypeError, NameError) as error:
-        return f"MESSAGES: they cannot travel ({error}); it takes fields that MessagePack carries"
+        return (
+            f"MESSAGES: a message cannot be encoded ({error}); use types that MessagePack supports"
+        )
     return ""
 
 
@@ -224,7 +227,7 @@ def _default_problem(field: Any) -> str:
     name, annotated = field.name, get_origin(field.type) is Annotated
     kind = get_args(field.type)[0] if annotated else field.type
     takes = (
-        "microseconds, a whole number" if name.endswith("_us") else describe_accepted_values(kind)
+        "a whole number of microseconds" if name.endswith("_us") else describe_accepted_values(kind)
     )
     if field.required:
         return f"setting {name}: it has no default; it takes {takes}"

@@ -31,14 +31,14 @@ def find_contradictions(scenario: Scenario) -> Iterator[str]:
     centres = getattr(settings, "datacenters", 1)
     if regions and centres % regions and regions % centres:
         yield (
-            f"datacenters {centres} and a link of {regions} regions do not agree: node i stands in "
+            f"datacenters {centres} and a link of {regions} regions do not agree: node i is in "
             f"data centre i mod {centres} and in region i mod {regions}, so a data centre's nodes "
             "are far apart"
         )
     if centres > scenario.nodes:
         yield (
-            f"datacenters {centres} and {scenario.nodes} nodes do not agree: node i stands in data "
-            f"centre i mod {centres}, so {centres - scenario.nodes} of them have no node"
+            f"datacenters {centres} and {scenario.nodes} nodes do not agree: node i is in data "
+            f"centre i mod {centres}, so {centres - scenario.nodes} data centres have no node"
         )
     yield from _idle_in_tables(scenario)
     yield from describe_unused_settings(scenario)
@@ -48,15 +48,16 @@ def find_contradictions(scenario: Scenario) -> Iterator[str]:
     for number, fault in enumerate(scenario.faults, 1):
         for name, value in _idle(fault):
             cut = fault.kind == "partition" and name == "nodes"
-            named = " (shape 'isolate' cuts nodes off)" if cut else ""
+            named = " (use the shape 'isolate' to isolate nodes)" if cut else ""
             yield (
-                f"fault {number}: {name.removesuffix('_us')} {value!r} is not looked at: a "
-                f"{fault.kind} takes {', '.join(fields_used_by(fault)).replace('_us', '')}{named}"
+                f"fault {number}: {name.removesuffix('_us')} {value!r} has no effect, because a "
+                f"{fault.kind} fault uses only "
+                f"{', '.join(fields_used_by(fault)).replace('_us', '')}{named}"
             )
         if fault.event == "role:leader" and not scenario.policy_class.has_leader:
             said = f"on {fault.on!r}" if fault.on else f"on_role {fault.on_role!r}"
             yield (
-                f"fault {number}: {said} never comes: {scenario.policy} has no leader, "
+                f"fault {number}: {said} never occurs, because {scenario.policy} has no leader, "
                 "so the fault does not begin"
             )
 
@@ -66,14 +67,14 @@ def _idle_in_tables(scenario: Scenario) -> Iterator[str]:
     link, load = scenario.link_used, scenario.workload
     # a link that leaves the transport to the policy may be meant for several policies
     if link.transport == "tcp" and link.duplication:
-        yield f"link.duplication {link.duplication:g} is not looked at: TCP delivers once"
+        yield f"link.duplication {link.duplication:g} has no effect, because TCP removes duplicates"
     if link.transport == "datagram" and scenario.transport == "tcp":
-        yield f'link.transport "datagram" is not looked at: {scenario.policy} speaks TCP'
+        yield f'link.transport "datagram" has no effect, because {scenario.policy} uses TCP'
     elif link.transport == "datagram" and link.rto_us != Link().rto_us:
-        yield f"link.rto {show_us(link.rto_us)} is not looked at: datagrams are not sent again"
+        yield f"link.rto {show_us(link.rto_us)} has no effect, because datagrams are not resent"
     if load.zipf_exponent != Workload().zipf_exponent and load.key_distribution != "zipfian":
         yield (
-            f"workload.zipf_exponent {load.zipf_exponent:g} is not looked at: the keys are "
+            f"workload.zipf_exponent {load.zipf_exponent:g} has no effect, because the keys are "
             "uniform; "
             'key_distribution = "zipfian" makes them Zipfian'
         )
@@ -87,8 +88,8 @@ def _written_twice(scenario: Scenario) -> Iterator[str]:
         of_load = ask.key[:1] == "k" and ask.key[1:].isdigit() and int(ask.key[1:]) < load.keys
         if of_load and ask.f == "write" and type(ask.value) is int and 0 < ask.value <= most:
             yield (
-                f"requests: {ask.key} = {ask.value} may be written by the load too, and then no "
-                "answer tells which of the two it is of; another key or a text tells them apart"
+                f"requests: {ask.key} = {ask.value} may be written by the workload too, so a "
+                "read cannot show which write it saw; use another key or a text value"
             )
 
 

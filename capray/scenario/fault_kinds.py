@@ -126,7 +126,7 @@ class _OfNodes(FaultKind, frozen=True):
         if fault.nodes:
             return []
         return [
-            str(invalid_value("fault.nodes", [], f"the nodes that a {fault.kind} fault touches"))
+            str(invalid_value("fault.nodes", [], f"the nodes that a {fault.kind} fault affects"))
         ]
 
 
@@ -178,18 +178,16 @@ class WorseLinks(FaultKind, frozen=True):
     def problems(self, fault: Fault, count: int, regions: Regions) -> list[str]:
         found = [
             str(
-                invalid_value(
-                    f"fault.{name}", getattr(fault, name), "a share from 0 up to, not with, 1"
-                )
+                invalid_value(f"fault.{name}", getattr(fault, name), "a fraction from 0 to below 1")
             )
             for name in ("loss", "reordering", "duplication")
             if not 0 <= getattr(fault, name) < 1
         ]
         if fault.delay_us < 0 or fault.bandwidth < 0:
             least = min(fault.delay_us, fault.bandwidth)
-            found.append(str(invalid_value("fault.delay", least, "0 or more; so does bandwidth")))
+            found.append(str(invalid_value("fault.delay", least, "0 or more, as does bandwidth")))
         if fault.reordering and not fault.delay_us:
-            accepts = "a delay beside it: how late the messages come that others overtake"
+            accepts = "a value only together with delay, which says how late reordered messages are"
             found.append(str(invalid_value("fault.reordering", fault.reordering, accepts)))
         if not (fault.loss or fault.delay_us or fault.duplication or fault.bandwidth):
             accepts = "one or more of loss, delay, duplication, bandwidth"

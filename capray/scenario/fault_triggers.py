@@ -34,10 +34,10 @@ def trigger_problems(fault: Fault, machines: int) -> list[str]:
         or on == PERSISTED
         or any(on.startswith(form) and on != form for form in (MESSAGE, ROLE))
     )
-    beside = "an event beside it: on = " + FORMS
+    beside = "a value only together with a trigger, which is on = " + FORMS
     checks = [
         ("on", on, known, FORMS),
-        ("on_role", fault.on_role, not (on and fault.on_role), "no `on` beside it"),
+        ("on_role", fault.on_role, not (on and fault.on_role), "no value if `on` is set"),
         ("nth", fault.nth, fault.nth >= 1, "1 or more"),
         ("nth", fault.nth, fault.nth < 2 or waits, beside),
         ("on_node", where, where is None or waits, beside),
@@ -56,7 +56,7 @@ def unknown_message_problems(
 ) -> list[str]:
     """Complaints about events that never come, since the policy has no such message."""
     names = [message.__name__ for message in messages]
-    known = f"a message of {policy}: {', '.join(names) or 'it has none'}"
+    known = f"a message of {policy}: {', '.join(names) or 'the policy has none'}"
     checks = [
         ("on", fault.on, fault.on.removeprefix(MESSAGE) in names, known)
         for fault in faults

@@ -113,22 +113,22 @@ class Link(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True
 
     def problems(self) -> list[str]:
         """Complaints, each naming field, value and what it takes."""
-        size, names, share = len(self.regions), region_names(self), "a share from 0 to below 1"
+        size, names, share = len(self.regions), region_names(self), "a fraction from 0 to below 1"
         square = all(len(row) == size and min(row) >= 0 for row in self.regions)
-        ends = f"two regions as a-b, or a>b for one way, of {', '.join(names)}"
+        ends = f"two regions as a-b, or a>b for one direction, chosen from {', '.join(names)}"
         checks = [
             ("loss", self.loss, 0 <= self.loss < 1, share),
             ("duplication", self.duplication, 0 <= self.duplication < 1, share),
             ("floor_us", self.floor_us, self.floor_us >= 0, "0 or more microseconds"),
             ("rto_us", self.rto_us, 1 <= self.rto_us <= RTO_MAX_US, "1us to 120s (TCP_RTO_MAX)"),
-            ("regions", self.regions, square, "a square matrix of one-way microseconds"),
+            ("regions", self.regions, square, "a square matrix of one-way latencies"),
             ("names", self.names, len(names) == size, f"a name for each of {size} regions"),
         ]
         for name in self.by_class:
-            known = "the classes " + ", ".join(KIND_NAMES)
+            known = "the message classes " + ", ".join(KIND_NAMES)
             checks.append(("by_class", name, name in KIND_NAMES, known))
         for name in self.between:
-            known = ends if size else "regions beside it"
+            known = ends if size else "a value only if link.regions is set"
             checks.append(("between", name, _ends(name, names) is not None, known))
         drawn = {"latency": self.latency, **self.by_class}
         drawn |= {f"between.{name}": one for name, one in self.between.items()}
@@ -180,7 +180,10 @@ PRESETS: dict[str, tuple[Link, str]] = {
         ),
         "EC2 in Virginia, Oregon and Ireland (Bailis et al., VLDB 2014)",
     ),
-    "lnkd-ssd": (Link(latency=SSD_FIT), "LinkedIn, SSDs (Bailis et al., VLDB 2012)"),
+    "lnkd-ssd": (
+        Link(latency=SSD_FIT),
+        "LinkedIn's production latencies with SSDs (Bailis et al., VLDB 2012)",
+    ),
     "lnkd-disk": (
         Link(latency=SSD_FIT, by_class={"write": DISK_WRITE_FIT}),
         "LinkedIn, spinning disks (Bailis et al., VLDB 2012)",
@@ -209,7 +212,9 @@ DISKS: dict[str, AnyDistribution] = {
 def link_preset(name: str) -> Link:
     """A named link.  Raises InputError for an unknown name."""
     if name not in LINKS:
-        raise invalid_value("link", name, "one of " + ", ".join(LINKS) + ", or a table of its own")
+        raise invalid_value(
+            "link", name, "one of " + ", ".join(LINKS) + ", or a table that defines a link"
+        )
     return LINKS[name]
 
 
@@ -222,7 +227,7 @@ def disk_preset(name: str) -> AnyDistribution:
     """A named disk: the time of one synced write.  Raises InputError for an unknown name."""
     if name not in DISKS:
         raise invalid_value(
-            "disk", name, "one of " + ", ".join(DISKS) + ", or a distribution of its own"
+            "disk", name, "one of " + ", ".join(DISKS) + ", or a table that defines a distribution"
         )
     return DISKS[name]
 

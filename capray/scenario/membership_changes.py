@@ -51,8 +51,8 @@ def change_problems(fault: Fault, count: int) -> list[str]:
     """Complaints about a change of members in a cluster of `count` nodes."""
     whom = len(fault.nodes) == 1 or not (fault.nodes or fault.kind == "add")
     newcomer = 0 <= fault.by < count and fault.by not in fault.nodes
-    another = f"the node that takes the place: another from 0 to {count - 1}"
-    lasting = f"nothing: what {fault.kind} does is not undone by itself"
+    another = f"the replacement, which is a different node from 0 to {count - 1}"
+    lasting = f"no duration, because {fault.kind} is permanent"
     checks = [
         ("nodes", list(fault.nodes), whom, f"the node to {fault.kind}"),
         ("by", fault.by, newcomer or fault.kind != "replace", another),
@@ -65,7 +65,7 @@ def unsupported_change_problems(
     faults: Sequence[Fault], policy: str, changes: tuple[str, ...]
 ) -> list[str]:
     """Complaints about changes that the policy has not."""
-    known = f"the changes of members that {policy} has: {', '.join(changes) or 'none'}"
+    known = f"a membership change that {policy} supports: {', '.join(changes) or 'none'}"
     unknown = {*CHANGES} - {*changes}
     checks = [("kind", fault.kind, fault.kind not in unknown, known) for fault in faults]
     return describe_failed_checks(checks, "fault.")

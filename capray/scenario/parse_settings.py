@@ -51,7 +51,11 @@ def parse_settings_struct(
         field = fields.get(name) or fields.get(name + "_us")
         if field is None:
             known = ", ".join(n.removesuffix("_us") for n in fields)
-            takes = f"one of {owner}'s: {known}" if known else f"nothing: {owner} has no settings"
+            takes = (
+                f"one of {owner}'s settings: {known}"
+                if known
+                else f"no value, because {owner} has no settings"
+            )
             raise invalid_value("setting", name, takes)
         kind = get_args(field.type)[0] if get_origin(field.type) is Annotated else field.type
         typed = _typed(value, kind)

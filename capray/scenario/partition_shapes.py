@@ -360,9 +360,9 @@ def resolve(
 def links_to_shape(links: object, shape: object) -> str:
     """The text of a fault's `links`, a list of such as `0-3`; `shape` is what stands beside it."""
     if shape is not None:
-        raise invalid_value("faults.shape", shape, "nothing where the fault has links")
+        raise invalid_value("faults.shape", shape, "no value if the fault has links")
     if not isinstance(links, list) or not links or not all(isinstance(one, str) for one in links):
-        raise invalid_value("faults.links", links, 'a list of links: ["0-3", "1>2"]')
+        raise invalid_value("faults.links", links, 'a list of links, such as ["0-3", "1>2"]')
     return ", ".join(links)
 
 
@@ -377,17 +377,17 @@ def _accepted(shape: str, count: int, regions: tuple[str, ...]) -> str:
     if shape in SHAPES:
         least = NAMED[shape].least
         if count < 2 and least == 2:
-            return "none, in a cluster of one node"
-        return f"{least} or more nodes" if count < least else ""
+            return "only none in a cluster of one node"
+        return f"a cluster of {least} or more nodes" if count < least else ""
     if not regions and any(prefix in shape for prefix in REGION):
-        return "nodes; only a link with regions (wan-3dc) or cassandra's datacenters name any"
+        return "node numbers, because regions need a link like wan-3dc or cassandra's datacenters"
     centres = ", ".join(f"dc:{name}" for name in regions)
     named = f", or {centres}" if centres else ""
     if "|" not in shape:
         links = _links(shape, count, regions)
         if links is None:
             known = ", ".join(SHAPES)
-            return f"one of {known}, groups such as 0,1|2,3,4, or links: 0-3, 1>2"
+            return f"one of {known}, groups such as 0,1|2,3,4, or links such as 0-3, 1>2"
         odd = any(a == b or a >= count or b >= count for a, b in links)
         return f"links between distinct nodes from 0 to {count - 1}{named}" if odd else ""
     written = shape.split("|")

@@ -21,8 +21,8 @@ from capray.scenario.parse_settings import fields_of, settings_of
 from capray.scenario.partition_shapes import Pairs, ResolvedPartition
 
 MOST = 1000
-RATES = "operations a second, up to 100000, or 0 for none"
-SHARES = "a share from 0 to 1"
+RATES = "up to 100000 operations per second, or 0 for no load"
+SHARES = "a fraction from 0 to 1"
 OUTSIDE = -1
 SIDES = {"minority": -2, "majority": -3}
 # Names that mean one thing in a policy and another thing in a built-in client library. For example,
@@ -55,7 +55,7 @@ class ClientGroup(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_on
     def problems(self, nodes: int) -> list[str]:
         """Complaints, each naming field, value and what it takes."""
         stands = self.beside in (None, *SIDES) or self.beside in range(nodes)
-        places = f"a node from 0 to {nodes - 1}, {', '.join(SIDES)}, or nothing: outside"
+        places = f"a node from 0 to {nodes - 1}, {', '.join(SIDES)}, or no value to stay outside"
         known = all(0 <= node < nodes for node in self.knows)
         checks = [
             ("beside", self.beside, stands, places),

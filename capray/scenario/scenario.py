@@ -173,7 +173,12 @@ class Scenario(
             self.faults, self.policy, self.policy_class.member_changes
         )
         yield from unknown_message_problems(self.faults, self.policy, self.messages)
-        members = ("members", self.members, 0 <= self.members <= nodes, f"0 to {nodes}, the nodes")
+        members = (
+            "members",
+            self.members,
+            0 <= self.members <= nodes,
+            f"a number from 0 to {nodes}",
+        )
         yield from describe_failed_checks([members])
         found = self.policy_settings.problems(nodes)
         yield from [found] if isinstance(found, str) else found  # a list, but who has one forgets
@@ -185,8 +190,8 @@ class Scenario(
     def _timing_problems(self) -> list[str]:
         """Complaints about how messages travel, how long the trial lasts, and the clocks."""
         nodes, mode, stream = self.nodes, self.cut_mode, self.transport == "tcp"
-        bytes_only = f"tcp: {self.policy}'s messages are a byte stream"
-        whole = "drop, deliver or hold where the transport is datagram"
+        bytes_only = f"tcp, because {self.policy} needs reliable, ordered delivery"
+        whole = "drop, deliver or hold if the transport is datagram"
         each = f"one number for each of the {nodes} nodes"
         offsets, drifts, trace = self.clock_offset_us, self.clock_drift_ppm, self.trace_us
         slow = all(abs(ppm) < 500_000 for ppm in drifts)
@@ -208,8 +213,8 @@ class Scenario(
                 ("service_us", self.service_us, self.service_us >= 0, AT_LEAST_0),
                 ("clock_offset_us", offsets, len(offsets) in (0, nodes), each),
                 ("clock_drift_ppm", drifts, len(drifts) in (0, nodes), each),
-                ("clock_drift_ppm", drifts, slow, "parts per million within +- 500000"),
-                ("trace_us", trace, traced, "two instants, from and to, in microseconds"),
+                ("clock_drift_ppm", drifts, slow, "parts per million between -500000 and 500000"),
+                ("trace_us", trace, traced, "a start time and an end time in microseconds"),
             ]
         )
 
@@ -217,15 +222,18 @@ class Scenario(
         """Complaints about what the workload asks of this store."""
         load, policy, settings = self.workload, self.policy_class, self.policy_settings
         known, clients = policy.levels(settings), bool(self.clients)
-        at = ", ".join(known) or "nothing: this store's requests have no level of their own"
-        asks = ", ".join(self.answers) or "nothing but reads and writes"
-        unasked = f"nothing where clients cannot ask it: {self.policy}'s `clients` ask {asks}"
-        beside = "0 where no clients are named: those beside a node only read and write"
+        at = (
+            ", ".join(known)
+            or "no value, because this policy has no per-request consistency levels"
+        )
+        asks = ", ".join(self.answers) or "only reads and writes"
+        unasked = f"a value only if `clients` support it; those of {self.policy} support {asks}"
+        beside = "only 0 without `clients`, because the nodes' own clients only read and write"
         adds, lends = ("increment" in self.answers, "write-for" in self.answers)
         deletes = bool(policy.deletes(settings))
-        unable = f"0: {self.policy}'s clients, as set, cannot delete"
+        unable = f"only 0, because {self.policy}'s clients cannot delete with these settings"
         reached = not self.keeps_logs or load.client_placement == "beside"
-        outside = f"beside; {self.policy}'s clients outside are those that `clients` names"
+        outside = f"only beside; use `clients` to give {self.policy} clients outside the partition"
         checks = [
             *[("levels", level, level in known, at) for level, _ in load.levels],
             ("update_share", load.update_share, clients or not load.update_share, beside),
@@ -240,7 +248,9 @@ class Scenario(
         """A complaint where a fault does not end within the trial."""
         ends = fault.at_us + fault.for_us <= self.load_us and fault.at_us < self.load_us
         lasts = f"at {show_us(fault.at_us)} + for {show_us(fault.for_us)}"
-        accepts = f"a fault that ends within the trial: {lasts} is after {show_us(self.load_us)}"
+        accepts = (
+            f"a fault that ends within the trial, but {lasts} is after {show_us(self.load_us)}"
+        )
         return describe_failed_checks([("for", show_us(fault.for_us), ends, accepts)])
 
     def _request_problems(self) -> Iterator[str]:
@@ -248,8 +258,8 @@ class Scenario(
         policy, settings = self.policy_class, self.policy_settings
         deletes = policy.deletes(settings)
         known = (*self.answers, *([deletes] if deletes in ("delete", "remove") else ()))
-        named = "read or write, or a client of `clients`: those beside a node only read and write"
-        soon = f"a time up to {show_us(self.load_us)}, when clients stop asking"
+        named = "read or write, because other operations need a remote client from `clients`"
+        soon = f"a time up to {show_us(self.load_us)}, when clients stop sending requests"
         for one in self.requests:
             yield from one.problems(self.hosts, known, policy.levels(settings))
             whose = one.node >= self.nodes or one.f not in FOR_THE_NAMED
@@ -263,7 +273,7 @@ class Scenario(
         """A trial that no machine would end."""
         rate = sum(self.rates)
         most = min(MAX_US, int(MAX_OPERATIONS * 1_000_000 / rate)) if rate else MAX_US
-        load = f"{self.nodes} nodes x {self.workload.rate:g} a second"
+        load = f"{self.nodes} nodes x {self.workload.rate:g} per second"
         accepts = f"at most {show_us(most)} (366 days, or {MAX_OPERATIONS:,} operations: {load})"
         ends = self.load_us + self.quiet_us <= most
         return describe_failed_checks([("duration", show_us(self.load_us), ends, accepts)])
@@ -273,8 +283,8 @@ class Scenario(
         copies = len(self.policy_class.placement("k0", self.nodes, self.policy_settings))
         written = copies * sum(self.rates) * (1 - self.workload.read_share)
         most = int(MAX_COPIES * 1_000_000 / written) if written else MAX_US
-        all_of_it = f"{self.nodes} nodes x {self.workload.rate:g} a second, {copies} copies of each"
-        accepts = f"at most {show_us(most)} ({MAX_COPIES:,} copies of what is written: {all_of_it})"
+        all_of_it = f"{self.nodes} nodes x {self.workload.rate:g} per second x {copies} replicas"
+        accepts = f"at most {show_us(most)} ({MAX_COPIES:,} replicated writes: {all_of_it})"
         return describe_failed_checks(
             [("duration", show_us(self.load_us), self.load_us <= most, accepts)]
         )
@@ -481,16 +491,16 @@ def _without_defaults(value: Any) -> Any:
 def from_dict(raw: dict[str, Any]) -> Scenario:
     """A scenario from plain data, validated.  Raises InputError."""
     for name, each in (
-        ("clock_offset", 'duration for each node: ["0s", "5ms", ...]'),
-        ("clock_drift_ppm", "number for each node: [0, 50, ...]"),
+        ("clock_offset", 'duration for each node, such as ["0s", "5ms", ...]'),
+        ("clock_drift_ppm", "number for each node, such as [0, 50, ...]"),
     ):
         for field in (name, f"{name}_us"):
             if not isinstance(raw.get(field, []), (list, tuple)):
-                raise invalid_value(f"scenario.{field}", raw[field], f"a list, a {each}")
+                raise invalid_value(f"scenario.{field}", raw[field], f"a list with a {each}")
     for name in ("faults", "requests", "clients"):
         if isinstance(raw.get(name), dict):
             raise invalid_value(
-                f"[{name}]", "one table", f"[[{name}]], with two brackets, above each"
+                f"[{name}]", "one table", f"[[{name}]], with two brackets, above each entry"
             )
     try:
         plain = convert_units({**raw, "transactions": {}})  # those are settings, and names of rows

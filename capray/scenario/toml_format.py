@@ -47,7 +47,9 @@ def convert_units(raw: Any, field: str = "") -> Any:
             out[name] = value
         elif _DURATION.fullmatch(name) and not isinstance(value, dict):
             if name + "_us" in raw:
-                raise invalid_value(field + name, value, f"one of {name} and {name}_us, not both")
+                raise invalid_value(
+                    field + name, value, f"either {name} or {name}_us, but not both"
+                )
             out[name + "_us"] = _microseconds(value, f"{field}{name}", say_bare=True)
         elif name == "nodes" and "faults" in field and isinstance(value, str):  # `dc:0`, `leader`
             out[name] = [value]
@@ -73,7 +75,9 @@ def parse_bandwidth(value: object, field: str) -> int:
         scale = {"": 1, "k": 1_000, "M": 1_000_000, "G": 1_000_000_000}[found[2]]
         return round(float(found[1]) * scale / (8 if found[3] == "bit" else 1))
     if not isinstance(value, int) or isinstance(value, bool):
-        raise invalid_value(field, value, "bits or bytes a second: 10Mbit, 500kbit, 1MB")
+        raise invalid_value(
+            field, value, "bits or bytes per second, such as 10Mbit, 500kbit or 1MB"
+        )
     return value
 
 
@@ -128,15 +132,15 @@ def _parsed(text: str, path: str | Path) -> dict[str, Any]:
 def _no_toml(text: str, kind: str) -> str:
     """The mistake that people make most where a file is no TOML; "" where it is none of those."""
     if kind in (".edn", ".jsonl", ".csv") or _HISTORY.match(text):
-        return "this looks like a history, which `capray check` judges"
+        return "this looks like a history, which `capray check` reads"
     if kind in (".yml", ".yaml") or _YAML.match(text):
-        policies = "`capray policies` has each store's settings, which stand under [settings]"
-        return f"this is YAML, perhaps a store's own settings: {policies}"
+        policies = "`capray policies` lists the settings that you can put under [settings]"
+        return f"this is YAML, perhaps a database's configuration; {policies}"
     if text.lstrip().startswith("{"):
         return "this is JSON"
     for number, line in enumerate(text.split("\n"), 1):
         if bare := _BARE_WORD.search(line.partition("#")[0]):
-            return f'line {number}: {bare[2]} stands in quotes: {bare[1]} = "{bare[2]}"'
+            return f'line {number}: {bare[2]} needs quotes, as in {bare[1]} = "{bare[2]}"'
     return ""
 
 

@@ -24,15 +24,15 @@ if TYPE_CHECKING:
 
 PREFIX = "transactions."
 NODES, BESIDE_EACH = 5, 2  # the default cluster size, and two clients because doctors work in pairs
-STORES = "a store with transactions: rdbms, postgres, patroni or mysql"
-SOMEBODY = "[[clients]] beside it, who run them: those beside a node only read and write"
+STORES = "a policy that supports transactions: rdbms, postgres, patroni or mysql"
+SOMEBODY = "a [[clients]] table as well, because the nodes' own clients only read and write"
 # For each library that can run transactions, the variant of the library that does.
 WITH_TRANSACTIONS = {
     **dict.fromkeys(("", "libpq", "transactions"), "transactions"),
     **dict.fromkeys(("jdbc", "jdbc-transactions"), "jdbc-transactions"),
 }
 LIBRARIES = "libpq or jdbc for a client that runs transactions"
-APART = "a key that no transaction names: those have a table of their own, which `checks` reads"
+APART = "a key that no transaction uses, because their rows are in a separate table (see `checks`)"
 
 
 def apply_setting_overrides(raw: Mapping[str, Any], given: Mapping[str, Any]) -> dict[str, Any]:
@@ -145,15 +145,25 @@ def transaction_problems(scenario: Scenario) -> Iterator[str]:
         ("policy", scenario.policy, able, STORES),
         *(("clients.library", name, False, LIBRARIES) for name in unable[:1]),
         ("transactions", scenario.transactions, bool(running), SOMEBODY),
-        ("transactions.work", works, len(works) < 2, "the same for all clients"),
-        ("cut_mode", mode, mode in ("tcp", "hold"), "tcp or hold: a session is a byte stream"),
+        ("transactions.work", works, len(works) < 2, "the same value for all clients"),
+        (
+            "cut_mode",
+            mode,
+            mode in ("tcp", "hold"),
+            "tcp or hold, because a database session needs a reliable connection",
+        ),
         ("workload.keys", load.keys, load.keys > 1 or not pays, "2 accounts or more"),
-        ("transactions", scenario.transactions, plain, "a workload of reads and writes alone"),
+        ("transactions", scenario.transactions, plain, "a workload with only reads and writes"),
     ]
     for request in scenario.requests:
         if request.f in TRANSACTS:
             checks.append(
-                ("request.node", request.node, request.node in running, "one with transactions")
+                (
+                    "request.node",
+                    request.node,
+                    request.node in running,
+                    "a client that runs transactions",
+                )
             )
         else:
             checks.append(("request.key", request.key, request.key not in rows, APART))

@@ -26,9 +26,9 @@ import msgspec
 
 from capray.errors import describe_failed_checks
 
-RATES = "operations a second and node, from 0.001 to 100000, or 0 for none"
-LEVELS = "shares that are 1 together, or less: the others have the store's own level"
-ALONE = "false where clients also delete, update or write what is gone after a while"
+RATES = "0.001 to 100000 operations per second per node, or 0 for no load"
+LEVELS = "fractions that add up to at most 1 (other requests use the policy's default level)"
+ALONE = "only false if the workload also has deletes, updates or writes with a TTL"
 ABOVE_0 = "a number above 0 and at most 100"
 LEADER = -1  # among the nodes' numbers: whoever leads
 FOLLOWER = -2  # In the nodes of a fault, this stands for a node that follows the leader.
@@ -68,13 +68,16 @@ class Workload(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=
         """Complaints, each naming field, value and what it takes."""
         rate, updates = self.rate, self.update_share
         levels = [share for _, share in self.levels]
-        part, rest = "a share from 0 to 1", "a share from 0 to 1, of what is not a read"
+        part, rest = (
+            "a fraction from 0 to 1",
+            "a fraction from 0 to 1 of the requests that are not reads",
+        )
         alone = not (self.delete_share or self.update_share or self.ttl_us)
         checks = [
             ("rate", rate, rate == 0 or 0.001 <= rate <= 100_000, RATES),
             ("read_share", self.read_share, 0 <= self.read_share <= 1, part),
             ("delete_share", self.delete_share, 0 <= self.delete_share <= 1, rest),
-            ("update_share", updates, 0 <= updates <= 1, f"{rest} or delete"),
+            ("update_share", updates, 0 <= updates <= 1, f"{rest} or deletes"),
             ("levels", self.levels, min(levels, default=0) >= 0 and sum(levels) <= 1, LEVELS),
             ("increments", self.increments, alone or not self.increments, ALONE),
             ("ttl", self.ttl_us, self.ttl_us >= 0, "a duration of 0 or more"),
@@ -123,25 +126,33 @@ class ScheduledRequest(msgspec.Struct, frozen=True, forbid_unknown_fields=True, 
     ) -> list[str]:
         """Complaints about this request in a cluster of `nodes`, whose clients can ask these, at
         these levels."""
-        at = ", ".join(levels) or "nothing: this store's requests have no level of their own"
+        at = (
+            ", ".join(levels)
+            or "no value, because this policy has no per-request consistency levels"
+        )
         logs = "poll" in operations
         known = operations if logs else ("read", "write", *operations)
-        asks = f"what these clients can ask: {', '.join(known)}"
-        asks += " (a story's steps: send x 1 at A, poll x at A)" if logs else ""
+        asks = f"an operation that these clients support: {', '.join(known)}"
+        asks += " (in a story, write `send x 1 at A` or `poll x at A`)" if logs else ""
         without = self.f in ("read", "delete", "acquire", "release", "leave", "count", "check")
         whole = self.f == "poll" or (self.value is None) == without
         rows, wanted = self.key.split(","), TRANSACTS.get(self.f)
         named = all(rows) and len(set(rows)) == len(rows) == (wanted or len(rows))
         amount = self.f != "pay" or (isinstance(self.value, int) and 0 < self.value <= 10**12)
-        somewhere = f"a node from 0 to {nodes - 1}, or {LEADER}: beside the leader"
+        somewhere = f"a node from 0 to {nodes - 1}, or {LEADER} for the current leader"
         checks = [
             ("at", self.at_us, self.at_us >= 0, "a duration of 0 or more"),
             ("node", self.node, LEADER <= self.node < nodes, somewhere),
             ("f", self.f, self.f in known or self.f in TRANSACTS, asks),
-            ("key", self.key, named or wanted is None, f"{wanted or 'some'} different rows"),
+            ("key", self.key, named or wanted is None, f"{wanted or 'one or more'} different rows"),
             ("value", self.value, amount, "an amount to pay, from 1 to 10^12"),
             ("level", self.level, self.level in ("", *levels), at),
-            ("value", self.value, whole, "a number or text to write or remove, else nothing"),
+            (
+                "value",
+                self.value,
+                whole,
+                "a number or text for a write or remove, and no value for other operations",
+            ),
         ]
         return describe_failed_checks(checks, "request.")
 

@@ -119,7 +119,7 @@ class FakeLink:
             raise invalid_value("latency_us", latency_us, "a duration of 1us or more")
         if sync_us < 0:
             raise invalid_value(
-                "sync_us", sync_us, "a duration of 0 or more (0: a sync is complete at once)"
+                "sync_us", sync_us, "a duration of 0 or more (0 makes syncs instant)"
             )
         self.policy = policy
         self.nodes = nodes
@@ -248,7 +248,7 @@ class FakeLink:
         while request_id not in self.replies:
             if not self._step(end):
                 raise AssertionError(
-                    f"request {request_id} not answered within {limit_us} us\n{self.transcript()}"
+                    f"request {request_id} was not answered within {limit_us} us\n{self.transcript()}"
                 )
         return self.replies[request_id]
 
@@ -375,7 +375,7 @@ class FakeLink:
         """Store a response. Raises ContractError if it is a duplicate or was not requested."""
         if request in self.replies or self.requests.get(request, (-1,))[0] != node:
             raise ContractError(
-                f"node {node} answers request {request} twice, or was not asked it\n{self.transcript()}"
+                f"node {node} answers request {request} twice or never received it\n{self.transcript()}"
             )
         self.replies[request] = Reply(outcome, result, error, self.now)
         said = ["" if result is None else f" {result!r}", "" if error is None else f" ({error})"]
@@ -444,4 +444,4 @@ def _encoded(value: Any) -> bytes:
     try:
         return msgspec.msgpack.encode(value)
     except TypeError as error:
-        raise ContractError(f"{value!r} is nothing that MessagePack carries: {error}") from error
+        raise ContractError(f"{value!r} cannot be encoded as MessagePack: {error}") from error

@@ -51,15 +51,15 @@ def test_a_lock_without_a_name_is_refused():
 
 
 def test_a_condition_without_a_name_is_refused():
-    with pytest.raises(InputError, match="a name for who writes under a condition"):
+    with pytest.raises(InputError, match="a named client for a conditional write"):
         read_step("1s write x = 2 if 1 at A")
     cas = {"at": "1s", "node": 0, "f": "cas", "value": [1, 2]}
-    with pytest.raises(InputError, match="those beside a node only read and write"):
+    with pytest.raises(InputError, match="other operations need a remote client"):
         from_dict({"policy": "etcd", "requests": [cas]})
 
 
 def test_a_write_for_a_while_needs_a_name():
-    with pytest.raises(InputError, match="a name for who writes for a while"):
+    with pytest.raises(InputError, match="a named client for a write with a TTL"):
         read_step("1s write x = 2 for 10s at A")
 
 

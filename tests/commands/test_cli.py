@@ -353,7 +353,7 @@ def test_a_wrong_request_is_one_line_and_status_2(monkeypatch, capsys, tmp_path,
     [
         ("the process that ran it died 3 times", 1),
         ("Traceback ...\nKeyError: 'x is not accepted'", 1),
-        ("policy: Mine sends Odd, which is not accepted; its MESSAGES names Said", 2),
+        ("policy: Mine sends Odd, which is not accepted; add the class to MESSAGES", 2),
     ],
 )
 def test_a_trial_that_failed_by_itself_is_status_1(monkeypatch, capsys, failure, expected):
@@ -411,7 +411,7 @@ def test_what_cannot_be_written_is_refused_before_the_trial_is_run_and_nothing_i
     for option, value, accepted in (
         ("out", tiny / "out", "another directory"),
         ("out", tiny / "tiny.toml", "a directory, and this is a file"),
-        ("history", tiny, "a file, and this is a directory"),
+        ("history", tiny, "a file, but this path is a directory"),
         ("shiviz", tiny / "no/t.log", "a directory that exists"),
     ):
         status, out, err = call(

@@ -256,7 +256,7 @@ def test_what_cannot_be_shown_is_one_line(given: Any, says: str) -> None:
 @pytest.mark.parametrize(
     "text, says",
     [
-        ('[[variants]]\nlabel = "a"\n', "file: a sweep's is not accepted; `capray sweep` takes it"),
+        ('[[variants]]\nlabel = "a"\n', "file: a sweep specification is not accepted here"),
         ("variants = 3\n", "variants: 3 is not accepted"),
         ("[variants]\na = 3\n", "variants: {'a': 3} is not accepted"),
         ("workload = 3\n", "scenario.workload: 3 is not accepted"),

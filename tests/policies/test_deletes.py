@@ -102,7 +102,7 @@ def test_who_cannot_delete_says_so(policy: str) -> None:
         return
     with pytest.raises(
         InputError,
-        match=f"workload.delete_share: 0.4 is not accepted; it takes 0: {policy}'s clients, as set, cannot delete",
+        match=f"workload.delete_share: 0.4 is not accepted; it takes only 0, because {policy}'s clients cannot delete",
     ):
         from_dict({**DELETE, "policy": policy})
 

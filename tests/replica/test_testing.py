@@ -334,7 +334,9 @@ def test_a_cut_is_written_as_elsewhere_and_names_nodes_that_there_are() -> None:
 def test_an_outcome_that_there_is_not_is_refused() -> None:
     link = FakeLink(Mirror, nodes=2)
     link.request(0, "write", "x", "a")
-    with pytest.raises(InputError, match="reply: 'okay' is not accepted; it takes the outcome ok"):
+    with pytest.raises(
+        InputError, match="reply: 'okay' is not accepted; it takes one of the outcomes"
+    ):
         act(link, 0, "reply", 1, "okay")
 
 

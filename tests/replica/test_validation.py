@@ -46,7 +46,7 @@ def scenario() -> Any:
     return from_dict({"policy": f"{__name__}:Talks", "nodes": 3, "duration": "5s"})
 
 
-UNNAMED = "policy: Talks sends Forgotten, which is not accepted; its MESSAGES names Said"
+UNNAMED = "policy: Talks sends Forgotten, which is not accepted; add the class to MESSAGES, which now lists Said"
 
 
 def test_a_message_that_is_not_named_is_told_in_the_same_line_on_every_engine(
@@ -81,7 +81,7 @@ def test_the_command_line_says_so_too(
             "<class 'int'> is not accepted; it takes subclasses of capray.replica.Message",
         ),
         ((Said, Forgotten, Said), "MESSAGES: Said is not accepted twice"),
-        ((Odd,), "MESSAGES: they cannot travel (name 'Nowhere' is not defined)"),
+        ((Odd,), "MESSAGES: a message cannot be encoded (name 'Nowhere' is not defined)"),
     ],
 )
 def test_messages_that_are_none(messages: Any, says: str) -> None:
@@ -121,7 +121,7 @@ class Number(Settings, frozen=True):
     [
         (
             Ticks,
-            "setting pause_us: its default '5s' is not accepted; it takes microseconds, a whole number",
+            "setting pause_us: its default '5s' is not accepted; it takes a whole number of microseconds",
         ),
         (Nothing, "setting many: its default None is not accepted; it takes a whole number"),
         (NoDefault, "setting many: it has no default; it takes a whole number"),
@@ -169,7 +169,7 @@ def test_an_attribute_that_hides_a_method_that_is_called_is_refused_by_name():
         check("mine:Counting", Counting)
     assert str(refused.value) == (
         "policy: 'mine:Counting' is not accepted; self.received = {} hides the method `received` of"
-        " Replica, which it calls; it takes another name for the attribute"
+        " Replica, which the policy calls. Rename the attribute"
     )
     check("mine:Unharmed", Unharmed)
 

@@ -137,7 +137,7 @@ def test_groups_written_out_and_the_nodes_they_leave_out() -> None:
         (
             Fault(shape="halves"),
             1,
-            "partition: 'halves' is not accepted; it takes none, in a cluster of one node",
+            "partition: 'halves' is not accepted; it takes only none in a cluster of one node",
         ),
         (Fault(shape="flapping", period_us=0), 3, "fault.period: '0s' is not accepted"),
         (Fault(at_us=-1), 3, "fault.at: '-1us' is not accepted"),
@@ -150,7 +150,7 @@ def test_groups_written_out_and_the_nodes_they_leave_out() -> None:
         (
             Fault(kind="slow"),
             3,
-            "fault.nodes: [] is not accepted; it takes the nodes that a slow fault touches",
+            "fault.nodes: [] is not accepted; it takes the nodes that a slow fault affects",
         ),
         (Fault(kind="slow", nodes=(0,), factor=0), 3, "fault.factor: 0 is not accepted"),
         (Fault(kind="skew", offset_us=5), 3, "fault.nodes: [] is not accepted"),

@@ -39,7 +39,7 @@ def test_an_empty_table_is_no_distance(tmp_path: Path, text: str) -> None:
 @pytest.mark.parametrize("clock", ["elapsed_s", "time", "Uptime (s)", "timestamp"])
 def test_a_clock_is_no_latency(tmp_path: Path, clock: str) -> None:
     (tmp_path / "rtt.csv").write_text(f"{clock},trip_ms\n1,0.4\n2,2\n3,0.4\n")
-    with pytest.warns(InputWarning, match="is a clock, and trip_ms is what was measured"):
+    with pytest.warns(InputWarning, match="trip_ms is read as the measured time"):
         assert read_samples(Samples(file=str(tmp_path / "rtt.csv")), "x").times_us == (400, 2000)
     (tmp_path / "rtt.csv").write_text(f"{clock},trip\n1,0.4\n2,2\n3,0.4\n")
     with pytest.warns(InputWarning), pytest.raises(InputError, match=r"unit: '' is not accepted"):
@@ -78,7 +78,7 @@ def test_windows_pings_in_any_language(tmp_path: Path, word: str) -> None:
         (
             "s.toml",
             "nodes = 3\nduration = 4s  # short\n",
-            'line 2: 4s stands in quotes: duration = "4s"',
+            'line 2: 4s needs quotes, as in duration = "4s"',
         ),
         ("s.toml", "policy = etcd\n", 'policy = "etcd"'),
         ("s.toml", "link = { rto = 1s }\n", 'rto = "1s"'),
@@ -86,7 +86,7 @@ def test_windows_pings_in_any_language(tmp_path: Path, word: str) -> None:
         (
             "s.conf",
             "# of north\nelection-timeout: 3\n",
-            "`capray policies` has each store's settings",
+            "`capray policies` lists the settings",
         ),
         ("s.json", '{"policy": "etcd"}', "this is JSON"),
         ("s.toml", "nodes = = 3\n", "at line 1"),
@@ -135,5 +135,5 @@ def test_a_condition_may_stand_behind_the_place(line: str, words: str) -> None:
 
 
 def test_a_condition_without_a_name_asks_for_one() -> None:
-    with pytest.raises(InputError, match="a name for who writes under a condition"):
+    with pytest.raises(InputError, match="a named client for a conditional write"):
         read_step("1s write x = 1 at A if nothing")

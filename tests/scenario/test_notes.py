@@ -116,10 +116,10 @@ def test_points_and_regions_take_units_and_without_them_are_said(tmp_path: Path)
             {"policy": "cassandra", "link": "wan-3dc", "settings": {"datacenters": 2}},
             "datacenters 2 and a link of 3 regions do not agree",
         ),
-        ({"faults": [{"nodes": [3], "at": "1s", "for": "1s"}]}, "nodes [3] is not looked at"),
+        ({"faults": [{"nodes": [3], "at": "1s", "for": "1s"}]}, "nodes [3] has no effect"),
         (
             {"faults": [{"kind": "pause", "shape": "halves", "at": "1s", "for": "1s"}]},
-            "shape 'halves' is not looked at",
+            "shape 'halves' has no effect",
         ),
         (
             {"policy": "abd", "faults": [{"on_role": "leader", "for": "1s"}]},
@@ -129,23 +129,23 @@ def test_points_and_regions_take_units_and_without_them_are_said(tmp_path: Path)
             {"policy": "cassandra", "nodes": 3, "settings": {"datacenters": 5}},
             "datacenters 5 and 3 nodes do not agree",
         ),
-        ({"link": {"transport": "tcp", "duplication": 0.5}}, "duplication 0.5 is not looked at"),
+        ({"link": {"transport": "tcp", "duplication": 0.5}}, "duplication 0.5 has no effect"),
         (
             {"policy": "abd", "link": {"rto": "1s", "transport": "datagram"}},
-            "link.rto 1s is not looked at",
+            "link.rto 1s has no effect",
         ),
         (
             {"policy": "redis", "link": {"transport": "datagram"}},
-            'link.transport "datagram" is not looked at: redis speaks TCP',
+            'link.transport "datagram" has no effect, because redis uses TCP',
         ),
-        ({"workload": {"zipf_exponent": 2}}, "zipf_exponent 2 is not looked at"),
+        ({"workload": {"zipf_exponent": 2}}, "zipf_exponent 2 has no effect"),
         (
             {"requests": [{"at": "1s", "f": "write", "key": "k0", "value": 7}]},
-            "k0 = 7 may be written by the load too",
+            "k0 = 7 may be written by the workload too",
         ),
         (
             {"faults": [{"kind": "link", "loss": 0.1, "factor": 5, "at": "1s", "for": "1s"}]},
-            "factor 5 is not looked at: a link takes shape, nodes, loss, delay, reordering,",
+            "factor 5 has no effect, because a link fault uses only shape, nodes, loss, delay, reordering,",
         ),
     ],
 )
@@ -163,7 +163,7 @@ def test_what_a_sweep_says_in_its_own_words_is_idle_in_its_base() -> None:
     with warnings.catch_warnings(record=True) as said:
         warnings.simplefilter("always")
         sweep_from_dict(sweep, "x")
-    idle = [str(one.message).partition(" is not looked at")[0] for one in said]
+    idle = [str(one.message).partition(" has no effect")[0] for one in said]
     assert idle == ["base.settings", "base.duration", "base.policy"]
 
 

@@ -69,7 +69,7 @@ def test_a_faults_links_are_its_shape_and_its_digest() -> None:
         ({"shape": "leader-minorty"}, "partition: 'leader-minorty' is not accepted; it takes one"),
         ({"shape": "0|rest|rest"}, "partition: '0|rest|rest' is not accepted; it takes two or"),
         ({"shape": "0,1,2,3,4|rest"}, "partition: '0,1,2,3,4|rest' is not accepted; it takes two"),
-        ({"shape": "dc:0|rest"}, "partition: 'dc:0|rest' is not accepted; it takes nodes; only a"),
+        ({"shape": "dc:0|rest"}, "partition: 'dc:0|rest' is not accepted; it takes node numbers"),
     ],
 )
 def test_what_cannot_be_cut_is_one_line(fault: dict[str, Any], complaint: str) -> None:

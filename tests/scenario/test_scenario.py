@@ -196,7 +196,7 @@ def test_tcp_is_what_a_policy_speaks_unless_the_link_says_otherwise() -> None:
         ),
         (
             'quiet = "5s"\nquiet_us = 5',
-            "quiet: '5s' is not accepted; it takes one of quiet and quiet_us, not both",
+            "quiet: '5s' is not accepted; it takes either quiet or quiet_us, but not both",
         ),
         (
             "clock_offset = [1]",

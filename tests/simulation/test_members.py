@@ -170,8 +170,8 @@ def test_a_step_is_written_as_it_is_read(line: str) -> None:
     [
         ({"kind": "add"}, "the node to add"),
         ({"kind": "add", "nodes": [1, 2]}, "the node to add"),
-        ({"kind": "replace", "nodes": [1], "by": 1}, "another from 0 to 3"),
-        ({"kind": "remove", "nodes": [1], "for": "5s"}, "not undone by itself"),
+        ({"kind": "replace", "nodes": [1], "by": 1}, "a different node from 0 to 3"),
+        ({"kind": "remove", "nodes": [1], "for": "5s"}, "remove is permanent"),
     ],
 )
 def test_what_a_change_takes(fault: dict[str, Any], says: str) -> None:

@@ -93,8 +93,8 @@ def test_a_role_sets_it_off_by_either_name() -> None:
             "fault.on_role: 'leader' is not accepted; it takes no `on`",
         ),
         ({"on": "persisted", "nth": 0}, "fault.nth: 0 is not accepted; it takes 1 or more"),
-        ({"nth": 2}, "fault.nth: 2 is not accepted; it takes an event beside it"),
-        ({"on_node": 2}, "fault.on_node: 2 is not accepted; it takes an event beside it"),
+        ({"nth": 2}, "fault.nth: 2 is not accepted; it takes a value only together with"),
+        ({"on_node": 2}, "fault.on_node: 2 is not accepted; it takes a value only together with"),
         (
             {"on": "persisted", "on_node": 3},
             "fault.on_node: 3 is not accepted; it takes a node from 0 to 2",

@@ -31,15 +31,21 @@ _PERCENTILE = re.compile(
 _AB = "served within a certain time (ms)"
 # What sums up, and how to get what was measured.
 _SUMMARIES = (
-    (r"(?m)^traceroute to |^HOST: .*Loss%", "a route's hops (traceroute, mtr); ping its end"),
-    (r"_bucket\{.*le=", "Prometheus' buckets; write their shares as probability,time_ms"),
+    (
+        r"(?m)^traceroute to |^HOST: .*Loss%",
+        "traceroute or mtr output; ping the destination instead",
+    ),
+    (
+        r"_bucket\{.*le=",
+        "Prometheus' buckets; write their cumulative fractions as probability,time_ms",
+    ),
     (r"(?m)^Bucket +# +%", "vegeta's buckets; `vegeta report -type=hdrplot` has percentiles"),
     (r"Thread Stats +Avg", "wrk's averages; `wrk --latency` prints percentiles"),
     (r"(?m)^Latency \S+ percentile", "cassandra-stress' summary; write it as probability,time_ms"),
     (r"min: \d+, max: \d+, avg: ", "redis-cli's averages; redis-benchmark prints percentiles"),
-    (r"(?m)^progress: .* tps, lat ", "pgbench's averages; `pgbench --log` notes each time"),
-    (r"http_req_duration\.{3}", "k6's summary; `k6 run --out json=FILE` notes each time"),
-    (r'\A\s*\[?\s*\{\s*"', "JSON; save its times one a line, or as a column of a CSV file"),
+    (r"(?m)^progress: .* tps, lat ", "pgbench's averages; `pgbench --log` records each latency"),
+    (r"http_req_duration\.{3}", "k6's summary; `k6 run --out json=FILE` records each latency"),
+    (r'\A\s*\[?\s*\{\s*"', "JSON; save the times one per line, or as a column of a CSV file"),
 )
 
 

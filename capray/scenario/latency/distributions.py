@@ -420,7 +420,7 @@ def _quantiles_of(
             between = ";" if any("," in cell for cell in cells) else ","
             raise InputError(
                 f"{field}: {path} line {number}: {between.join(cells)!r} is not accepted; it takes "
-                "probability,time_us: two numbers, whose unit the first line names"
+                "two numbers, probability,time_us, where the header line gives the unit"
             )
         points.append((float(given[0]), round(float(given[1]) * scale, 6)))
         places.append(number)
@@ -437,8 +437,8 @@ def _quantiles_of(
         raise InputError(f"{field}: {path}: {problems[0]}")
     if not unit and not unit_in(name):
         warn_input(
-            f"{field}: the times of {path} name no unit and are read as microseconds; a first line "
-            "probability,time_ms says milliseconds"
+            f"{field}: the times of {path} have no unit and are read as microseconds; use the "
+            "header line probability,time_ms for milliseconds"
         )
     warn_round_trip_column(name, round_trip, field)
     return found
@@ -468,7 +468,9 @@ def read_samples(given: Samples, field: str) -> Samples | Empirical:
     """The same samples, counted in microseconds; of a file of percentiles, those. Raises InputError
     naming what is wrong, and the line where it is a file's."""
     if bool(given.file) == bool(given.values):
-        raise invalid_value(field, given.file, "a file of measured times, or values: one of them")
+        raise invalid_value(
+            field, given.file, "either a file of measured times or values, but not both"
+        )
     name, values = "", list(given.values)
     if given.file:
         lines = read_samples_lines(given.file, field)
@@ -479,7 +481,7 @@ def read_samples(given: Samples, field: str) -> Samples | Empirical:
             return _in_place_of_samples(shares, given, field)
         name, values = column_of(lines, given.file, given.column, field)
     elif not all(0 <= value < float("inf") for value in values):
-        raise invalid_value(f"{field}.values", min(values), "numbers, 0 or more")
+        raise invalid_value(f"{field}.values", min(values), "numbers of 0 or more")
     halved = given.round_trip or name == ROUND_TRIP
     scale = unit_us(given.unit, name, field) / (2 if halved else 1)
     warn_round_trip_column(name, halved, field)
@@ -495,7 +497,7 @@ def _in_place_of_samples(lines: SampleTable, given: Samples, field: str) -> Empi
         raise invalid_value(f"{field}.column", given.column, "one of " + ", ".join(names))
     unit_us(given.unit, given.column or names[time], field)  # which samples must have
     warn_input(
-        f"{field}: {given.file} has percentiles, no samples: it is read with the shape empirical"
+        f"{field}: {given.file} has percentiles, not samples, so the shape empirical is used"
     )
     return _quantiles_of(lines, given.file, field, given.unit, given.round_trip, given.column)
 

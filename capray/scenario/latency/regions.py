@@ -56,11 +56,13 @@ def read_regions(given: str | Mapping[str, Any], field: str) -> dict[str, Any]:
     path = table.get("file")
     if not isinstance(path, str) or not table.keys() <= OPTIONS:
         raise invalid_value(
-            field, given, "a square table of durations, or file, unit and round_trip, and column"
+            field,
+            given,
+            "a square table of durations, or a table with file, unit, round_trip and column",
         )
     lines = read_lines(path, field, lambda cells: all(map(is_number, cells)))
     if not lines.cells:
-        raise invalid_value(field, path, "a file with at least one distance; it has none")
+        raise invalid_value(field, path, "a file with at least one latency, but this file has none")
     plain = [bare_column_name(name) for name in lines.names]
     ends = [
         next((at for at, name in enumerate(plain) if end.fullmatch(name)), -1)
@@ -70,7 +72,7 @@ def read_regions(given: str | Mapping[str, Any], field: str) -> dict[str, Any]:
     if min(ends) < 0 <= max(ends) and not is_corner:
         here = ", ".join(lines.names)
         raise invalid_value(
-            field, path, f"two columns of places, such as from and to; it has {here}"
+            field, path, f"two columns of regions, such as from and to, but the columns are {here}"
         )
     if min(ends) >= 0:
         column, names, times = _pings(lines, ends, str(table.get("column", "")), path, field)
@@ -88,7 +90,9 @@ def _is_round_trip(given: Any, column: str, path: str, field: str) -> bool:
     if _ONE_WAY.search(column) or _ROUND_TRIP.search(column):
         return _ONE_WAY.search(column) is None
     raise invalid_value(
-        f"{field}.round_trip", given, f"true or false, since {path} does not say which it has"
+        f"{field}.round_trip",
+        given,
+        f"true or false, because {path} does not say whether it has round-trip times",
     )
 
 
@@ -107,12 +111,14 @@ def _pings(
     if len(some) != 1:
         known = ", ".join(names[at] for at in others) or "none"
         raise invalid_value(
-            f"{field}.column", column, f"one column of times of {path}; it has {known}"
+            f"{field}.column",
+            column,
+            f"the name of one column of times in {path}, which has {known}",
         )
     rows, times = keep_measurement_rows(lines, some, path), Times()
     for (number, cells), took in zip(rows, parse_time_column(rows, some[0], f"{field}: {path}")):
         if len(cells) <= max(ends):
-            raise InputError(f"{field}: {path} line {number}: a place is missing")
+            raise InputError(f"{field}: {path} line {number}: a region is missing")
         times.setdefault((cells[ends[0]], cells[ends[1]]), []).append(took)
     met = dict.fromkeys(cells[at] for _, cells in lines.cells for at in ends if at < len(cells))
     measured = {name for pair in times for name in pair}
@@ -132,8 +138,8 @@ def _square(lines: SampleTable, path: str, field: str) -> tuple[str, list[str], 
     elif named[:-1] == columns[1:]:  # a lower triangle without its empty line and column
         names = [columns[0], *named]
     else:
-        sides = f"its lines are {', '.join(named)}, its columns {', '.join(columns)}"
-        raise invalid_value(field, path, f"a square table: {sides}")
+        sides = f"the rows are {', '.join(named)} and the columns are {', '.join(columns)}"
+        raise invalid_value(field, path, f"a square table, but {sides}")
     times: Times = {}
     for (number, cells), line in zip(lines.cells, named):
         for at, column in enumerate(columns, own):

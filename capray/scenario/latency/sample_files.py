@@ -93,13 +93,13 @@ def read_lines(path: str, field: str, is_data: Callable[[Sequence[str]], bool]) 
     if lines := parse_tool_output(text):
         return _in_one_unit(lines)
     if what := identify_summary_output(text):
-        raise invalid_value(field, path, f"measured times, or percentiles; this is {what}")
+        raise invalid_value(field, path, f"measured times or percentiles, but this is {what}")
     found, remark = _cells(strip_table_borders(text))
     while len(found) > 1 and is_title(found[0][1], found[1][1]):
         del found[0]
     is_open = len(found) > 2 and not text.endswith("\n")
     if is_open and len(found[-1][1]) < min(len(cells) for _, cells in found[:-1]):
-        warn_input(f"{path}: the last line is cut off, as while it is written: passed over")
+        warn_input(f"{path}: the last line is incomplete and is skipped")
         del found[-1]
     first = found[0][1] if found else []
     if not found or is_data([_bare(cell) if len(first) == 1 else cell for cell in first]):
@@ -122,9 +122,10 @@ def _text(path: str, field: str) -> str:
     needed = BYTES_A_CELL * lines + BYTES_A_CELL // 3 * sum(map(text.count, ";\t,"))
     if needed > (free := free_bytes()):
         room = (
-            f"{lines:,} take some {format_size(needed)} of memory, and {format_size(free)} are free"
+            f"{lines:,} lines need about {format_size(needed)} of memory, but only "
+            f"{format_size(free)} is free"
         )
-        raise invalid_value(field, path, f"fewer lines, such as every tenth: {room}")
+        raise invalid_value(field, path, f"fewer lines, such as every tenth, because {room}")
     return text if text.isascii() else normalize("NFC", normalize_typography(text))
 
 
@@ -242,9 +243,9 @@ def keep_measurement_rows(lines: SampleTable, columns: Sequence[int], path: str)
         else:
             kept.append(line)
     if totals:
-        warn_input(f"{path}: {', '.join(totals)} is no measurement, and is passed over")
+        warn_input(f"{path}: skipped {', '.join(totals)}, because totals are not measurements")
     if lost:
-        warn_input(f"{path}: {lost} of {len(lines.cells)} lines have no time, and are passed over")
+        warn_input(f"{path}: {lost} of {len(lines.cells)} lines have no time and are skipped")
     return kept
 
 
@@ -269,7 +270,7 @@ def parse_time_cell(cells: Sequence[str], at: int, place: str) -> float:
     cell = cells[at] if at < len(cells) else ""
     if is_number(cell) and float(cell) >= 0:
         return float(cell)
-    takes = "a number, 0 or more, with a decimal point"
+    takes = "a number of 0 or more, written with a decimal point"
     raise InputError(f"{place}: {cell!r} is not accepted; it takes {takes}")
 
 
@@ -290,7 +291,7 @@ def column_of(lines: SampleTable, path: str, column: str, field: str) -> tuple[s
             f"{field}.file",
             path,
             f"a line for each measured time, without {lines.names[counts]!r};"
-            " a table of shares and times has the shape empirical",
+            " use the shape empirical for a table of percentiles",
         )
     return lines.names[at] if lines.names else "", values
 
@@ -366,7 +367,8 @@ def _place(lines: SampleTable, column: str, field: str) -> int:
         if not column and len(only) == 1:
             if clocks:
                 warn_input(
-                    f"{field}: {', '.join(clocks)} is a clock, and {only[0]} is what was measured"
+                    f"{field}: {only[0]} is read as the measured time, because "
+                    f"{', '.join(clocks)} looks like a timestamp"
                 )
             return names.index(only[0])
     if column or width > 1:
@@ -417,8 +419,8 @@ def pad_percentiles(points: list[tuple[float, float]], place: str) -> list[tuple
     (first, least), (last, most) = points[0], points[-1]
     if (first, last) != (0, 1):
         warn_input(
-            f"{place} has the percentiles from {100 * first:g} to {100 * last:g}: no time is drawn"
-            " below or above theirs"
+            f"{place} has the percentiles from {100 * first:g} to {100 * last:g}, so no time"
+            " outside that range is sampled"
         )
     return [(0.0, least)] * (first > 0) + points + [(1.0, most)] * (last < 1)
 
@@ -427,6 +429,6 @@ def warn_round_trip_column(name: str, round_trip: bool, field: str) -> None:
     """Say how a column is read that is called after round trips, where nobody said what it has."""
     if _ROUND_TRIP.search(name) and not round_trip:
         warn_input(
-            f"{field}: the times of {name!r} are taken for one way; round_trip = true takes half of"
-            " each"
+            f"{field}: the times of {name!r} are read as one-way latencies; set round_trip = true"
+            " to halve them"
         )

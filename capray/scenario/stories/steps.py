@@ -60,12 +60,12 @@ FORMS = {  # for whom a step is misread
     "increment": "NAME adds 1 to KEY",
     "pay": "NAME pays 80 from ACCOUNT to ACCOUNT",
     "leave": "NAME leaves if NAME stays",
-    "check": "NAME checks ROW and ROW: as many as you like, in one statement",
-    "send": "send KEY VALUE at NODE: to a log, which has no values to write over",
-    "poll": "poll KEY at NODE, or poll KEY from 0 at NODE: what is new in a log, or all from there",
-    "cut": "cut A|B,C or a shape's name",
-    "heal": "heal, or heal A|B,C to end that cut alone",
-    "unplug": "unplug NODE, or somebody with a name: nobody reaches them, nor they anybody",
+    "check": "NAME checks ROW and ROW, with any number of rows",
+    "send": "send KEY VALUE at NODE, which appends to a log",
+    "poll": "poll KEY at NODE, or poll KEY from 0 at NODE to read a log from an offset",
+    "cut": "cut A|B,C or the name of a partition shape",
+    "heal": "heal, or heal A|B,C to end only that partition",
+    "unplug": "unplug NODE or unplug NAME, which disconnects a node or a named client",
     "plug": "plug NODE, which was unplugged",
     "crash": "crash NODE",
     "crash-host": "crash-host NODE",
@@ -74,10 +74,10 @@ FORMS = {  # for whom a step is misread
     "resume": "resume NODE",
     "slow": "slow NODE by 50",
     "skew": "skew NODE by 5s",
-    "add": "add NODE, which is no member yet",
+    "add": "add NODE, which is not a member yet",
     "remove-member": "remove NODE",
     "replace": "replace NODE by NODE",
-    "wipe": "wipe NODE, whose disk is then empty",
+    "wipe": "wipe NODE, which erases the node's disk",
     "force-new-cluster": "force-new-cluster at NODE",
     "expect": "expect SENTENCE",
 }
@@ -154,7 +154,7 @@ def read_steps(text: str | Iterable[str]) -> tuple[Step, ...]:
             steps.append(_with_log(read_step(said, now), steps, said))
             if steps[-1].at_us < now:
                 raise invalid_value(
-                    "step", said, f"a time that is not before the last step's, {show_us(now)}"
+                    "step", said, f"a time at or after that of the previous step, {show_us(now)}"
                 )
     return tuple(steps)
 
@@ -165,7 +165,7 @@ def _with_log(step: Step, earlier: Sequence[Step], said: str) -> Step:
         return step
     logs = [one.key for one in earlier if one.do == "send"]
     if not logs:
-        raise invalid_value("step", said, f"{FORMS['poll']}; without KEY what was sent to before")
+        raise invalid_value("step", said, f"{FORMS['poll']}; KEY is optional only after a send")
     return msgspec.structs.replace(step, key=logs[-1])
 
 
@@ -179,7 +179,7 @@ def read_step(line: str, now_us: int = 0) -> Step:
     found = _LINE.fullmatch(line)
     if found is None:
         units = ", ".join(UNITS_US)
-        said = f"a time and what happens then: 3s write x = 1 at A (units: {units})"
+        said = f"a time and an action, such as 3s write x = 1 at A (units: {units})"
         raise invalid_value("step", line, said)
     do, rest = found["do"], _CONDITION_LAST.sub(r"\1\3\2", found["rest"].strip())
     verb = re.split("[ ,]", rest, maxsplit=1)[0]
@@ -197,19 +197,19 @@ def read_step(line: str, now_us: int = 0) -> Step:
     lasts = _LASTS.fullmatch(rest) if do in FAULTS else None
     parts = re.fullmatch(_PATTERNS.get(do, _NODE), lasts["rest"] if lasts else rest)
     if parts is None:
-        more = ", for 20s if it ends by itself" if do in FAULTS else ""
+        more = ", optionally followed by a duration such as `for 20s`" if do in FAULTS else ""
         if do in ASKS:
-            more = ", and behind a comma what must come: , expect ok"
+            more = ", optionally followed by an expected result such as `, expect ok`"
         raise invalid_value("step", line, FORMS[do] + more)
     named = {name: text for name, text in parts.groupdict().items() if text is not None}
     lasting = named.pop("lasts", lasts["for"] if lasts else "")
     if "old" in named and not who:
         raise invalid_value(
-            "step", line, "a name for who writes under a condition: ann writes x = 2 if 1"
+            "step", line, "a named client for a conditional write, as in ann writes x = 2 if 1"
         )
     if do == "write" and lasting and not who:
         raise invalid_value(
-            "step", line, "a name for who writes for a while: ann writes x = 2 for 10s"
+            "step", line, "a named client for a write with a TTL, as in ann writes x = 2 for 10s"
         )
     given: dict[str, Any] = {"expect": expect, "who": who, **named}
     for name in ("value", "old"):
@@ -234,9 +234,7 @@ def _amount(do: str, text: str) -> int:
     """A slow node's factor, or a skewed clock's jump in microseconds."""
     if do == "slow":
         if not text.isdecimal():
-            raise invalid_value(
-                "by", text, "a whole number: how many times as long a slow node takes"
-            )
+            raise invalid_value("by", text, "a whole number, which is the node's slowdown factor")
         return int(text)
     return -duration_us(text[1:], "by") if text.startswith("-") else duration_us(text, "by")
 
@@ -332,6 +330,7 @@ def validate_recovery_steps(steps: Sequence[Step]) -> None:
         if step.do in ENDS and not any(step.on in ("", one.on) for one in begun):
             known = ", ".join(dict.fromkeys(format_step_action(one) for one in begun))
             raise InputError(
-                f"step: {format_step_line(step)!r} is not accepted; it takes what an earlier step began: "
+                f"step: {format_step_line(step)!r} is not accepted; it takes "
+                "a fault that an earlier step began: "
                 + (known or f"there is no {' or '.join(ENDS[step.do])} before it")
             )

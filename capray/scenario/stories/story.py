@@ -188,7 +188,7 @@ class Story(msgspec.Struct, frozen=True, kw_only=True):
         """What a cut takes, for whom one is misread."""
         names = self.node_names()
         if words in names:
-            return f"two sides: {words}|rest cuts {words} off from all others"
+            return f"two sides, as in {words}|rest, which isolates {words} from all other nodes"
         members = [word.strip() for word in re.split(r"[|,>-]", words)]
         strange = [word for word in members if word not in (*names, WHO_LEADS, REST)]
         names_nodes = 0 < len(strange) < len(members) and all(map(_NAME.fullmatch, strange))
@@ -237,7 +237,7 @@ def story_from_dict(raw: Mapping[str, Any]) -> Story:
     variants_of(raw)
     steps = raw.get("steps", "")
     if not isinstance(steps, str) and not _are_texts(steps):
-        raise invalid_value("steps", steps, "text with a step a line, or a list of such lines")
+        raise invalid_value("steps", steps, "text with one step per line, or a list of such lines")
     expect = raw.get("expect", ())
     if not isinstance(expect, str) and not _are_texts(expect):
         raise invalid_value("expect", expect, "a sentence, or a list of sentences")
@@ -285,7 +285,9 @@ def _check_answers(story: Story) -> None:
         whole = step.expect.strip('"')
         parts = [part.strip() for part in whole.split(",")]
         if whole not in written and not all(_NUMBER.fullmatch(p) or p in written for p in parts):
-            accepted = f"{', '.join(ANSWERS)}, or what a step writes: {', '.join(sorted(written))}"
+            accepted = (
+                f"{', '.join(ANSWERS)}, or a value that a step writes: {', '.join(sorted(written))}"
+            )
             raise invalid_value("expect", step.expect, accepted)
 
 
@@ -296,7 +298,9 @@ def _check_names(story: Story) -> None:
     for name in names:
         if not _NAME.fullmatch(name) or name in _TAKEN or names.count(name) > 1:
             raise invalid_value(
-                "names", name, "letters and digits, a letter first, and no name twice"
+                "names",
+                name,
+                "unique names of letters and digits that start with a letter and are not reserved",
             )
 
 
@@ -304,9 +308,11 @@ def variants_of(raw: Mapping[str, Any]) -> dict[str, dict[str, Any]]:
     """The variants of a story's plain data, by name.  Raises InputError, for a sweep's list too."""
     found = raw.get("variants", {})
     if isinstance(found, list):
-        raise InputError("file: a sweep's is not accepted; `capray sweep` takes it")
+        raise InputError(
+            "file: a sweep specification is not accepted here; run it with `capray sweep`"
+        )
     if not isinstance(found, dict) or not all(isinstance(one, dict) for one in found.values()):
-        raise invalid_value("variants", found, "tables, each [variants.NAME]")
+        raise invalid_value("variants", found, "tables of the form [variants.NAME]")
     return found
 
 
@@ -320,7 +326,7 @@ def apply_variant(raw: Mapping[str, Any], variant: str) -> dict[str, Any]:
     known = raw.get("variants", {})
     if not isinstance(known, dict) or not isinstance(known.get(variant), dict):
         there = ", ".join(known) if isinstance(known, dict) else ""
-        there = there or "nothing: this story has no [variants.NAME]"
+        there = there or "no value, because this story has no [variants.NAME]"
         raise invalid_value("variant", variant, there)
     changes: dict[str, Any] = known[variant]
     out = {name: value for name, value in raw.items() if name != "variants"}

@@ -210,7 +210,7 @@ def _end(operation: Operation, now: int, outcome: str, error: str | None) -> Ope
     if outcome == "info" and operation.f in ("read", "poll"):
         outcome = "fail"
     elif outcome not in OUTCOMES:
-        raise invalid_value("reply", outcome, "the outcome ok, fail or info")
+        raise invalid_value("reply", outcome, "one of the outcomes ok, fail or info")
     operation.type = outcome  # type: ignore[assignment]
     operation.error = error
     if outcome != "info":

@@ -100,13 +100,16 @@ def test_requests_ask_for_levels_of_their_own():
     [
         ({"levels": {"MOST": 0.5}}, "workload.levels: 'MOST' is not accepted; it takes ONE, TWO"),
         ({"levels": {"ONE": 0.7, "ALL": 0.7}}, "workload.levels"),
-        ({"update_share": 0.5}, "0 where no clients are named"),
+        ({"update_share": 0.5}, "only 0 without `clients`"),
         (
             {"increments": True},
-            "workload.increments: True .* cassandra's `clients` ask cas, write-for",
+            "workload.increments: True .* those of cassandra support cas, write-for",
         ),
         ({"ttl": "5s"}, "workload.ttl"),
-        ({"increments": True, "ttl": "5s"}, "workload.increments: .* false where clients also"),
+        (
+            {"increments": True, "ttl": "5s"},
+            "workload.increments: .* only false if the workload also",
+        ),
     ],
 )
 def test_what_is_refused(load, complaint):

@@ -365,11 +365,11 @@ def test_every_engine_leaves_the_same_bytes() -> None:
 @pytest.mark.parametrize(
     ("steps", "setup", "said"),
     [
-        ("1s ann pays 1 from a to b", {"policy": "etcd"}, "a store with transactions"),
+        ("1s ann pays 1 from a to b", {"policy": "etcd"}, "supports transactions"),
         ("1s ann pays 1 from a to a", {}, "2 different rows"),
         ("1s ann pays 0 from a to b", {}, "an amount to pay"),
         ("1s ann pays all", {}, "NAME pays 80 from ACCOUNT to ACCOUNT"),
-        ("1s ann checks a\n2s write a = 1 at A", {}, "a key that no transaction names"),
+        ("1s ann checks a\n2s write a = 1 at A", {}, "a key that no transaction uses"),
         ("1s ann checks a", {"cut_mode": "drop"}, "tcp or hold"),
         ("1s ann checks a", {"transactions": {"style": "quick"}}, "in_place"),
         ("1s ann checks a", {"transactions": {"think": "-1s"}}, "think"),

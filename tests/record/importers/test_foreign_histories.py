@@ -386,7 +386,7 @@ def test_events_may_be_json_lines(tmp_path: Path) -> None:
     ("text", "says"),
     [
         ("{:valid? true}", "Jepsen's results. The history is the file history.edn"),
-        ("JEPSEN\0\0", "Jepsen's binary test.jepsen, and the history is history.edn beside it"),
+        ("JEPSEN\0\0", "Jepsen's binary test.jepsen, so use history.edn"),
         ("PK\x03\x04", "a zip archive or a spreadsheet"),
     ],
 )

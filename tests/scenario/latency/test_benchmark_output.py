@@ -80,7 +80,7 @@ def test_single_times_in_any_form(tmp_path: Path, text: str) -> None:
 @pytest.mark.parametrize(
     ("text", "says"),
     [
-        ("traceroute to a (10.0.0.1), 30 hops max\n 1  gw  0.4 ms\n", "ping its end"),
+        ("traceroute to a (10.0.0.1), 30 hops max\n 1  gw  0.4 ms\n", "ping the destination"),
         ('wait_seconds_bucket{le="0.1"} 40\n', "Prometheus"),
         ("starting vacuum...end.\nprogress: 1.0 s, 90.0 tps, lat 4.1 ms stddev 1\n", "--log"),
         ("min: 0, max: 3, avg: 0.21 (900 samples)\n", "redis-benchmark"),

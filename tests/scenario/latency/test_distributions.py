@@ -269,7 +269,7 @@ def test_quantiles_without_a_unit_are_microseconds_and_that_is_said(
     tmp_path: Path, text: str
 ) -> None:
     (tmp_path / "cdf.csv").write_text(text)
-    with pytest.warns(InputWarning, match="cdf.csv name no unit and are read as microseconds"):
+    with pytest.warns(InputWarning, match="cdf.csv have no unit and are read as microseconds"):
         read = read_quantiles(str(tmp_path / "cdf.csv"), "x")
     assert read.points == ((0, 1), (1, 90))
     with warnings.catch_warnings():
@@ -344,8 +344,8 @@ def test_ping_prints_round_trips(tmp_path: Path, tool: str) -> None:
 @pytest.mark.parametrize(
     ("text", "says"),
     [
-        (",rtt_ms\n0,0.4\n1,2\n", "'rtt_ms' are taken for one way; round_trip = true takes half"),
-        ("host;ms\nTurin;0,4\nLyon;2,0\nTotal;2,4\n", "line 4 .Total. is no measurement"),
+        (",rtt_ms\n0,0.4\n1,2\n", "'rtt_ms' are read as one-way latencies; set round_trip = true"),
+        ("host;ms\nTurin;0,4\nLyon;2,0\nTotal;2,4\n", "skipped line 4 .Total., because"),
         ("at,time_ms\n1,0.4\n2,\n3,2\n4,timeout\n", "2 of 4 lines have no time"),
     ],
 )

@@ -79,14 +79,14 @@ def test_a_square_table_says_what_its_numbers_are(
             "round_trip: None is not accepted; it takes true or false",
         ),
         (SQUARE.replace("rtt_ms", "rtt"), {}, "unit: '' is not accepted"),
-        (SQUARE.replace("\nlima", "\nrome"), {}, "its lines are oslo, rome, cairo, its columns"),
+        (SQUARE.replace("\nlima", "\nrome"), {}, "the rows are oslo, rome, cairo and the col"),
         (SQUARE.replace("240,0.4", "far,0.4"), {}, "line 4: 'far' is not accepted"),
         (
             PINGS.replace("oslo,cairo", "oslo,lima"),
             {},
             "nothing was measured between oslo and cairo",
         ),
-        (PINGS, {"speed": 1}, "it takes a square table of durations, or file, unit and round_trip"),
+        (PINGS, {"speed": 1}, "it takes a square table of durations, or a table with file"),
     ],
 )
 def test_what_a_file_does_not_tell_is_asked_for(
