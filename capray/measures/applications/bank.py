@@ -1,24 +1,35 @@
-"""What became of money, of doctors on call, and of those who asked, where there are transactions.
+"""Metrics of transactional workloads: bank transfers and the doctors-on-call example.
 
-Decides: which of the store's books (measures/inputs/transaction_ledger.py) and of its clients'
-history each is read from.
-May not know: policies.
+Damage to the data is computed from the final state of the primary
+(capray.measures.inputs.transaction_ledger). Aborts, lock waits and isolation anomalies are computed
+from the client history. Each retry of a transaction is a separate attempt. These columns exist only
+for trials with transactions.
 
-money_created: by how much the accounts together hold more in the end than at first
-money_lost: by how much they hold less
-overdrawn: accounts that were below zero, although every payer had looked first
-transfers_lost: transactions that were confirmed, and that the server lacks which leads in the end
-paid_twice: payments that were made again by a retry
-nobody_on_call: pairs (or cycles) of doctors who all left while relying on each other
-harmful: the tries that did any of these, or overwrote a payment unseen
-aborted: the share of tries that were refused, to be tried again: SQLSTATE 40001, 40P01, 55P03
-deadlocks: tries that were refused for one
-unknown_outcomes: tries whose COMMIT had no answer
-waited_for_locks: the time that all tries together waited for rows; `_max`: the longest of one. A
-    statement that locks and was never answered counts until its client gave up
-isolation: the strongest level that what clients saw satisfies [Adya 1999; Elle]
-anomalies: how often they saw what no order of whole transactions gives; also by name:
-    `anomalies_lost_update`, `_write_skew`, `_read_skew`, `_long_fork`, `_stale_read`
+money_created: The amount by which the final sum of all account balances exceeds the initial sum. It
+    is null if the workload has no transfers.
+money_lost: The amount by which the final sum of all account balances falls short of the initial
+    sum. It is null if the workload has no transfers.
+overdrawn: The number of accounts whose balance became negative, although every transfer checked the
+    balance first. It is null if the workload has no transfers.
+transfers_lost: The number of acknowledged write transactions that are missing from the final
+    primary.
+paid_twice: The number of transfers that were applied more than once because the client retried. It
+    is null if the workload has no transfers.
+nobody_on_call: The number of pairs or cycles of doctors who all went off call while relying on each
+    other to stay (write skew). It is null if no doctor tried to leave.
+harmful: The number of transaction attempts that were lost, applied twice, overdrew an account, left
+    nobody on call, or overwrote a transfer that they had not seen.
+aborted: The fraction of transaction attempts that failed with a retryable error, which is SQLSTATE
+    40001, 40P01 or 55P03 in PostgreSQL and error 1213 or 1205 in MySQL.
+deadlocks: The number of transaction attempts that were aborted because of a deadlock.
+unknown_outcomes: The number of transaction attempts whose COMMIT got no response.
+waited_for_locks: The total time that all transaction attempts waited for row locks, in
+    microseconds. `waited_for_locks_max_us` is the longest wait of one attempt. A locking statement
+    without a response counts until its client timed out.
+isolation: The strongest isolation level that the client history satisfies. [Adya 1999; Elle]
+anomalies: The number of isolation anomalies in the client history, which are observations that no
+    serial execution could produce. The columns `anomalies_lost_update`, `anomalies_write_skew`,
+    `anomalies_read_skew`, `anomalies_long_fork` and `anomalies_stale_read` count them by type.
 """
 
 from __future__ import annotations
@@ -58,7 +69,7 @@ DEFINITIONS = definitions_from_docstring(
     Definition("anomalies", "H", how="count", line="anomalies"),
     since="2026-12-25",
 )
-# column -> its harm, and who can do that ("": anybody)
+# Each column maps to its anomaly and to the transaction type that can cause it ("" for any type).
 HARMS = {
     "money_created": (bank_anomalies.CREATED, "pay"),
     "money_lost": (bank_anomalies.VANISHED, "pay"),
@@ -71,7 +82,7 @@ NAMED = ("lost update", "write skew", "read skew", "long fork", "stale read")
 
 
 def measure(seen: TrialData) -> Row:
-    """The columns of transactions; none where there are none."""
+    """Return the transaction columns, or no columns if the trial has no transactions."""
     tries = transaction_attempts(seen.history) if "txn" in seen.history.functions else []
     if not tries:
         return {}
@@ -86,7 +97,7 @@ def measure(seen: TrialData) -> Row:
 
 
 def attempt_columns(tries: Sequence[Operation]) -> Row:
-    """What clients met."""
+    """Return the columns of aborts, deadlocks, unknown outcomes and lock waits."""
     errors = [one.error or "" for one in tries]
     waits = [one.value["waited_us"] for one in tries]
     return {
@@ -99,7 +110,10 @@ def attempt_columns(tries: Sequence[Operation]) -> Row:
 
 
 def ledger_columns(record: Record, tries: Sequence[Operation]) -> Row:
-    """What is wrong in the store; null for what nobody has tried to do."""
+    """Return the columns that measure damage to the stored data.
+
+    A column is None if the workload has no transaction of the type that can cause that damage.
+    """
     found = bank_anomalies.find_ledger_anomalies(record, tries)
     sizes, done = {one.what: one.size for one in found}, {"", *(one.value["do"] for one in tries)}
     return {
@@ -108,7 +122,7 @@ def ledger_columns(record: Record, tries: Sequence[Operation]) -> Row:
     }
 
 
-# what a trial with transactions has beside the columns of every trial
+# The additional columns of a trial with transactions.
 COLUMNS = (
     *(one.measure + "_us" * (one.how == "us") for one in DEFINITIONS),
     "waited_for_locks_max_us",

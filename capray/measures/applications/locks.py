@@ -1,19 +1,21 @@
-"""Locks that two clients held at once, how long, and whether a fencing token would have stopped it.
+"""Metrics of distributed locks: violations of mutual exclusion, fencing and handover time.
 
-Decides: from when to when a client takes a lock for its own.
-May not know: stores, leases, sessions.
+A client holds a lock from the response to its `acquire` until it sends a release, is notified that
+it lost the lock (an operation `lost`), or the history ends. The metrics use the client's belief and
+not the database's state, because the application acts on that belief.
 
-A client holds a lock from the answer to its `acquire` until it asks to release it, or is told that
-it is lost (an operation `lost`), or the history ends. The client's program acts on that, whatever
-the store has decided.
-The answer to an `acquire` is the lock's fencing token (Kleppmann, "How to do distributed locking",
-2016): a resource that refuses a token lower than the highest it has seen stops the earlier holder
-from the later one's first use on. Where a later holder's token is not higher, it does not.
+The response to an `acquire` is the fencing token (Kleppmann, "How to do distributed locking",
+2016). A resource can stop an earlier holder by rejecting any token lower than the highest token
+that it has seen. These columns exist only if a client tried to acquire a lock.
 
-lock_two_holders: total time in which two clients took one lock for their own
-lock_unfenced: pairs of holders at once, the later without a higher fencing token [Kleppmann 2016]
-lock_next: from the first fault until another client has a lock held then; the longest
-lock_nobody: total time in which somebody waited for a lock that nobody took for their own
+lock_two_holders: The total time in which two clients both believed that they held the same lock, in
+    microseconds.
+lock_unfenced: The number of pairs of simultaneous lock holders where the later holder did not have
+    a higher fencing token, so fencing would not have stopped the earlier holder. [Kleppmann 2016]
+lock_next: The longest time from the first fault until a lock that was held at that moment passed to
+    another client, in microseconds. It is null if no such lock changed hands.
+lock_nobody: The total time in which a client waited for a lock that no client held, in
+    microseconds.
 """
 
 from __future__ import annotations
@@ -38,7 +40,7 @@ DEFINITIONS = definitions_from_docstring(
 
 
 class LockHold(NamedTuple):
-    """A client takes a lock for its own."""
+    """An interval in which a client believed that it held a lock, with the fencing token."""
 
     since: int
     until: int
@@ -47,7 +49,7 @@ class LockHold(NamedTuple):
 
 
 def find_lock_holds(history: Sequence[Operation], end: int) -> dict[str, list[LockHold]]:
-    """The holders of each lock, by their own belief, in the order of beginning."""
+    """Return the intervals in which clients believed that they held each lock, sorted by start."""
     events: dict[tuple[str, int], list[Operation]] = defaultdict(list)
     for operation in history:
         if operation.f in LOCKS and operation.key is not None:
@@ -65,7 +67,7 @@ def find_lock_holds(history: Sequence[Operation], end: int) -> dict[str, list[Lo
 
 
 def overlapping_holds(held: Sequence[LockHold]) -> Iterator[tuple[LockHold, LockHold, int]]:
-    """Each two that held a lock at once, the earlier first, and for how long."""
+    """Yield each pair of overlapping holds by different clients, as (earlier, later, overlap)."""
     for i, later in enumerate(held):
         for earlier in held[:i]:
             together = min(earlier.until, later.until) - later.since
@@ -74,7 +76,7 @@ def overlapping_holds(held: Sequence[LockHold]) -> Iterator[tuple[LockHold, Lock
 
 
 def measure(seen: TrialData) -> Row:
-    """The columns of locks; none where nobody asked for one."""
+    """Return the lock columns, or no columns if no client tried to acquire a lock."""
     history = seen.whole
     if "acquire" not in history.functions:
         return {}
@@ -91,8 +93,10 @@ def measure(seen: TrialData) -> Row:
 
 
 def _next_after(by_lock: dict[str, list[LockHold]], begins: int | None) -> int | None:
-    """How long after the first fault's begin another one has a lock; null where none was taken
-    over."""
+    """Return the longest time from the first fault until a held lock passed to another client.
+
+    Returns None if there is no fault or no such lock changed hands.
+    """
     if begins is None:
         return None
     waits = []
@@ -104,8 +108,7 @@ def _next_after(by_lock: dict[str, list[LockHold]], begins: int | None) -> int |
 
 
 def _nobody(key: str, held: Sequence[LockHold], history: Sequence[Operation]) -> int:
-    """How long somebody stood in line while nobody held the lock, between its first and last
-    holder."""
+    """Return the total time between holders in which a client waited for a lock that was free."""
     waits = [
         (op.invoke, op.complete)
         for op in history

@@ -11,11 +11,15 @@ offset. A poll that is empty or incomplete still extends a prefix of the log, wh
 consumer is promised, so it counts as consumer lag. A consumer has no lag until it has received a
 record or asked for an offset, because its position is unknown until then.
 
-lost_writes_seen: lost records that a reader had been given
-written_twice: records more often in a log than they were sent [duplicate: jepsen.tests.kafka]
-lasting_gap: longest time, from the first fault on, in which no write to one log lasted
-reader_lag: consumer lag, the longest time from a record's acknowledgement to a poll that still
-    missed the record or failed [realtime-lag: jepsen.tests.kafka]
+lost_writes_seen: The number of lost records that a consumer had already read.
+written_twice: The number of records that appear in a log more often than they were sent.
+    [duplicate: jepsen.tests.kafka]
+lasting_gap: The longest time after the first fault in which some log acknowledged no durable
+    record, in microseconds. Records that were later lost do not end this outage. It is null if no
+    record was sent after the fault.
+reader_lag: The maximum consumer lag, in microseconds. This is the longest time from the
+    acknowledgement of a record to a poll that failed or still missed the record. It is null if no
+    consumer polled. [realtime-lag: jepsen.tests.kafka]
 """
 
 from __future__ import annotations

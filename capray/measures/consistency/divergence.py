@@ -1,24 +1,26 @@
-"""The distance between replicas over time, and when they agreed again.
+"""Metrics of divergence between replicas, and of their convergence after the faults end.
 
-Decides: divergence and convergence, from the versions that replicas applied.
-May not know: clients' answers, policies.
+The metrics are computed from the versions that replicas applied. Two replicas of a key diverge if
+their newest versions differ both among all writes and among the writes older than a grace period
+(`GRACE_US`). Writes that are still being replicated therefore do not count. Persistent lag does
+count, and so do two sides of a partition that both accept writes. A write's age is measured from
+its invocation, and a replica is ignored while it is down.
 
-Two replicas of a key differ at an instant iff their newest versions differ, both among all writes
-and among those older than the grace. So what is under way is no divergence, a lag that lasts is
-(even if each newest version is young), and so are two sides that each go on writing. Where a
-replica held several newest at once (siblings), the order is partial: then they differ iff one holds
-a write older than the grace that the other neither holds nor has replaced, step by step; where
-updates commute (a counter, a set), likewise, and none replaces another. A write's age counts from
-its invocation. A replica that is down is left out while it is.
+If a key has siblings, its writes are only partially ordered. Two replicas then diverge if one holds
+a write older than the grace period that the other has neither stored nor superseded. The same rule
+applies to counters and sets, where no update supersedes another.
 
-The curve is sampled every SAMPLE_US (in long trials: as many whole SAMPLE_US as keep it within
-MOST_SAMPLES), so the area is a sum of integers.
+Divergence is sampled every `SAMPLE_US`, so the area under the curve is computed exactly from
+integers. Long trials use a multiple of that interval to stay within `MOST_SAMPLES`.
 
-divergence_area: share of live replicas' pairs that differ, but for writes younger than 0.2 s; times
-    seconds
-divergence_final: that share at the end
-convergence: from heal until every live replica has each key's newest write acknowledged before, or
-    a later one
+divergence_area: The fraction of pairs of live replicas that differ, integrated over the trial, in
+    seconds. Writes younger than 0.2 s are ignored. It is null if replica versions are unknown or no
+    key has two live replicas.
+divergence_final: The fraction of pairs of live replicas that still differ at the end of the trial.
+    It is null if replica versions are unknown or no key has two live replicas.
+convergence: The time from the end of the last fault until every live replica has each key's newest
+    surviving write that was acknowledged by then, or a later write, in microseconds. It is null if
+    replica versions are unknown, a fault never ends, or the trial ends first.
 """
 
 from __future__ import annotations
@@ -46,15 +48,15 @@ DEFINITIONS = definitions_from_docstring(
     Definition("divergence_final", "V"),
     Definition("convergence", "V", how="us", line="convergence after healing"),
 )
-# replication within it is no divergence; above the round trip of the presets, and TCP's least
-# retransmission time-out
+# Replication that finishes within this time does not count as divergence. The value is above the
+# round-trip times of the network presets and equals TCP's minimum retransmission timeout.
 GRACE_US = 200_000
 SAMPLE_US = 100_000
 MOST_SAMPLES = 2_000
 
 
 def measure(seen: TrialData) -> Row:
-    """`divergence_columns` and `convergence_columns`, of a trial."""
+    """Return the divergence and convergence columns of a trial."""
     end = seen.record.end
     return {
         **divergence_columns(seen.keys, seen.calendar, end),
@@ -63,8 +65,11 @@ def measure(seen: TrialData) -> Row:
 
 
 class Sample(NamedTuple):
-    """One point of the divergence curve: at `at` microseconds `differing` of `pairs` (key, pair of
-    live replicas) differ."""
+    """One point of the divergence curve.
+
+    At time `at` (in microseconds), `differing` out of `pairs` pairs of live replicas differ. Pairs
+    are counted once per key.
+    """
 
     at: int
     differing: int
@@ -72,7 +77,7 @@ class Sample(NamedTuple):
 
 
 def sampling_times(end: int) -> tuple[int, list[int]]:
-    """The curve's step, and its instants from 0 to `end`; the last is `end` itself."""
+    """Return the sampling interval of the divergence curve and its sample times from 0 to `end`."""
     step = _step(end)
     return step, [*range(0, end, step), end]
 
@@ -84,7 +89,7 @@ def _step(end: int) -> int:
 def sample_divergence(
     keys: dict[str, KeyVersions], calendar: FaultTimeline, end: int, grace_us: int = GRACE_US
 ) -> list[Sample]:
-    """The divergence curve from 0 to `end`."""
+    """Return the samples of the divergence curve from time 0 to `end`."""
     points = _curve(keys, calendar, end, grace_us)
     return [Sample(*point) for point in zip(*[column.tolist() for column in points])]
 
@@ -92,8 +97,8 @@ def sample_divergence(
 def _curve(
     keys: dict[str, KeyVersions], calendar: FaultTimeline, end: int, grace_us: int = GRACE_US
 ) -> tuple[Times, Times, Times]:
-    """The same as three columns."""
-    at = np.append(np.arange(0, end, _step(end)), end)  # as `sampling_times` has it
+    """Return the divergence curve as three arrays: times, differing pairs and all live pairs."""
+    at = np.append(np.arange(0, end, _step(end)), end)  # the same times as `sampling_times`
     differing, pairs = np.zeros(len(at), np.int64), np.zeros(len(at), np.int64)
     live: dict[tuple[int, ...], tuple[Flags, Times]] = {}
     for holdings in keys.values():
@@ -116,7 +121,7 @@ def _curve(
 
 
 def _up(replicas: tuple[int, ...], calendar: FaultTimeline, at: Times) -> Flags:
-    """Which of the replicas are not down at each instant: a row a replica."""
+    """Return a matrix that says whether each replica (row) is up at each sample time (column)."""
     up = np.ones((len(replicas), len(at)), bool)
     for row, node in zip(up, replicas):
         if node in calendar.down:
@@ -125,20 +130,24 @@ def _up(replicas: tuple[int, ...], calendar: FaultTimeline, at: Times) -> Flags:
 
 
 def _lags(since: Times, old: Times) -> bool:
-    """Whether some write was not everywhere by when it was old."""
+    """Return whether some applied write had not reached all replicas when its grace period
+    ended.
+    """
     return bool(((since > old[:, None]).any(axis=1) & (since < NEVER_US).any(axis=1)).any())
 
 
 def _highest(holdings: KeyVersions, grid: Times, rank: Times, old: Times) -> Times:
-    """The highest rank that each replica holds (a row) at each instant, among writes that are `old`
-    by then; -1 for nothing."""
-    if holdings.since is not None:  # what is held stays
-        order, end = np.argsort(rank, kind="stable"), int(grid[-1])  # the higher comes later
+    """Return the highest rank that each replica (row) holds at each sample time (column).
+
+    A write counts only from its time in `old` onwards. The value is -1 if no write counts.
+    """
+    if holdings.since is not None:  # no replica ever discarded a write
+        order, end = np.argsort(rank, kind="stable"), int(grid[-1])  # higher ranks are set last
         when = np.maximum(holdings.since, old[:, None])[order]
         place = np.where(when > end, len(grid), -(-when // _step(end)))
         new = np.full(
             (len(grid) + 1, len(holdings.replicas)), -1, np.int64
-        )  # the last: after the end
+        )  # the extra row collects writes that arrive after the end
         new[place, np.arange(len(holdings.replicas))] = rank[order, None]
         return np.maximum.accumulate(new[:-1]).T
     instants = grid.tolist()
@@ -152,11 +161,11 @@ def _highest(holdings: KeyVersions, grid: Times, rank: Times, old: Times) -> Tim
     return highest
 
 
-# ---- where the order is partial ------------------------------------------------------------------
+# ---- keys whose writes are only partially ordered ------------------------------------------------
 
 
 def superseded_write_masks(found: KeyVersions) -> list[int]:
-    """For each write, as bits: itself and all that it replaced, step by step."""
+    """Return, for each write, a bit mask of the write and all writes it transitively superseded."""
     cover = [1 << write for write in range(len(found.born))]
     steps = [step for replica in found.on.values() for step in replica.replaced.items()]
     changed = True
@@ -172,7 +181,9 @@ def superseded_write_masks(found: KeyVersions) -> list[int]:
 
 
 def _changes(held: list[Held], cover: list[int]) -> list[tuple[int, int]]:
-    """(instant, what the replica covers from then on), ascending."""
+    """Return a replica's changes in time order, as pairs of a time and a bit mask of the writes
+    that the replica holds or has superseded from then on.
+    """
     events = [(start, True, write) for write, start, _ in held]
     events += [(end, False, write) for write, _, end in held if end != NEVER_US]
     out, bits, there = [], 0, set[int]()
@@ -192,8 +203,11 @@ def _union(bits: Iterable[int]) -> int:
 
 
 def _by_cover(holdings: KeyVersions, at: list[int], up: Flags, grace_us: int) -> Times:
-    """Pairs of which one covers a write older than the grace that the other does not: all pairs but
-    those in one class of equal covers."""
+    """Count the diverging pairs of replicas at each sample time, for partially ordered writes.
+
+    Live replicas are grouped by the writes older than the grace period that they hold or have
+    superseded. Every pair from two different groups diverges.
+    """
     cover = superseded_write_masks(holdings)
     lines = [_changes(holdings.held.get(node, []), cover) for node in holdings.replicas]
     births = sorted((born, write) for write, born in enumerate(holdings.born))
@@ -219,11 +233,11 @@ def _by_cover(holdings: KeyVersions, at: list[int], up: Flags, grace_us: int) ->
 
 
 def converged_at(found: KeyVersions, kept: set[int], live: list[int], heal: int) -> int | None:
-    """When, from heal on, the last live replica of a key came to hold the newest write acknowledged
-    before heal, or one that replaces it.
+    """Return when all live replicas of a key had the newest write acknowledged before `heal`.
 
-    `heal` where that was so already, or nothing was asked for; null where it was not so at the end.
-    Lost writes are not waited for.
+    A write that supersedes that write also counts, and lost writes are ignored. The result is
+    `heal` if the replicas had already converged or there was no such write. It is None if they had
+    not converged by the end of the trial.
     """
     due = [
         write
@@ -246,8 +260,10 @@ def converged_at(found: KeyVersions, kept: set[int], live: list[int], heal: int)
 
 
 def _reached(holdings: KeyVersions, node: int, target: int) -> list[tuple[int, bool]]:
-    """(instant, does the replica hold the target or newer, or has forgotten it with a tombstone,
-    from then on)."""
+    """Return pairs of a time and whether the replica has reached rank `target` from then on.
+
+    A write that the replica purged together with a tombstone still counts as held.
+    """
     deltas: dict[int, int] = {}
     purged = holdings.purged.get(node, ())
     for write, start, end in holdings.held.get(node, ()):
@@ -263,8 +279,10 @@ def _reached(holdings: KeyVersions, node: int, target: int) -> list[tuple[int, b
 
 
 def _settled(steps: list[list[tuple[int, bool]]], heal: int) -> int | None:
-    """When the last of several conditions became true for good; null where one is not true at the
-    end."""
+    """Return the earliest time, not before `heal`, from which all conditions stay true.
+
+    Each condition is a list of (time, value) changes. Returns None if a condition ends up false.
+    """
     latest = heal
     for line in steps:
         if not line or not line[-1][1]:
@@ -280,8 +298,12 @@ def convergence_columns(
     end: int,
     kept: Mapping[str, set[int]] | None = None,
 ) -> Row:
-    """convergence_us, and convergence_censored: true (and convergence_us null) where the trial
-    ended first. `kept`: by key the writes that are not lost; else what any live replica keeps."""
+    """Return the columns `convergence_us` and `convergence_censored`.
+
+    If the trial ended before the replicas converged, the time is None and the flag is true. `kept`
+    gives the surviving writes of each key. By default, these are the writes that any live replica
+    keeps.
+    """
     heal = calendar.heals
     row: Row = {"convergence_us": None, "convergence_censored": None}
     if keys is None or heal is None or heal > end:
@@ -307,8 +329,10 @@ def convergence_columns(
 def divergence_columns(
     keys: dict[str, KeyVersions] | None, calendar: FaultTimeline, end: int
 ) -> Row:
-    """divergence_area (share x seconds, over the whole trial) and divergence_final (the share at
-    the end); null where versions are not known, or no key has two live replicas."""
+    """Return the area under the divergence curve (fraction times seconds) and its final value.
+
+    Both are None if replica versions are unknown or no key has two live replicas.
+    """
     nothing: Row = {"divergence_area": None, "divergence_final": None}
     if keys is None:
         return nothing

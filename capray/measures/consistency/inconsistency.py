@@ -1,27 +1,40 @@
-"""Inconsistency that a history proves: verdict, stale reads, Gamma, broken sessions, lost writes.
+"""Metrics of inconsistency that can be proved from the client history alone.
 
-Decides: how the checkers' findings become columns by phase and side.
-May not know: versions, how a checker works.
+This module runs the checkers and turns their findings into columns by phase and side. It does not
+use replica versions, so it also applies to histories of real databases.
 
-Final reads are left out of the stale reads and of the share's denominator, since they are no part
-of the workload (with many keys they would drown it). `stale_reads_final` counts the stale ones
-among them: what stayed stale after the quiet period.
+Final reads are excluded from the count and the fraction of stale reads, because they are not part
+of the workload and would dominate a trial with many keys. `stale_reads_final` counts the final
+reads that were still stale after the quiet period.
 
-linearizable: valid, invalid, or unknown (budget spent) [Herlihy & Wing 1990; Gibbons & Korach 1997]
-stale_reads: ok reads of what an ok write had overwritten before they began. Who finds nothing has
-    read the last delete possible. stale_reads_final: of closing reads
-stale_share: stale reads / ok reads, by the history alone: a lower bound
-staleness_max: largest age of a stale read, since the first write that it missed ended [Delta: Golab
+linearizable: The verdict of the linearizability checker, which is `valid`, `invalid`, or `unknown`
+    if the search budget ran out. It is null if the operations are not those of a register, counter
+    or set. [Herlihy & Wing 1990; Gibbons & Korach 1997]
+stale_reads: The number of successful reads that returned a value that an acknowledged write had
+    overwritten before the read began. An empty read is attributed to the latest possible delete.
+    `stale_reads_final` counts stale final reads separately. It is null without reads or if written
+    values are not unique.
+stale_share: The fraction of successful reads that the client history alone proves stale, which is a
+    lower bound. It is null if no read succeeded or written values are not unique.
+staleness_max: The age of the stalest read, measured from the completion of the first write that it
+    missed to the start of the read, in microseconds. It is null if no read was stale. [Delta: Golab
     et al. 2011]
-versions_behind_max: most writes that one read missed [k-atomicity: Aiyer et al. 2005]
-gamma: least g with which the history is linearizable, each request g/2 longer at both ends. Null,
-    as the violations of sessions, after deletes [Golab et al. 2014]
-read_your_writes_violations: reads that missed an earlier write of their own process [Terry et al.
-    1994]
-monotonic_reads_violations: reads older than an earlier one of their process
-monotonic_writes_violations: writes of one process seen against their order
-writes_follow_reads_violations: writes seen without what their process had read before them
-lost_writes_provable: lost writes and deletes that a history alone proves [Jepsen]
+versions_behind_max: The largest number of writes that a single read missed. It is null if no read
+    was stale. [k-atomicity: Aiyer et al. 2005]
+gamma: The smallest time g, in microseconds, for which the history becomes linearizable if every
+    request is extended by g/2 at both ends. It is null if the history has deletes or its written
+    values are not unique, and so are the four counts of session violations. [Golab et al. 2014]
+read_your_writes_violations: The number of reads that missed an earlier write of the same process.
+    [Terry et al. 1994]
+monotonic_reads_violations: The number of reads that returned an older value than an earlier read of
+    the same process.
+monotonic_writes_violations: The number of times that the writes of one process were observed in a
+    different order than the process issued them.
+writes_follow_reads_violations: The number of times that a write was observed without the writes
+    that its process had read before.
+lost_writes_provable: The number of acknowledged writes and deletes that the client history alone
+    proves lost. It is null if no read shows the final state or written values are not unique.
+    [Jepsen]
 """
 
 from __future__ import annotations
@@ -83,9 +96,11 @@ DEFINITIONS = definitions_from_docstring(
 
 
 def linearizability_status(history: Sequence[Operation], initial: Any = None) -> str | None:
-    """`valid`, `invalid` or `unknown`: linearizability of the whole history as registers (with
-    compare-and-set where it has those) or as counters that clients increment; null for other
-    operations, whose model `capray check` must be told."""
+    """Check a history for linearizability, and return `valid`, `invalid` or `unknown`.
+
+    The model (register, compare-and-set register or counter) is inferred from the operations.
+    Returns None for any other operations.
+    """
     judged = _judge(history, initial)
     return None if judged is None else judged.status
 
@@ -102,18 +117,21 @@ def _judge(history: Sequence[Operation], initial: Any) -> Verdict | None:
 
 
 def processes_are_sequential(history: Sequence[Operation]) -> bool:
-    """Whether every process asked only after its last answer, so that the clock shows its order as
-    well. At the instant of an answer only a read of another key may follow a read: their order
-    makes no difference."""
+    """Return whether every process waited for a response before it sent its next request.
+
+    If so, the timestamps also give each process's program order. A request may start at the very
+    instant of the previous response only if both are reads of different keys, because their order
+    then does not matter.
+    """
     ops = with_columns(history)
     numbers: dict[int, int] = {}
     process = np.array([numbers.setdefault(op.process, len(numbers)) for op in ops], np.int64)
     order = np.argsort(process, kind="stable")
     same = process[order][1:] == process[order][:-1]
     if (~same | (ops.complete[order][:-1] < ops.invoke[order][1:])).all():
-        return True  # no two of a process touch, as mostly
+        return True  # the common case: a process's operations never touch in time
     last: dict[int, Operation] = {}
-    at_once: dict[int, set[str | None]] = {}  # by process: the keys read without a pause between
+    at_once: dict[int, set[str | None]] = {}  # keys read back to back, by process
     for op in history:
         before = last.get(op.process)
         last[op.process] = op
@@ -131,11 +149,10 @@ def processes_are_sequential(history: Sequence[Operation]) -> bool:
 def measure_staleness(
     history: Sequence[Operation], calendar: FaultTimeline, initial: Any = None
 ) -> Row:
-    """stale_reads, stale_share, staleness_max_us, versions_behind_max, overall and by phase and
-    side; stale_reads_final.
+    """Return the stale-read columns of a history, both overall and by phase and side.
 
-    All null where written values are not distinct, or where nobody meant to read. A maximum over no
-    stale read is null, a count of none is 0; a share of no `ok` read is null.
+    All values are None if written values are not unique or no read was scheduled. If no read was
+    stale, the count is 0 and the maxima are None. The fraction is None if no read succeeded.
     """
     return staleness_columns(history, stale_reads(history, initial), calendar)
 
@@ -143,7 +160,9 @@ def measure_staleness(
 def staleness_columns(
     history: Sequence[Operation], found: Sequence[StaleRead] | None, calendar: FaultTimeline
 ) -> Row:
-    """The same columns of stale reads that were found already (None: it is not known which are)."""
+    """Return the stale-read columns for a given list of stale reads, or None values if the stale
+    reads are unknown.
+    """
     row: Row = {}
     ops = with_columns(history)
     stale = None if found is None else {one.position: one for one in found}
@@ -163,16 +182,17 @@ def staleness_columns(
 def measure_inconsistency(
     history: Sequence[Operation], calendar: FaultTimeline, initial: Any = None
 ) -> Row:
-    """`measure`, of a history alone."""
+    """Return the inconsistency columns of a history that has no trial record."""
     return measure(TrialData(history, calendar, initial))
 
 
 def measure(seen: TrialData) -> Row:
-    """All H columns of docs/measures.md, "Inconsistency".
+    """Return the inconsistency columns that can be computed from the client history alone.
 
-    Where written values are distinct and the history is linearizable, nothing is stale or lost, and
-    no session sees its order broken: each of these would be a read of what had been overwritten
-    before it began."""
+    If written values are unique and the history is linearizable, the remaining checks are skipped
+    where possible. Every stale read, lost write or session violation would involve a read of an
+    overwritten value, which linearizability rules out.
+    """
     if seen.clusters is None:
         return _by_search(seen)
     ops, gamma, stale = seen.history, seen.gamma_us, seen.stale or []
@@ -195,7 +215,9 @@ def measure(seen: TrialData) -> Row:
 
 
 def _by_search(seen: TrialData) -> Row:
-    """The same where written values are not distinct, or there are other operations."""
+    """Return the inconsistency columns using the general checkers, which are needed if written
+    values are not unique or the history has operations other than reads and writes.
+    """
     ops, initial = seen.history, seen.initial
     judged = _judge(ops, initial)
     return {

@@ -1,19 +1,23 @@
-"""Updates, whose value follows from an earlier read: lost ones, and conditions of unknown outcome.
+"""Metrics of read-modify-write updates: lost updates and conditional writes of unknown outcome.
 
-Decides: when an update is lost, and whether an unknown one took effect.
-May not know: stores, libraries.
+An update is lost if, in the database's write order, it lies between the value that another client
+read and the value that this client then wrote. Two increments then have the effect of one.
+Compare-and-set prevents this, because the database rejects the second update. If clients use an
+increment command, lost updates are computed from the final totals.
 
-In the store's order a lost update stands between what another client read and what it then wrote:
-two increments make one. With a condition (compare-and-set) a store refuses the second. Where
-clients ask for increments, the last total tells.
+In the history, an updating write stores the value that its client had read in `result`. A
+compare-and-set has that value as its condition. These columns exist only for remote clients that
+update, increment or compare-and-set.
 
-A write that is an update has as its `result` what its client had read first; a condition names it.
-
-lost_updates: acknowledged updates written over by a client that had not read them [P4: Berenson et
-    al. 1995]
-increments_twice: how far the last totals are above all increments that may have happened
-conditions_unknown: conditional writes that may or may not have taken effect
-conditions_applied: conditional writes without an answer that took effect
+lost_updates: The number of acknowledged updates that were overwritten by a client that had not read
+    them. For increment commands, it is the amount missing from the final totals. Otherwise it is
+    null if replica versions are unknown. [P4: Berenson et al. 1995]
+increments_twice: The amount by which the final totals exceed the sum of all increments that may
+    have been applied, for example because a client retried an increment.
+conditions_unknown: The number of conditional writes (compare-and-set) whose outcome the client
+    never learned.
+conditions_applied: The number of conditional writes with an unknown outcome that did take effect.
+    It is null if replica versions are unknown.
 """
 
 from __future__ import annotations
@@ -39,7 +43,7 @@ DEFINITIONS = definitions_from_docstring(
 
 
 def measure(seen: TrialData) -> Row:
-    """The columns of updates; none where clients neither update nor compare."""
+    """Return the lost-update columns, or no columns if no remote client updates a value."""
     if "increment" in seen.history.functions:
         return _totals(seen.history) if seen.record.visitors else {}
     based = [op for op in seen.history if op.f == "write" and op.result is not None]
@@ -57,7 +61,7 @@ def measure(seen: TrialData) -> Row:
 
 
 def _totals(history: Sequence[Operation]) -> Row:
-    """Lost and doubled increments, by the highest total that a final read of each key found."""
+    """Compute lost and duplicated increments from the highest final read of each key."""
     finals: dict[str | None, list[Operation]] = defaultdict(list)
     for op in history:
         if op.final and op.f == "read" and op.type == "ok":
@@ -77,7 +81,7 @@ def _totals(history: Sequence[Operation]) -> Row:
 
 
 def _place(keys: dict[str, KeyVersions], key: str | None, value: object) -> int | None:
-    """A value's place in the store's order; None where no replica ever held it."""
+    """Return the rank of `value` in the write order, or None if no replica ever held the value."""
     held = keys.get(key or "")
     number = None if held is None else held.number.get(canonical(value))
     if held is None or number is None or not held.orders[number]:
@@ -86,16 +90,20 @@ def _place(keys: dict[str, KeyVersions], key: str | None, value: object) -> int 
 
 
 def _based_on(operation: Operation) -> tuple[object, object]:
-    """What a client had read, and what it wrote then. Null where it had read nothing, or there was no
-    write."""
+    """Return the value that an update was based on and the value that the update wrote.
+
+    The first value is None if the operation is not an update.
+    """
     if operation.f == "cas":
         return tuple(operation.value)
     return operation.result if operation.f == "write" else None, operation.value
 
 
 def lost_updates(seen: TrialData) -> list[Operation]:
-    """The acknowledged updates that stand between what another had read and what it wrote; none
-    where versions are not known, or clients ask for increments."""
+    """Return the acknowledged updates that another client overwrote without having read them.
+
+    The list is empty if replica versions are unknown or clients use an increment command.
+    """
     spans: dict[str, list[tuple[int, int, Operation]]] = defaultdict(list)
     keys = seen.keys or {}
     for operation in seen.history:

@@ -1,29 +1,36 @@
-"""Acknowledged writes that were lost, never visible, or in conflict.
+"""Metrics of acknowledged writes that were lost, never became visible, or conflicted.
 
-Decides: what became of single writes, from the versions that replicas applied.
-May not know: phases, sides, how replicas came to hold what they hold.
+The metrics are computed from the versions that replicas applied, with these rules:
 
-- A write is kept where a client could still read it, or what replaced it, from those who serve at
-  the end (capray.measures.inputs.surviving_writes). They keep what they hold, also `late`, and what
-  any of that replaced as newest on some replica that has not discarded it, step by step.
-- A replica that was told only of a write's successor has seen that write too, if the successor
-  replaced it where it was first applied.
-- Two writes are in conflict where each was applied somewhere before it was acknowledged, and no
-  replica that had the one by then had the other before it, nor the other way round; also where some
-  replica held both as siblings. Where quorums of writes intersect there are none.
-- Updates that commute (a counter's increments, a set's adds) are merged: of them only a pair of
-  which one was lost counts.
+- A write survives if a client could still read it, or a write that replaced it, from the replicas
+  that serve at the end (capray.measures.inputs.surviving_writes). Those replicas keep every version
+  that they hold, including `late` versions. They also keep every write that those versions
+  transitively replaced on a replica that did not discard the write.
+- A replica that received only the successor of a write has also seen that write, if the successor
+  replaced it on the replica that first applied the successor.
+- Two writes conflict if each was applied somewhere before its acknowledgement, and no replica that
+  had applied one write by then had applied the other write before it. Two writes also conflict if a
+  replica held both as siblings. Intersecting write quorums prevent conflicts of the first kind.
+- Commuting updates (counter increments, set additions) are merged, so two such updates conflict
+  only if exactly one was lost.
 
-lost_writes: ok writes, but no deletes, that nobody could read at the end, nor what had replaced
-    them [Jepsen]
-lost_writes_during: lost writes that were due during the faults, by side
-lost_write_time: seconds of writes lost (the achieved RPO). It is the time from the start of the
-    first lost write to the acknowledgement of the last, summed over the periods between the starts
-    of faults
-never_visible_writes: ok writes kept but never readable: older than what was there, as a slow
-    clock's
-conflicts: pairs of ok writes of one key, neither visible where the other was accepted; one is kept,
-    or both as siblings [DeCandia et al. 2007]
+lost_writes: The number of acknowledged writes that were lost, which means that neither the write
+    nor a write that replaced it could be read at the end of the trial. Deletes are not counted. For
+    a log, it is the number of acknowledged records missing at the end. It is null if the final
+    state of the replicas is unknown. [Jepsen]
+lost_writes_during: The number of lost writes that were scheduled during the faults, overall and by
+    side. It is null if no write was scheduled there or `lost_writes` is null.
+lost_write_time: The length of time whose acknowledged writes were lost (the achieved RPO), in
+    microseconds. It runs from the start of the first lost write to the acknowledgement of the last,
+    and is summed over the periods between the starts of faults. It can exceed the length of a
+    partition if the old leader keeps acknowledging writes after the partition heals. It is null if
+    `lost_writes` is null.
+never_visible_writes: The number of acknowledged writes that were stored but could never be read,
+    because they were ordered before an existing value, for example by a slow clock. It is null if
+    replica versions are unknown.
+conflicts: The number of pairs of acknowledged writes to one key where neither write was visible
+    when the other was accepted, and the database kept one of them or both as siblings. It is null
+    if replica versions are unknown, and for real databases. [DeCandia et al. 2007]
 """
 
 from __future__ import annotations
@@ -52,12 +59,11 @@ DEFINITIONS = definitions_from_docstring(
     Definition("never_visible_writes", "V", how="count", line="acknowledged writes never visible"),
     Definition("conflicts", "V", how="count", line="conflicting pairs of writes"),
 )
-BLOCK = 512  # pairs are compared in blocks of so many writes, so that memory stays small
+BLOCK = 512  # writes are compared in blocks of this size to limit memory use
 
 
 def measure(seen: TrialData) -> Row:
-    """`measure_acknowledged_writes`, of a trial, and by side what was lost of the writes due during
-    its faults."""
+    """Return the columns of lost, invisible and conflicting writes of a trial."""
     row = _acknowledged(seen)
     lost = None if row["lost_writes"] is None else lost_operations(seen)
     time_us = None if lost is None else lost_write_time_us(seen, lost)
@@ -81,9 +87,11 @@ def lost_write_time_us(seen: TrialData, lost: Sequence[int]) -> int:
 def measure_acknowledged_writes(
     record: Record, keys: dict[str, KeyVersions] | None, calendar: FaultTimeline
 ) -> Row:
-    """lost_writes, never_visible_writes, conflicts; null where versions are not known."""
+    """Count the lost, invisible and conflicting writes of a record. The counts are None if replica
+    versions are unknown.
+    """
     seen = TrialData(record.history, calendar, record=record)
-    seen.keys = keys  # it need not work them out
+    seen.keys = keys  # fill the cached property, so that the versions are not rebuilt
     return _acknowledged(seen)
 
 
@@ -105,8 +113,11 @@ def _acknowledged(seen: TrialData) -> Row:
 
 
 def lost_by_side(seen: TrialData, lost: Sequence[int] | None) -> Row:
-    """lost_writes_during, and by side, of the `lost` operations by their positions; null where
-    these are not known, or nobody there asked to write."""
+    """Count the lost writes that were scheduled during the faults, overall and by side.
+
+    `lost` holds their positions in the history. A count is None if `lost` is None or no write was
+    scheduled on that side.
+    """
     ops = seen.history
     places, place = ops.places(seen.calendar)
     meant = np.bincount(place[ops.of["write"]], minlength=len(places))
@@ -121,7 +132,7 @@ def lost_by_side(seen: TrialData, lost: Sequence[int] | None) -> Row:
 
 
 def lost_operations(seen: TrialData) -> list[int]:
-    """The positions, in the history, of the ok writes that are lost."""
+    """Return the positions in the history of the acknowledged writes that were lost."""
     lost = {
         (key, write)
         for key, holdings in (seen.keys or {}).items()
@@ -142,19 +153,25 @@ def lost_operations(seen: TrialData) -> list[int]:
 
 
 def writes_are_serial(found: KeyVersions) -> bool:
-    """Whether each write was first applied by a replica that had all earlier ones. Then no two are
-    in conflict: the later one was accepted in sight of the other."""
+    """Return whether each write of a key was first applied by a replica that had all earlier
+    writes, which rules out conflicts.
+    """
     lines = [list(replica.turns) for replica in found.on.values()]
     by_length = sorted(lines, key=len)
     if all(one == other[: len(one)] for one, other in pairwise(by_length)):
-        return True  # all replicas had them in one order
+        return True  # all replicas applied the writes in the same order
     return all(lines[node][i : i + 1] == [write] for i, (write, node) in enumerate(found.origins))
 
 
 class _Lines:
-    """One key's accepted writes (ok, and applied by some replica before that) by the time of their
-    first application: in which turn each replica had them, and had them before their
-    acknowledgement (-1: it had not), when the first and the last had them. A hint is no replica."""
+    """The order in which each replica saw the accepted writes of one key.
+
+    A write is accepted if a replica applied it before its acknowledgement. A stored hint does not
+    count. Writes are sorted by the time of their first application (`first`). `turn` holds the
+    sequence number at which each replica saw each write. `had` holds the same number if the replica
+    applied the write before its acknowledgement, and -1 otherwise. `everywhere` is the time at
+    which the last replica saw the write.
+    """
 
     def __init__(self, holdings: KeyVersions, kept: set[int], at: Times) -> None:
         turn, seen = holdings.turns, _with_what_they_replaced(holdings)
@@ -165,7 +182,7 @@ class _Lines:
         writes = writes[np.argsort(first[writes], kind="stable")]
         self.place = {write: i for i, write in enumerate(writes.tolist())}
         self.first = first[writes]
-        # by replica, and then by write
+        # These matrices have one row per replica and one column per write.
         self.turn = np.ascontiguousarray(seen[writes].T)
         self.had = np.where(when[writes].T <= acked[writes], self.turn, -1)
         self.everywhere = np.append(at, NEVER_US)[np.minimum(self.turn, len(at))].max(
@@ -175,9 +192,12 @@ class _Lines:
 
 
 def _with_what_they_replaced(holdings: KeyVersions) -> Times:
-    """In which turn each replica had each write or something that descends from it: what that
-    replaced where it was first applied, step by step. Later writes go first, so that a step is
-    whole before it is taken on."""
+    """Return the sequence number at which each replica first had each write or a descendant of it.
+
+    A descendant is a write that transitively replaced the write on the replica where the descendant
+    was first applied. Later writes are processed first, so that each entry is final before it is
+    propagated.
+    """
     turn, replicas = holdings.turns, list(holdings.on.values())
     steps = [
         (write, older)
@@ -199,8 +219,12 @@ def _with_what_they_replaced(holdings: KeyVersions) -> Times:
 
 
 def count_conflicts(found: KeyVersions, kept: set[int], at: Times) -> int:
-    """Pairs of one key; `at` is when each version of the record was applied, by turn. Pairs in
-    different blocks are skipped where every replica had the earlier before any had the later."""
+    """Count the conflicting pairs of writes of one key.
+
+    `at` holds the time at which each version of the record was applied. Two blocks of writes are
+    not compared if every replica had the whole earlier block before any replica had a write of the
+    later block.
+    """
     if not found.siblings and writes_are_serial(found):
         return 0
     lines = _Lines(found, kept, at)
@@ -218,13 +242,16 @@ def count_conflicts(found: KeyVersions, kept: set[int], at: Times) -> int:
 
 
 def _chosen(one: Flags, other: Flags, merges: bool) -> Flags:
-    """Did the policy choose between the two: is one kept; where it merges, one alone?"""
+    """Flag the pairs of writes of which at least one survived, or exactly one if updates merge."""
     return one ^ other if merges else one | other
 
 
 def _ordered_siblings(lines: _Lines, holdings: KeyVersions, kept: set[int], a: int, b: int) -> bool:
-    """Are these siblings a conflict that is not counted already: two ok writes, one kept, of which
-    one saw the other?"""
+    """Return whether two siblings are a conflict that the pairwise comparison has not counted.
+
+    Both writes must be acknowledged and at least one must survive. The comparison misses them if
+    one write saw the other or was not applied before its acknowledgement.
+    """
     if holdings.acked[a] is None or holdings.acked[b] is None or not (a in kept or b in kept):
         return False
     if a not in lines.place or b not in lines.place:
@@ -235,5 +262,7 @@ def _ordered_siblings(lines: _Lines, holdings: KeyVersions, kept: set[int], a: i
 
 
 def _saw(lines: _Lines, one: slice, other: slice) -> Flags:
-    """saw[i, j]: some replica that had applied i before its acknowledgement had j before it."""
+    """Return a matrix whose entry [i, j] is true if some replica applied write i before its
+    acknowledgement and had seen write j before that.
+    """
     return np.asarray((lines.turn[:, None, other] < lines.had[:, one, None]).any(axis=0))

@@ -1,35 +1,35 @@
-"""Reads that were out of date, by the store's own order of writes and by the clock.
+"""Stale reads, judged by the database's own write order as well as by real time.
 
-Decides: when a write was overtaken, and so which reads are stale, and how old.
-May not know: policies.
+A write is superseded as soon as a later write is acknowledged, and a read is stale if it starts
+after that and still returns the old write. A write counts as later in three cases:
 
-A write is overtaken when the first write that comes after it is acknowledged. After it comes:
-- where a key's writes stand in one order: what is later in it;
-- where a replica kept two newest writes beside each other (siblings): what replaced it on some
-  replica, step by step;
-- in every store: what was invoked after it had been completed. So a side that goes on by itself is
-  out of date as soon as the other side confirms something newer, also where the store will keep
-  both as siblings, or lose one of them.
+- It is later in the database's order, if all writes of the key are totally ordered.
+- It replaced the old write on some replica, directly or transitively, if the key has siblings.
+- It was invoked after the old write had completed. An isolated side therefore becomes stale as soon
+  as the other side acknowledges a newer write, even if the database later keeps both writes as
+  siblings or loses one.
 
-The last is all that a history proves by itself (capray.measures.consistency.staleness). It finds
-less: of a side that is cut off and writes in vain each read might be of the newest write.
+The client history alone can prove only the third case (capray.measures.consistency.staleness). That
+finds fewer stale reads, because any write of unknown outcome might be the newest write.
 
-A read of siblings is stale if one of them was replaced, or if a write came after all of them. Two
-siblings that were written at once are a conflict, and neither makes the other stale.
-Where updates commute, capray.measures.consistency.commuting says what is stale.
-A read that finds nothing counts as the freshest possible: of the initial value, or of a delete
-applied by then.
+A read of siblings is stale if one sibling was replaced or a write is later than all of them.
+Concurrent siblings are a conflict, and neither makes the other stale. An empty read is interpreted
+in the most favourable way, as a read of the initial value or of a delete that had been applied by
+then. Counters and sets are handled in capray.measures.consistency.commuting.
 
-stale_share_ordered: ok reads that returned w although a write that comes after w had been
-    acknowledged before the read was invoked / ok reads. After w comes what is later in the store's
-    order of writes, what replaced w, and what was invoked after w had been completed. So it is
-    never below stale_share
-stale_reads_ordered: the number of those reads
-staleness_max_ordered: the largest age of such a read: its invocation minus the earliest
-    acknowledgement of a write that comes after what it returned; null where no read was stale
-stale_by: what says, beside the history, that a read is stale. `order`: one order of all writes of a
-    key; `replacement`: what replaced what, since there were siblings, updates that commute, or
-    deletes; null: nothing, so that stale_share is all there is, and a lower bound
+stale_share_ordered: The fraction of successful reads that returned a write although a later write
+    had been acknowledged before the read began. A write is later if it follows in the database's
+    write order, replaced the first write, or started after the first write completed. The value is
+    never below `stale_share`. It is null if no read succeeded or replica versions are unknown.
+stale_reads_ordered: The number of reads that `stale_share_ordered` counts as stale. It is null
+    without reads or if replica versions are unknown.
+staleness_max_ordered: The age of the stalest read by the database's write order, in microseconds.
+    The age runs from the first acknowledgement of a later write to the start of the read. It is
+    null if no read was stale.
+stale_by: The information that was used to find stale reads, in addition to the client history. It
+    is `order` if the writes of each key are totally ordered, and `replacement` if there were
+    siblings, commuting updates or deletes. It is null if replica versions are unknown, and then
+    only the lower bound `stale_share` is available.
 """
 
 from __future__ import annotations
@@ -78,7 +78,7 @@ DEFINITIONS = definitions_from_docstring(
     ),
     Definition("stale_by", "V", how="word", since="2026-12-20"),
 )
-# null until 2026-12-20 where `stale_by` is `replacement`
+# In results from before 2026-12-20, these columns are null if `stale_by` would be `replacement`.
 ONLY_BY_ORDER = tuple(
     metric_column_name(name, phase)
     for name in ("stale_share_ordered", "stale_reads_ordered", "staleness_max_ordered_us")
@@ -89,20 +89,25 @@ Orders = Mapping[tuple[str | None, Hashable], Order]
 
 
 def measure(seen: TrialData) -> Row:
-    """The columns of DEFINITIONS, without final reads; null where versions are not known."""
+    """Return the columns of stale reads by write order, excluding final reads.
+
+    The values are None if replica versions are unknown.
+    """
     keys = seen.keys
     if keys is None:
         return stale_by_version_columns(seen, None)
     if any(holdings.merges for holdings in keys.values()):
-        return {}  # capray.measures.consistency.commuting has them
+        return {}  # capray.measures.consistency.commuting computes these columns
     in_order = not any(holdings.siblings for holdings in keys.values())
     by = "order" if in_order and "delete" not in seen.history.functions else "replacement"
     return stale_by_version_columns(seen, stale_ages(seen), by)
 
 
 def stale_ages(seen: TrialData) -> dict[int, int]:
-    """Position -> age in microseconds of each stale ok read, final ones too, where versions are
-    known and replace one another."""
+    """Return the age of each stale read in microseconds, by the read's position in the history.
+
+    Final reads are included. The trial must have known replica versions that replace each other.
+    """
     ages = _ages(seen.history, seen.keys or {}, seen.initial)
     provable = list(seen.stale or ())
     if seen.clusters is not None and seen.clusters.thin:
@@ -125,7 +130,7 @@ def _ages(ops: HistoryColumns, keys: Mapping[str, KeyVersions], initial: Any) ->
         write = timeline.number.get(op.result) if op.result.__class__ is int else None
         if write is None:
             overtaken = timeline.overtaken_by(op, start)
-        else:  # the usual: no call more than it needs
+        else:  # the common case, handled without a further function call
             overtaken = timeline.overtaken[write]
         if overtaken < op.invoke:
             ages[i] = op.invoke - overtaken
@@ -135,8 +140,11 @@ def _ages(ops: HistoryColumns, keys: Mapping[str, KeyVersions], initial: Any) ->
 def stale_by_order(
     history: Sequence[Operation], orders: Orders, initial: Any = None
 ) -> dict[int, int]:
-    """The same of a history from elsewhere, where the order of some writes is known by key and
-    value. Other writes neither overwrite nor are overwritten; the initial value is before all."""
+    """Return the age of each stale read of an imported history, by the read's position.
+
+    `orders` gives the known positions in the write order, by key and value. Writes that are not
+    listed neither supersede other writes nor are superseded. The initial value precedes all writes.
+    """
     keys: dict[str, KeyVersions] = defaultdict(lambda: KeyVersions(()))
     for (key, value), order in orders.items():
         holdings = keys[key or ""]
@@ -153,8 +161,10 @@ def stale_by_order(
 def stale_by_version_columns(
     seen: TrialData, ages: Mapping[int, int] | None, by: str | None = None
 ) -> Row:
-    """The columns of the stale reads with these positions and ages; null where they are not
-    known."""
+    """Return the columns of stale reads by write order, given each stale read's position and age.
+
+    The values are None if `ages` is None.
+    """
     row: Row = {"stale_by": by}
     for phase, side, meant, answered, own_ages in tally_reads_by_phase_and_side(
         seen.history, seen.calendar, ages
@@ -167,11 +177,14 @@ def stale_by_version_columns(
 
 
 class OverwriteTimes:
-    """One key: when each of its writes was overtaken, which is when the first write that comes
-    after it was acknowledged; NEVER_US for never."""
+    """The time at which each write of one key was superseded.
+
+    A write is superseded when the first later write is acknowledged. The time is `NEVER_US` if that
+    never happened.
+    """
 
     def __init__(self, found: KeyVersions, deletes: Iterable[Operation] = ()) -> None:
-        """`deletes`: the history's."""
+        """Compute the times from a key's versions and the delete operations of the history."""
         done = [NEVER_US if acked is None else acked for acked in found.acked]
         for write in found.deletes:
             done[write] = _acknowledged(found.born[write], deletes)
@@ -186,7 +199,9 @@ class OverwriteTimes:
         self.deleted = [(found.born[write], self.overtaken[write]) for write in found.deletes]
 
     def _by_replacement(self, holdings: KeyVersions, writes: list[int], done: list[int]) -> None:
-        """Go from each write, the first to be acknowledged first, down to all that it replaced."""
+        """Visit the writes in order of acknowledgement, and mark all writes that each one
+        transitively replaced.
+        """
         steps = [replica.replaced for replica in holdings.on.values()]
         reached = set[int]()
         for newest in writes:
@@ -199,8 +214,10 @@ class OverwriteTimes:
                     waiting.append(older)
 
     def _by_order(self, rank: list[int], writes: list[int], done: list[int]) -> None:
-        """Go down the ranks with the earliest acknowledgement of what is above."""
-        above = equal = NEVER_US  # the earliest of a higher rank, and of this one
+        """Visit the writes from the highest rank down, and give each write the earliest
+        acknowledgement among the higher ranks.
+        """
+        above = equal = NEVER_US  # earliest acknowledgements above and at the current rank
         last = -1
         for write in sorted(writes, key=rank.__getitem__, reverse=True):
             if rank[write] != last:
@@ -209,7 +226,9 @@ class OverwriteTimes:
             equal = min(equal, done[write])
 
     def overtaken_by(self, read: Operation, initial: Hashable) -> int:
-        """When what an ok read returned was overtaken: the first of siblings."""
+        """Return when the value that `read` returned was superseded. For siblings, return the
+        earliest such time.
+        """
         value = read.result
         if value is None and self.deleted:
             known = [
@@ -228,8 +247,12 @@ class OverwriteTimes:
 
 
 def _acknowledged(applied: int, deletes: Iterable[Operation]) -> int:
-    """When a delete that a replica applied then was acknowledged, at the latest: nothing says whose
-    it was. NEVER_US where it may never have been."""
+    """Return the latest time at which a delete applied at time `applied` can have been
+    acknowledged.
+
+    A tombstone does not identify its delete request, so every delete in flight at that time is a
+    candidate. Returns `NEVER_US` if the delete may never have been acknowledged.
+    """
     under_way = [
         NEVER_US if op.type != "ok" or op.complete is None else op.complete
         for op in deletes

@@ -1,13 +1,14 @@
-"""Keys written for a while that were gone too early, or there too late.
+"""Metrics of keys with a TTL that expired too early or too late.
 
-Decides: how wrong an answer was, by true time.
-May not know: stores, clocks.
+Errors are measured in true time, not by the nodes' clocks. A TTL starts at an unknown moment
+between the invocation and the acknowledgement of the write, so both metrics are lower bounds. A
+server that lacks an acknowledged write cannot be distinguished from a server that expired the key
+early.
 
-The time T of a write starts between its invocation and its answer.
-A server that lacks an acknowledged write looks like one that dropped it early.
-
-gone_early: longest time, at least, that a key still had when read as gone
-there_late: how long after its end, at least, a read still found a key
+gone_early: The longest TTL that a key provably still had when a read found the key missing, in
+    microseconds. It is null if no key disappeared early.
+there_late: The longest time by which a key had provably outlived its TTL when a read still returned
+    the key, in microseconds. It is null if no key expired late.
 """
 
 from __future__ import annotations
@@ -32,8 +33,12 @@ DEFINITIONS = definitions_from_docstring(
 
 
 class TtlWrites(NamedTuple):
-    """The acknowledged writes of a key, by their answers: when each came, and the latest invocation
-    up to it; the shortest time that one was for; by value, when it must have ended."""
+    """The acknowledged TTL writes of one key, in order of acknowledgement.
+
+    `answered` holds the times of acknowledgement, and `begun` the latest invocation up to each
+    write. `shortest` is the shortest TTL. `ends` gives, for each value, the time by which it must
+    have expired.
+    """
 
     answered: list[int]
     begun: list[int]
@@ -42,7 +47,7 @@ class TtlWrites(NamedTuple):
 
 
 def measure(seen: TrialData) -> Row:
-    """The columns of keys that end; none where nobody wrote any."""
+    """Return the TTL columns, or no columns if no key was written with a TTL."""
     if "write-for" not in seen.history.functions:
         return {}
     written: dict[str | None, list[Operation]] = defaultdict(list)
@@ -71,7 +76,10 @@ def _in_order(writes: list[Operation]) -> TtlWrites:
 
 
 def _wrong_by(read: Operation, writes: TtlWrites) -> int:
-    """By how many microseconds an answer was too early, or too late; 0 or less: it was right."""
+    """Return how many microseconds too early or too late a key expired, according to one read.
+
+    A result of 0 or less means that the read was correct.
+    """
     if read.result is not None:
         return read.invoke - writes.ends.get(canonical(read.result), read.invoke)
     before = bisect_left(writes.answered, read.invoke)

@@ -1,30 +1,44 @@
-"""Availability, CAP availability, latency, failover and recovery.
+"""Metrics of availability, latency, failover and recovery.
 
-Decides: these measures, from a history and its fault windows alone.
-May not know: versions, policies.
-Sources: yield, Fox and Brewer 1999; CAP availability, Gilbert and Lynch 2002 (every request
-received by a non-failing node must result in a response); open loop, Schroeder et al. 2006.
+These metrics need only a history and its fault windows, so they also apply to histories of real
+databases. Operations are first tallied by time segment, node and kind, and each column is a sum
+over those tallies. Counts are exact, and every fraction is a single division of integers.
 
-Final reads are no part of the workload: they are left out of everything here. So is what a trial's
-clients asked while its cluster booted (`find_boot_ends`): waiting for a first election says nothing
-of the store that then serves. Counts are exact; a share is one division of integers.
+Availability is the yield of Fox and Brewer 1999. CAP availability follows Gilbert and Lynch 2002,
+who require a response to every request that a non-failing node receives. Latency is measured from
+the scheduled start of a request, as in the open-loop model of Schroeder et al. 2006.
 
-availability: requests answered ok in time / requests due, final reads left out [yield: Fox & Brewer
-    1999]
-cap_available: whether nodes that had not failed answered all they received during the faults, ok
-    and in time [Gilbert & Lynch 2002]
-availability_worst_node: lowest availability of a node, while it had not failed
-latency: p50 and p99 from when a request was due to its answer, of ok ones [open loop: Schroeder et
-    al. 2006]
-unanswered_share: requests that timed out or whose outcome is unknown / requests due. Rejected
-    requests are not included
-operations: requests due
-boot: from the first request to the first ok, at most to the first fault; reads and writes apart.
-    What was due then counts nowhere else here
-failover: from the cut to the first ok of a request made after it, on the largest side
-gap: longest time without an ok on the largest side, from the cut to the last request
-recovery_first: from heal until every node has answered a request made after it
-recovery_last: from heal to the start of the last request not answered ok
+Final reads are excluded, because they are not part of the workload. Requests that were scheduled
+while the cluster was booting are also excluded (see `find_boot_ends`), because the wait for the
+first election says nothing about the running cluster.
+
+availability: The fraction of scheduled requests that succeeded before their deadline. Final reads
+    are excluded. It is null if no request was scheduled. [yield: Fox & Brewer 1999]
+cap_available: True if every request that a non-failing node received during the faults succeeded
+    before its deadline. It is null if there was no such request. [Gilbert & Lynch 2002]
+availability_worst_node: The lowest availability of any node, counting only the requests that the
+    node received while it was up. It is null if there was no such request.
+latency: The median (p50) and p99 time from the scheduled start of a successful request to its
+    response, in microseconds. It is null if no request succeeded. [open loop: Schroeder et al.
+    2006]
+unanswered_share: The fraction of scheduled requests that timed out or whose outcome is unknown.
+    Rejected requests do not count as timeouts. It is null if no request was scheduled.
+operations: The number of scheduled requests. It is null for a phase or side without requests.
+boot: The time from the first request to the first successful read or write, or to the first fault
+    if that comes earlier, in microseconds. Requests scheduled in this time are excluded from
+    availability and latency. The column is absent if none of them failed.
+failover: The time from the start of the first fault until a request sent after that moment succeeds
+    on the largest side, in microseconds. It is null if there is no fault or no such request
+    succeeds.
+gap: The longest read or write outage on the largest side, in microseconds. This is the longest time
+    without a successful response between the first fault and the last request. It is null if there
+    is no fault or no later request.
+recovery_first: The time from the end of the last fault until a new request has succeeded on every
+    node that received one, in microseconds. It is null if a fault never ends or a node does not
+    recover during the trial.
+recovery_last: The time from the end of the last fault to the scheduled start of the last
+    unsuccessful request, in microseconds. It is 0 if all later requests succeed, and null if a
+    fault never ends or no request follows.
 """
 
 from __future__ import annotations
@@ -80,8 +94,12 @@ SERVED = ("availability", "unanswered_share", "latency_p50_us", "latency_p99_us"
 
 
 class Tally(msgspec.Struct, eq=False):
-    """Operations of one stretch of time, node and kind: due, answered `ok` in time, never answered;
-    latencies of the `ok` ones."""
+    """Counts of the operations that share one time segment, node and kind.
+
+    `intended` counts the scheduled operations, `ok` those that succeeded before their deadline, and
+    `unanswered` those that got no response. `latencies` holds the latencies of the successful
+    operations in microseconds.
+    """
 
     intended: int = 0
     ok: int = 0
@@ -90,21 +108,20 @@ class Tally(msgspec.Struct, eq=False):
 
 
 class TallyKey(NamedTuple):
-    """What the operations of a tally have in common."""
+    """The time segment, node, kind and node state that all operations of one tally share."""
 
-    cell: int  # the stretch of time: its number in FaultTimeline.cells
-    node: int  # -1: unknown
+    cell: int  # the index of the time segment in FaultTimeline.cells
+    node: int  # -1 if the node is unknown
     kind: str
-    down: bool  # received by a node that was down
+    down: bool  # whether the node was down while the operations were in flight
 
 
 def find_boot_ends(history: Sequence[Operation], calendar: FaultTimeline) -> dict[str, int]:
-    """Until when the store was booting, for reads and writes apart: to its first `ok` of that kind,
-    or to the first fault.
+    """Return the time at which the cluster finished booting, separately for reads and writes.
 
-    A kind is named only where some request of that time was not served: a store that serves from
-    the first request on has no boot. One that never serves a kind has none either: its refusals
-    count, all of them.
+    The boot ends at the first successful operation of that kind or at the first fault, whichever
+    comes first. A kind is omitted if no request failed during the boot. It is also omitted if no
+    request of that kind ever succeeded, so that all those failures count against availability.
     """
     until_by_kind: dict[str, int] = {}
     ops = with_columns(history)
@@ -123,7 +140,9 @@ def find_boot_ends(history: Sequence[Operation], calendar: FaultTimeline) -> dic
 def drop_boot_operations(
     history: Sequence[Operation], booting: dict[str, int]
 ) -> Sequence[Operation]:
-    """The operations that were due when the boot was over."""
+    """Return the history without the operations that were scheduled while the cluster was
+    booting.
+    """
     if not booting:
         return history
     ops = with_columns(history)
@@ -132,7 +151,7 @@ def drop_boot_operations(
 
 
 def boot_columns(history: Sequence[Operation], booting: dict[str, int]) -> Row:
-    """boot_read_us, boot_write_us; only where there was a boot to speak of."""
+    """Return the columns `boot_read_us` and `boot_write_us` for the kinds listed in `booting`."""
     if not booting:
         return {}
     ops = with_columns(history)
@@ -143,11 +162,11 @@ def boot_columns(history: Sequence[Operation], booting: dict[str, int]) -> Row:
 def tally_operations(
     history: Sequence[Operation], calendar: FaultTimeline
 ) -> dict[TallyKey, Tally]:
-    """What was asked at each place, and how it ended; all measures of this module that are counts
-    are sums over these."""
+    """Count the operations and their outcomes by time segment, node, kind and node state."""
     ops = with_columns(history)
     places, place = ops.places(calendar)
-    # one number for each TallyKey: 4 x its place, and 2 for a write, and 1 for a node that was down
+    # Encode each TallyKey as one integer: 4 times the index of its segment and node, plus 2 for a
+    # write, plus 1 if the node was down.
     where = 4 * place + 2 * ops.of["write"] + _failed(ops, calendar)
     ok = ops.ok & ops.of[""]
     counts = [
@@ -168,14 +187,14 @@ def tally_operations(
 
 
 def _sorted_within(place: Times, values: Times) -> list[int]:
-    """The values, place by place, ascending in each."""
+    """Return `values` sorted by `place` first, and in ascending order within each place."""
     order = np.argsort(values)
     ordered: list[int] = values[order[np.argsort(place[order], kind="stable")]].tolist()
     return ordered
 
 
 def _failed(ops: HistoryColumns, calendar: FaultTimeline) -> Flags:
-    """Which operations were received by a node that was down before its client knew, or gave up."""
+    """Flag the operations whose node was down at any time before they completed or timed out."""
     failed = np.zeros(len(ops), bool)
     if calendar.down:
         given_up = np.where(ops.deadline < NEVER_US, ops.deadline, ops.invoke)
@@ -188,22 +207,26 @@ def _failed(ops: HistoryColumns, calendar: FaultTimeline) -> Flags:
 
 
 def share(part: int, whole: int) -> float | None:
-    """part / whole, correctly rounded; null where there is nothing to divide by."""
+    """Return `part / whole`, or None if `whole` is 0."""
     return part / whole if whole else None
 
 
 def quantile(ordered: Sequence[int], per_mille: int) -> int | None:
-    """The nearest-rank quantile: the least value that at least so many of a thousand do not exceed;
-    null for none."""
+    """Return the nearest-rank quantile of a sorted sequence, or None if the sequence is empty.
+
+    `per_mille` is the quantile in thousandths, for example 990 for p99.
+    """
     return ordered[-(-len(ordered) * per_mille // 1000) - 1] if ordered else None
 
 
 def availability_columns(found: dict[TallyKey, Tally], calendar: FaultTimeline) -> Row:
-    """availability, unanswered_share, operations and latency quantiles, overall and by phase, side
-    and kind."""
+    """Return the columns of availability, timeouts, latency and request counts, both overall and by
+    phase, side and kind.
+    """
     row: Row = {}
     numbered = [(where.kind, tally) for where, tally in found.items()]
-    # many narrowings choose the same: the largest side is mostly the majority
+    # Cache the statistics, because many combinations of phase and side select the same tallies. For
+    # example, the largest side is usually the majority side.
     known: dict[tuple[int, ...], list[AvailabilityStats]] = {}
     places = [(where.cell, where.node) for where in found]
     for (phase, side), fitting in calendar.places(places).items():
@@ -219,7 +242,7 @@ def availability_columns(found: dict[TallyKey, Tally], calendar: FaultTimeline) 
 
 
 class AvailabilityStats(NamedTuple):
-    """What some tallies say together: the columns of SERVED."""
+    """The combined statistics of several tallies, in the order of the columns in `SERVED`."""
 
     availability: float | None
     unanswered: float | None
@@ -229,7 +252,9 @@ class AvailabilityStats(NamedTuple):
 
 
 def _served(chosen: list[tuple[str, Tally]]) -> list[AvailabilityStats]:
-    """For each of KINDS."""
+    """Combine tallies into three sets of statistics: for all operations, for reads and for
+    writes.
+    """
     reads = _together([tally for kind, tally in chosen if kind == "read"])
     writes = _together([tally for kind, tally in chosen if kind == "write"])
     return [
@@ -258,8 +283,7 @@ def _together(tallies: list[Tally]) -> Tally:
 def node_availability_from_tallies(
     found: dict[TallyKey, Tally], calendar: FaultTimeline, phase: str = "", kind: str = ""
 ) -> dict[int, float]:
-    """The availability of each node, in order, over the requests that it received while it was
-    up."""
+    """Return the availability of each node, counting only requests that it received while up."""
     ok: dict[int, int] = {}
     intended: dict[int, int] = {}
     for (cell, node, what, down), tally in found.items():
@@ -275,7 +299,9 @@ def node_availability_from_tallies(
 
 
 def cap_availability_columns(found: dict[TallyKey, Tally], calendar: FaultTimeline) -> Row:
-    """cap_available and availability_worst_node; null where nobody asked."""
+    """Return the columns `cap_available` and `availability_worst_node`, which are None if no live
+    node received a request.
+    """
     row: Row = {}
     for phase in ("", "before", "during", "after"):
         for kind in KINDS:
@@ -291,8 +317,10 @@ def cap_availability_columns(found: dict[TallyKey, Tally], calendar: FaultTimeli
 
 
 def failover_columns(history: Sequence[Operation], calendar: FaultTimeline) -> Row:
-    """failover and gap, on the largest side of the first fault (Calendar.serving_side). A gap goes
-    on through heal, so that an outage that healing brings shows."""
+    """Return the failover time and the longest outage on the largest side of the first fault.
+
+    Outages are measured past the end of the fault, so that an outage caused by healing is included.
+    """
     row: Row = {}
     ops, cut = with_columns(history), calendar.begins
     if cut is not None:
@@ -316,8 +344,10 @@ def failover_columns(history: Sequence[Operation], calendar: FaultTimeline) -> R
 
 
 def recovery_columns(history: Sequence[Operation], calendar: FaultTimeline) -> Row:
-    """recovery_first and recovery_last, by operations invoked once the last fault had ended; null
-    where one never ended, or nobody asked."""
+    """Return the recovery times, measured on the operations invoked after the last fault ended.
+
+    The values are None if a fault never ended or no operation followed.
+    """
     names = [f"recovery_first_{kind}_{what}" for kind in KINDS[1:] for what in ("us", "censored")]
     row: Row = dict.fromkeys([*names, "recovery_last_us"])
     heal = calendar.heals
@@ -346,8 +376,10 @@ def recovery_columns(history: Sequence[Operation], calendar: FaultTimeline) -> R
 def availability_of_nodes(
     history: Sequence[Operation], calendar: FaultTimeline, phase: str = "", kind: str = ""
 ) -> dict[int, float]:
-    """Each node's availability (requests received while it was up), in a phase and for a kind, or
-    over all ("")."""
+    """Return the availability of each node, counting only requests that it received while up.
+
+    `phase` and `kind` restrict the requests. An empty string selects all phases or all kinds.
+    """
     return node_availability_from_tallies(
         tally_operations(history, calendar), calendar, phase, kind
     )
@@ -356,8 +388,11 @@ def availability_of_nodes(
 def measure_availability(
     history: Sequence[Operation], calendar: FaultTimeline, from_boot: bool = False
 ) -> Row:
-    """The columns of DEFINITIONS. `from_boot`: the cluster starts with the history, as in every
-    trial; a real store was up before anyone recorded it."""
+    """Return all availability, latency, failover and recovery columns of a history.
+
+    Pass `from_boot` if the history starts when the cluster boots, as in a simulated trial. A real
+    database is normally already running when the recording starts.
+    """
     history = with_columns(history)
     booting = find_boot_ends(history, calendar) if from_boot else {}
     row = boot_columns(history, booting)
@@ -373,5 +408,5 @@ def measure_availability(
 
 
 def measure(seen: TrialData) -> Row:
-    """`measure_availability`, of a history or a trial."""
+    """Return the availability, latency, failover and recovery columns of a trial or history."""
     return measure_availability(seen.history, seen.calendar, seen.from_boot)

@@ -1,13 +1,15 @@
-"""The highest availability that a cut allows any protocol with so many replicas to reach.
+"""The upper bound on availability during a network partition for a given consistency level.
 
-May not know: policies, what was answered.
-Source: Gilbert and Lynch 2002 (a node cannot answer for replicas that it cannot reach); the
-consistency levels of Apache Cassandra 5.0, db.ConsistencyLevel.blockFor.
+A node cannot get an answer from replicas that it cannot reach (Gilbert and Lynch 2002). The bound
+therefore depends only on the requests, the replica placement and the partition, and not on the
+responses. The replica counts of the consistency levels follow Apache Cassandra 5.0,
+db.ConsistencyLevel.blockFor.
 
-allowed_availability: the most that any protocol could answer in the cut: requests whose node
-    reaches enough replicas for the level, both ways, or whose deadline came after heal [after
-    Gilbert & Lynch 2002]
-allowed_worst_node: that share at the node where it is least
+allowed_availability: The highest fraction of requests that any protocol could serve during the
+    partition. A request can be served if its node reaches enough replicas for the consistency level
+    in both directions, or if the partition heals before its deadline. It is null without a
+    partition, and for a partition that flaps or changes in stages. [after Gilbert & Lynch 2002]
+allowed_worst_node: The value of `allowed_availability` at the node where that fraction is lowest.
 """
 
 from __future__ import annotations
@@ -32,14 +34,15 @@ DEFINITIONS = definitions_from_docstring(
     Definition("allowed_worst_node", "C"),
 )
 LEVELS = ("ANY", "ONE", "LOCAL_ONE", "TWO", "THREE", "QUORUM", "LOCAL_QUORUM", "ALL", "SERIAL")
-Cut = tuple[FaultWindow, tuple[tuple[int, int], ...]]  # and the directed links that it blocks
+# a partition and the directed links that it blocks
+Cut = tuple[FaultWindow, tuple[tuple[int, int], ...]]
 Placement = Mapping[str, Sequence[int]]
-# Cuts that are not all in force from their beginning to their end: what they allow is not known.
+# These partition topologies do not block the same links from start to end, so no bound is computed.
 IN_PARTS = ("flapping", "constrained-election")
 
 
 def measure(seen: TrialData) -> dict[str, float | None]:
-    """`availability_bound_columns`; none where nobody says how many replicas an operation needs."""
+    """Return the availability bound, or no columns if the required replica counts are unknown."""
     if seen.needs is None:
         return {}
     record = seen.record
@@ -49,10 +52,10 @@ def measure(seen: TrialData) -> dict[str, float | None]:
 
 
 def needed_replicas(level: str, replicas: int) -> int:
-    """How many of a key's replicas must answer at a consistency level (one data centre). ANY needs
-    none: a hint will do.
+    """Return the number of replicas that must respond at a Cassandra consistency level.
 
-    Raises InputError for an unknown level.
+    A single data centre is assumed. ANY needs no replica, because storing a hint is enough. Raises
+    InputError for an unknown level.
     """
     if level not in LEVELS:
         raise invalid_value("consistency level", level, "one of " + ", ".join(LEVELS))
@@ -61,14 +64,14 @@ def needed_replicas(level: str, replicas: int) -> int:
 
 
 def blocked_links(groups: Groups) -> tuple[tuple[int, int], ...]:
-    """The directed links that a complete cut into these groups blocks."""
+    """Return the directed links that a complete partition into `groups` blocks."""
     return tuple(
         (a, b) for one in groups for other in groups if one is not other for a in one for b in other
     )
 
 
 def reachable_nodes(node: int, nodes: int, blocked: Collection[tuple[int, int]]) -> frozenset[int]:
-    """The nodes that `node` reaches both ways, itself among them."""
+    """Return the nodes that `node` can reach in both directions, including `node` itself."""
     return frozenset(
         peer
         for peer in range(nodes)
@@ -79,8 +82,10 @@ def reachable_nodes(node: int, nodes: int, blocked: Collection[tuple[int, int]])
 def has_enough_replicas(
     replicas: Sequence[int], within: Collection[int], needed: int | str
 ) -> bool:
-    """Whether as many of a key's replicas as an operation needs (a number, or a consistency level)
-    are among the nodes `within` reach."""
+    """Return whether enough of a key's replicas are among the reachable nodes (`within`).
+
+    `needed` is a number of replicas or the name of a consistency level.
+    """
     count = needed_replicas(needed, len(replicas)) if isinstance(needed, str) else needed
     return sum(replica in within for replica in replicas) >= count
 
@@ -93,8 +98,12 @@ def availability_bound_columns(
     read: int | str,
     write: int | str,
 ) -> dict[str, float | None]:
-    """The columns of DEFINITIONS. Operations still open at heal count as allowed, so no measured
-    share can be higher. Null without a cut, and under one that comes or goes in parts."""
+    """Return the highest availability that the partitions allow, for reads and for writes.
+
+    An operation whose deadline falls after the partition heals counts as possible, so that measured
+    availability cannot exceed the bound. The values are None if there is no partition or if its
+    topology is listed in `IN_PARTS`.
+    """
     row: dict[str, float | None] = {
         f"allowed_{what}_{kind}": None
         for what in ("availability", "worst_node")
@@ -122,8 +131,11 @@ def availability_bound_columns(
 
 
 def _cases(ops: HistoryColumns, cuts: Sequence[Cut], faults: Sequence[FaultWindow]) -> Counter[Any]:
-    """How many operations were due during a fault by node, key, kind, and whether each cut lasted
-    for all the time in which it could have been answered."""
+    """Count the operations that were scheduled during a fault, grouped by node, key and kind.
+
+    The grouping also has one flag per partition, which is true if the partition lasted from the
+    operation's invocation until after its deadline.
+    """
     during = np.zeros(len(ops), bool)
     for begins, ends in map(span_of, faults):
         during |= (begins <= ops.due) & (ops.due < ends)

@@ -1,19 +1,21 @@
-"""Clients that know several servers: their time without service, their moves, and their sessions'
-broken promises.
+"""Metrics of remote clients, which know several servers and can fail over between them.
 
-Decides: these measures, for each group of clients by its name.
-May not know: libraries, policies.
+Each named group of clients gets its own columns. If a group has an even number of clients, its
+median is the lower of the two middle values. The session guarantees compare a read with the
+operations that completed before it began, and use the database's write order to decide which value
+is older (Terry et al., "Session guarantees for weakly consistent replicated data", PDIS 1994).
 
-- A client's gap counts from the first fault's begin to its last request.
-- Of a group the median client counts, the lower of two in the middle.
-- The store's order says which value is older. A read is held against operations that ended before
-  it began (Terry et al., "Session guarantees for weakly consistent replicated data", PDIS 1994).
-
-client_availability: share of requests answered in time during the faults, by any server
-client_gap: the median client's longest time without an answer
-client_moves: how often another server than before answered the median client
-client_monotonic_reads: reads older than what the client had read at any server [Terry et al. 1994]
-client_read_your_writes: reads older than what the client had written at any server
+client_availability: The fraction of a client group's requests during the faults that succeeded in
+    time on any server. It is null if the group sent no request then.
+client_gap: The longest time that a client went without a successful response between the first
+    fault and its last request, in microseconds. The value is the median over the group, and is null
+    if the group has no such requests.
+client_moves: The number of times that a client's successful response came from a different server
+    than the previous one. The value is the median over the group.
+client_monotonic_reads: The number of reads that returned an older value than the same client had
+    already read from any server. [Terry et al. 1994]
+client_read_your_writes: The number of reads that returned an older value than the same client had
+    already written to any server.
 """
 
 from __future__ import annotations
@@ -43,7 +45,7 @@ DEFINITIONS = definitions_from_docstring(
 
 
 def measure(seen: TrialData) -> Row:
-    """Each group's columns; none where clients stand beside the nodes."""
+    """Return the columns of each group of remote clients, or no columns without remote clients."""
     groups: dict[str, list[list[Operation]]] = defaultdict(list)
     asked: dict[int, list[Operation]] = defaultdict(list)
     for operation in seen.history if seen.record.visitors else ():
@@ -90,7 +92,7 @@ def _median(values: Iterable[int]) -> int | None:
 
 
 def _gap(client: list[Operation], reads: bool, since: int) -> int | None:
-    """The longest time without an answer to a client's reads, or to its writes."""
+    """Return the longest time after `since` without a successful read (or write) of one client."""
     own = [op for op in client if (kind_of(op) == "read") == reads]
     mine = [op for op in own if (op.complete or NEVER_US) >= since]
     if not mine:
@@ -101,13 +103,13 @@ def _gap(client: list[Operation], reads: bool, since: int) -> int | None:
 
 
 def _moves(client: list[Operation]) -> int:
-    """How often another server answered than the time before."""
+    """Count the successful responses that came from a different server than the previous one."""
     nodes = [operation.node for operation in client if operation.type == "ok"]
     return sum(a != b for a, b in pairwise(nodes))
 
 
 def _broken_promises(client: list[Operation], keys: Mapping[str, KeyVersions]) -> tuple[int, int]:
-    """How many reads broke monotonic reads, and how many read-your-writes."""
+    """Count a client's violations of monotonic reads and of read-your-writes, in that order."""
     reads = writes = 0
     by_key: dict[str, list[Operation]] = defaultdict(list)
     for operation in client:
@@ -115,7 +117,7 @@ def _broken_promises(client: list[Operation], keys: Mapping[str, KeyVersions]) -
             by_key[operation.key].append(operation)
     for key, operations in by_key.items():
         ends = sorted(operations, key=lambda op: (op.complete or 0, op.invoke))
-        newest = {True: -1, False: -1}  # the place in the store's order of what was read, written
+        newest = {True: -1, False: -1}  # the highest rank read (True) and written (False) so far
         waiting = iter(ends)
         ended = next(waiting, None)
         for operation in sorted(operations, key=lambda op: op.invoke):
@@ -131,7 +133,7 @@ def _broken_promises(client: list[Operation], keys: Mapping[str, KeyVersions]) -
 
 
 def _place(held: KeyVersions, operation: Operation) -> int:
-    """The place of what was read or written in the store's order; -1 for nothing."""
+    """Return the rank in the write order of the value read or written, or -1 if it has none."""
     value = operation.result if operation.f == "read" else operation.value
     number = held.number.get(canonical(value))
     return -1 if number is None or value is None else held.rank[number]

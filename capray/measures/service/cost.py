@@ -1,12 +1,15 @@
-"""The cost of a trial in messages and bytes, and whether its faults met anything.
+"""Metrics of network cost, and a check that every fault affected the trial.
 
-Decides: these measures, from the counters of a record.
-May not know: what a message holds.
+The values come from the counters of a simulated trial. They are null for a recording of a real
+database, which has no counters.
 
-messages: how many nodes sent one another; messages_per_op: for each completed request;
-    messages_cut: stopped or held up by a cut
-bytes_per_op: bytes of those messages for each completed request
-fault_touched_nothing: whether some fault met no message, timer or record: it tested nothing
+messages: The number of messages that nodes sent to each other. `messages_per_op` divides this
+    number by the successful requests, and `messages_cut` counts the messages that a partition
+    dropped or delayed. They are null for real databases.
+bytes_per_op: The number of bytes that nodes sent to each other per successful request. It is null
+    if no request succeeded, and for real databases.
+fault_touched_nothing: True if some fault affected no message, timer or stored record, which means
+    that the fault tested nothing. It is null if there are no faults.
 """
 
 from __future__ import annotations
@@ -33,14 +36,16 @@ DEFINITIONS = definitions_from_docstring(
 
 
 def measure(seen: TrialData) -> Row:
-    """`cost_columns`, of a trial."""
+    """Return the network cost columns of a trial."""
     return cost_columns(seen.record)
 
 
 def cost_columns(record: Record) -> Row:
-    """Messages and bytes a completed operation (an `ok`; final reads too, since their messages are
-    counted), messages stopped or delayed by a cut, and whether some fault of the trial touched
-    nothing. Null where the record has no counters (a real store's)."""
+    """Return the message and byte counts of a trial, and whether some fault had no effect.
+
+    The per-operation values include successful final reads, because their messages are counted too.
+    All values are None if the record has no counters.
+    """
     counted = record.counters
     completed = sum(op.type == "ok" for op in record.history)
     return {

@@ -1,6 +1,8 @@
-"""The time until a store takes writes again once its faults are over.
+"""The time until a database accepts writes again after its faults have ended.
 
-first_write: from heal to the first ok of a write made after it, at any node
+first_write: The time from the end of the last fault until a write sent after that moment is
+    acknowledged by any node, in microseconds. It is null if a fault never ends or no such write
+    succeeds.
 """
 
 from __future__ import annotations
@@ -18,7 +20,10 @@ DEFINITIONS = definitions_from_docstring(
 
 
 def measure(seen: TrialData) -> Row:
-    """first_write_us, and whether it did not come; null where nothing healed, or nobody wrote."""
+    """Return `first_write_us`, and `first_write_censored`, which is true if no write succeeded.
+
+    Both are None if the faults never ended or no write was sent afterwards.
+    """
     ops, heal = seen.history, seen.calendar.heals
     asked = ops.of["write"] & (ops.invoke >= (NEVER_US if heal is None else heal))
     if heal is None or not asked.any():

@@ -1,11 +1,10 @@
-"""The latency of clients, by region.
+"""Client latency by region, for scenarios whose network has regions.
 
-Decides: which client is in which region, and these quantiles, by the region's name.
-May not know: links, policies.
+A client belongs to the region of the node that it is placed next to. A client that is not placed
+next to any node belongs to the first region.
 
-A client is in the region of its node; a client outside of every cut is in the first region.
-
-region_latency: latency of each region's clients, whole trial
+region_latency: The median (p50) and p99 latency of the successful reads and writes of each region's
+    clients over the whole trial, in microseconds. It is null if none succeeded.
 """
 
 from __future__ import annotations
@@ -29,7 +28,7 @@ DEFINITIONS = definitions_from_docstring(
 
 
 def measure(seen: TrialData) -> Row:
-    """Each region's columns; none where the link has no regions."""
+    """Return the latency columns of each region, or no columns if the network has no regions."""
     if not seen.from_boot or not seen.record.regions:
         return {}
     ops = with_columns(
@@ -39,7 +38,7 @@ def measure(seen: TrialData) -> Row:
     home = _nodes_beside(ops, seen.record.visitors) % len(regions)
     waited = ops.complete - ops.due
     row: Row = {}
-    for number, name in enumerate(regions[: seen.record.nodes]):  # a region beyond has no node
+    for number, name in enumerate(regions[: seen.record.nodes]):  # further regions have no node
         for kind in ("read", "write"):
             mine = np.sort(waited[ops.of[kind] & ops.ok & (home == number)]).tolist()
             for share in (500, 990):
@@ -49,7 +48,7 @@ def measure(seen: TrialData) -> Row:
 
 
 def _nodes_beside(ops: HistoryColumns, visitors: Sequence[ClientPlacement]) -> Times:
-    """The node that each operation's client stands beside."""
+    """Return, for each operation, the node next to which its client is placed."""
     if not visitors:
         return ops.node
     places = [max(visitor.beside, 0) for visitor in visitors]

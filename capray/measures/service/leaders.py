@@ -1,15 +1,15 @@
-"""Changes of leader, and time without one.
+"""Metrics of leadership: the number of leader changes and the time without a leader.
 
-Decides: when a node counts as leading.
-May not know: policies, messages.
+A node is a leader from the moment that it announces this role until it announces another role or
+crashes. For `no_leader`, a leader counts only while it and a majority of the nodes (including
+itself) can reach each other. An old leader on the minority side of a partition therefore does not
+count.
 
-A node leads from when it announces that it does until it announces something else or dies; and of
-that time only while it and a majority of the nodes, itself counted, reach each other.
-So a node cut off with a minority leads nobody, whatever it believes.
-
-leader_changes: how often a node began to lead, the first time left out, the same one again counted
+leader_changes: The number of times that a node became leader after the first election, including
+    re-elections of the same node. It is null for policies without a leader.
     [etcd_server_leader_changes_seen_total]
-no_leader: time, after the first leader, without one that reached a majority and was reached by it
+no_leader: The total time after the first election in which no leader could exchange messages with a
+    majority of the nodes, in microseconds. It is null for policies without a leader.
     [etcd_server_has_leader]
 """
 
@@ -44,13 +44,15 @@ CHANGES, WITHOUT = "leader_changes", "no_leader_us"
 
 
 def measure(seen: TrialData) -> Row:
-    """`measure_leaders`, of a trial."""
+    """Return the leadership columns of a trial."""
     return measure_leaders(seen.record, seen.calendar)
 
 
 def measure_leaders(record: Record, calendar: FaultTimeline) -> Row:
-    """How often another reign began after the first, and how long nobody led since then, by phase;
-    null where the policy has no leaders."""
+    """Return the number of leader changes and the time without a leader, for each phase.
+
+    The values are None if the policy has no leaders.
+    """
     if record.roles is None:
         return {
             metric_column_name(name, phase): None for name in (CHANGES, WITHOUT) for phase in PHASES
@@ -71,8 +73,10 @@ def measure_leaders(record: Record, calendar: FaultTimeline) -> Row:
 
 
 def _time_inside(inside: list[bool], edges: list[int], end: int) -> Callable[[int], int]:
-    """How much of a phase had passed at an instant; `inside`: which stretches between the edges
-    belong to it."""
+    """Return a function that gives the time spent in one phase up to a given instant.
+
+    `inside` says which of the time segments between `edges` belong to the phase.
+    """
     starts = [0, *edges]
     spans = pairwise([*starts, end])
     lengths = [max(0, min(b, end) - a) if own else 0 for own, (a, b) in zip(inside, spans)]
@@ -87,7 +91,10 @@ def _time_inside(inside: list[bool], edges: list[int], end: int) -> Callable[[in
 
 
 def leaderless_spans(record: Record) -> Iterator[Span]:
-    """When nobody led, from the first leader on; the whole trial where there was none."""
+    """Yield the intervals after the first election in which no leader could reach a majority.
+
+    If no node was ever a leader, the whole trial is one such interval.
+    """
     reigns = list(leadership_spans(record))
     since = min((a for a, _, _ in reigns), default=0)
     reach = _Reach(record)
@@ -99,28 +106,28 @@ def leaderless_spans(record: Record) -> Iterator[Span]:
 
 
 class _Reach:
-    """Which nodes reach each other, from one beginning or end of a fault to the next."""
+    """Tracks which nodes can reach each other in each interval between fault boundaries."""
 
     def __init__(self, record: Record) -> None:
         self.nodes, self.faults = record.nodes, record.faults
         spans = [span_of(fault) for fault in record.faults]
         passes = [(a, b) for _, a, b in record.whole]
         self.edges = sorted({edge for span in (*spans, *passes) for edge in span})
-        pausing = active_spans_at(passes, self.edges)  # faults that are not in force for a while
+        pausing = active_spans_at(passes, self.edges)  # temporarily suspended faults
         self.in_force = [
             set(faults) - {record.whole[i][0] for i in paused}
             for faults, paused in zip(active_spans_at(spans, self.edges), pausing)
         ]
 
     def spans(self, node: int, start: int, end: int) -> Iterator[Span]:
-        """The parts of a time in which a node and a majority reached each other."""
+        """Yield the parts of an interval in which `node` and a majority could reach each other."""
         first, last = bisect_right(self.edges, start), bisect_left(self.edges, end)
         for a, b in pairwise([start, *self.edges[first:last], end]):
             if 2 * (self.nodes - len(self._missed(node, a))) > self.nodes:
                 yield a, b
 
     def _missed(self, node: int, at: int) -> set[int]:
-        """The nodes that a node does not reach, or that do not reach it; all where it is down."""
+        """Return the nodes that lack a two-way link with `node`, or all nodes if `node` is down."""
         missed: set[int] = set()
         number = bisect_right(self.edges, at) - 1
         for fault in [self.faults[i] for i in self.in_force[number]] if number >= 0 else ():

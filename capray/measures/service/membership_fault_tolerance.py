@@ -1,19 +1,22 @@
-"""Members that come and go: how many more failures a cluster could take, and how a newcomer fares.
+"""Metrics of membership changes: remaining fault tolerance and the catch-up time of new nodes.
 
-Decides: which members there are at each moment, which of them run, and how many more may fail.
-May not know: policies. From the record's `members`, where replicas say by whom they go.
+The metrics are computed from the record's `members` events, in which each replica reports the set
+of voters that it uses. The cluster's voter set is the newest set that an up-to-date member has
+adopted. A majority of those voters must be running. For example, with 3 of 4 voters running no
+further failure is tolerated, and with 2 of 4 there is no quorum. A voter is running unless it has
+crashed, is paused, has exited, or has just joined and not yet caught up.
 
-A cluster goes by the newest set of voters that any member in step goes by. A majority of these must
-run, and only those beyond it may fail: with 3 of 4 running none may, with 2 of 4 there is no
-quorum. A voter runs unless it crashed, is paused, ended by itself, or is new and has
-not caught up yet.
-
-spare_members: fewest further failures a changing cluster could take; below 0, voters missing to a
-    quorum
-no_quorum: time in which too few voters of a changing cluster ran
-newcomer: from a member's addition until it had caught up and counted itself; the longest
-moved_bytes: snapshots, logs and ranges for members that lacked them
-forgotten_writes: lost writes that a member held before its disk was emptied
+spare_members: The smallest number of additional node failures that the cluster could have tolerated
+    at any time. A negative value is the number of voters missing from a quorum. It is null without
+    membership changes.
+no_quorum: The total time in which fewer than a majority of the voters were running, in
+    microseconds. It is null without membership changes.
+newcomer: The longest time from adding a node until that node had caught up or become a voter, in
+    microseconds. It is null if no node was added or a new node never caught up.
+moved_bytes: The number of bytes of snapshots, logs and key ranges streamed to members that lacked
+    them. It is null without membership changes.
+forgotten_writes: The number of lost writes that a node had stored before its disk was wiped. It is
+    null if no disk was wiped or replica versions are unknown.
 """
 
 from __future__ import annotations
@@ -44,7 +47,7 @@ DEFINITIONS = definitions_from_docstring(
 
 
 class MembershipState(NamedTuple):
-    """A cluster from `at` on: its voters, those of them that run, and how many more may fail."""
+    """The cluster's voters from time `at` onwards, and the voters among them that are running."""
 
     at: int
     voters: tuple[int, ...]
@@ -56,7 +59,7 @@ class MembershipState(NamedTuple):
 
 
 def measure(seen: TrialData) -> Row:
-    """The measures that this file defines; null where no member came or went."""
+    """Return the membership columns. All but `forgotten_writes` need a membership change."""
     record, forgotten = seen.record, {"forgotten_writes": forgotten_writes(seen)}
     if not record.members:
         names = ("spare_members", "no_quorum_us", "newcomer_us", "newcomer_censored", "moved_bytes")
@@ -78,7 +81,10 @@ def measure(seen: TrialData) -> Row:
 
 
 def forgotten_writes(seen: TrialData) -> int | None:
-    """Lost writes that an emptied disk had."""
+    """Count the lost writes that a node had stored before its disk was wiped.
+
+    Returns None if no disk was wiped or replica versions are unknown.
+    """
     record = seen.record
     wiped = {
         node: fault.at for fault in record.faults if fault.kind == "wipe" for node in fault.nodes
@@ -95,7 +101,10 @@ def forgotten_writes(seen: TrialData) -> int | None:
 
 
 def membership_timeline(record: Record) -> list[MembershipState]:
-    """How the cluster stood, each time that it changed; nothing where no member came or went."""
+    """Return the cluster's membership state after each change to its voters or running voters.
+
+    The list is empty if the trial has no membership events.
+    """
     if not record.members:
         return []
     sets = dict(_voters(record))
@@ -114,9 +123,11 @@ def membership_timeline(record: Record) -> list[MembershipState]:
 
 
 def _voters(record: Record) -> Iterator[tuple[int, tuple[int, ...]]]:
-    """Each set of voters, and since when. A node that replays old changes sets none."""
+    """Yield each voter set of the cluster with its start time, ignoring nodes that replay old
+    membership changes.
+    """
     current = record.members[0].voters
-    # node -1 tells, at 0, of the members that the scenario begins with
+    # Node -1 reports the scenario's initial members at time 0.
     goes_by = dict.fromkeys(range(-1, record.nodes), current)
     for event in record.members:
         if event.what == "counts":
@@ -128,7 +139,7 @@ def _voters(record: Record) -> Iterator[tuple[int, tuple[int, ...]]]:
 
 
 def _away(record: Record, node: int) -> Iterator[Span]:
-    """When a node did not run as a member."""
+    """Yield the intervals in which `node` was down, had exited or was still catching up."""
     yield from fault_spans_by_node(record.faults, FAILED_KINDS).get(node, ())
     own = [event for event in record.members if event.node == node]
     for event in own:
@@ -140,15 +151,14 @@ def _away(record: Record, node: int) -> Iterator[Span]:
 
 
 def _added(record: Record) -> Iterator[tuple[int, int]]:
-    """Each newcomer, and when it was asked for."""
+    """Yield the time and the node of each request to add a member."""
     for fault in record.faults:
         if fault.kind in ("add", "replace") and not fault.note:
             yield fault.at, fault.nodes[-1]
 
 
 def _caught_up(record: Record, node: int, since: int) -> int:
-    """When a newcomer first went by a set that it votes in itself, or said that it had caught
-    up."""
+    """Return when a new node first counted itself as a voter or reported that it had caught up."""
     own = (
         event.at
         for event in record.members
@@ -160,7 +170,7 @@ def _caught_up(record: Record, node: int, since: int) -> int:
 
 
 def catch_up_times_us(record: Record) -> Iterator[int | None]:
-    """How long each newcomer took until it counted; null: it never did."""
+    """Yield the time that each new node needed to catch up, or None if it never caught up."""
     for at, node in _added(record):
         until = _caught_up(record, node, at)
         yield None if until == NEVER_US else until - at
