@@ -14,8 +14,8 @@ class Difference(NamedTuple):
 
 
 _BACKLOG = (
-    "The real server needed time to work off the writes that had queued up. Simulated statements "
-    "take no CPU time."
+    "The real server probably needed this time to work off the writes that had queued up. "
+    "Simulated statements take no CPU time."
 )
 DIFFERENCES = (
     Difference(
@@ -33,7 +33,7 @@ DIFFERENCES = (
     Difference(
         "source restarted while partitioned for 20 s",
         ("fresh_s", "stalest_s"),
-        "The real kernel sends the killed source's FIN behind data that has waited since the start "
+        "The real kernel presumably sends the killed source's FIN behind data that has waited since the start "
         "of the partition. The simulated network counts the retransmissions from the kill, 5 s later.",
     ),
     Difference("no timeout", ("write_gap_s", "stalest_s"), _BACKLOG),
