@@ -1,2 +1,5 @@
-"""Measures of a trial: one family a file, each from the record alone; measure.py makes a row of
-them."""
+"""The metrics of a trial, computed from the trial's record.
+
+Start with `measure.py`, which lists the metric modules and combines their columns into one result
+row. `inputs/` holds the views of a record that the metrics share.
+"""

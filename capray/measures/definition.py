@@ -1,6 +1,7 @@
-"""The definition of a measure in words, which stands in the file of the function that measures it.
+"""The user-facing definition of a metric.
 
-The page of a sweep, docs/measures.md and the lines of `capray run` are made of it.
+Each metric is defined in the module that computes it. The HTML report, docs/measures.md and the
+output of `capray run` are generated from these definitions.
 """
 
 from __future__ import annotations
@@ -13,40 +14,44 @@ from capray.measures.inputs.phases import metric_column_name
 
 
 class Definition(NamedTuple):
-    """A measure: what its columns begin with, what it is read from, what it is, and its source."""
+    """The description of one metric. `measure` is the prefix of the metric's column names."""
 
     measure: str
-    of: str  # H: history and faults alone; V: versions that replicas applied; C: counters
-    # What it is, and who says so: `definitions_from_docstring` finds both in the file's docstring.
+    of: str  # the input: H is the history and faults, V the replica versions, C the counters
+    # The definition and its citation. `definitions_from_docstring` reads both from the module
+    # docstring.
     text: str = ""
     source: str = ""
-    how: str = "share"  # how a value of it is written: share, us, count, word
-    # The day from which on results have it; empty: all have it. A digest leaves out what came
-    # later, so that older results keep theirs.
+    how: str = "share"  # how values are formatted: share, us, count or word
+    # The date on which the metric was added, or empty if all results have it. Digests omit metrics
+    # that were added later, so that older results keep their digests.
     since: str = ""
-    # its columns that results from before `since` have too
+    # the columns of this metric that already existed before `since`
     always: tuple[str, ...] = ()
-    # What `capray run` calls its columns. A column with `*` stands in the table by phase: the
-    # phase takes that place.
+    # Maps each label that `capray run` prints to its column. A column that contains `*` is shown in
+    # the table by phase, with the phase in place of the `*`.
     lines: Mapping[str, str] = {}
-    # the measure that says it better: where that one is known, `lines` are left out
+    # `lines` are omitted if this other column has a value, because a better metric exists then
     unless: str = ""
-    # In place of `lines`, where the column has the measure's own name; with `{kind}` one each for
-    # reads and one for writes.
+    # A shorthand for `lines` if the column has the metric's own name. A label that contains
+    # `{kind}` gives one line for reads and one for writes.
     line: str = ""
-    # Its earlier names, the first one first. They go on working in results, scripts, stories and
-    # options, and digests have the first.
+    # The metric's former names, oldest first. They still work in results, scripts, stories and
+    # options, and digests use the oldest name.
     was: tuple[str, ...] = ()
 
 
 def definitions_from_docstring(
     words: str | None, *definitions: Definition, since: str = ""
 ) -> tuple[Definition, ...]:
-    """The definitions of a file, with their texts from its docstring: `measure: text [source]`, the
-    next lines indented. `since`: of all of them.
+    """Complete a module's metric definitions with the texts in the module's docstring.
 
-    >>> definitions_from_docstring("gap: the longest time without an ok [a paper]", Definition("gap", "H"))[0][2:4]
-    ('the longest time without an ok', 'a paper')
+    Each entry in `words` has the form `name: text [source]`, with indented continuation lines.
+    `since` applies to every definition that has no date of its own.
+
+    >>> docstring = "gap: The longest outage. [a paper]"
+    >>> definitions_from_docstring(docstring, Definition("gap", "H"))[0][2:4]
+    ('The longest outage.', 'a paper')
     """
     found = re.findall(r"^(\w+): (.*(?:\n +.*)*)", words or "", re.MULTILINE)
     texts = {name: " ".join(text.split()).removesuffix("]").partition(" [") for name, text in found}

@@ -1,8 +1,9 @@
-"""Sentences about a record, and whether they hold: `linearizable`, `lost_writes = 0`, ...
+"""Evaluation of the `expect` statements of a story (a scripted scenario).
 
-Decides: which sentences there are, and what each means.
-May not know: scenarios, how a measure is computed.
-A duration still open at the trial's end is longer than any.
+An expectation is a short sentence about a trial, such as `linearizable`, `A leads` or `lost_writes
+= 0`. `FORMS` pairs the pattern of each kind of expectation with the function that evaluates it, and
+`judge` is the entry point. A duration that has not ended when the trial ends counts as longer than
+any limit.
 """
 
 from __future__ import annotations
@@ -36,9 +37,10 @@ COMPARED = {
     ">=": operator.ge,
 }
 NOTHING = "nothing"
-DOWN = ("connection refused", "host down")  # what a client is told beside a node that is down
-UNSENT = "timeout expired"  # no host answered its connection: it did not happen, either
-# what answers with values -> those of its result; a log's come with their offsets
+DOWN = ("connection refused", "host down")  # the errors of a client whose node is down
+UNSENT = "timeout expired"  # no host accepted the connection, so the request had no effect
+# For each operation that returns values, a function that extracts the values from its result. The
+# result of a poll pairs each value with an offset.
 READS: dict[str, Callable[[Any], Any]] = {
     "read": lambda found: found,
     "poll": lambda found: [value for _, value in found],
@@ -60,15 +62,15 @@ _HOLDS = re.compile(r"(?P<node>\S+) holds (?P<key>\S+) *= *(?P<value>.+)")
 
 
 class MeasuredRecord(NamedTuple):
-    """A record with its measures, as sentences see it."""
+    """A trial's record together with its metrics, against which expectations are evaluated."""
 
     record: Record
     measurement: Mapping[str, Any]
-    names: Sequence[str]  # of the nodes
+    names: Sequence[str]  # the names of the nodes
 
 
 class ExpectationResult(msgspec.Struct, frozen=True, kw_only=True):
-    """A sentence, whether it holds, and what was found."""
+    """An expectation, whether it holds, and a description of what was observed."""
 
     expect: str
     holds: bool
@@ -76,9 +78,10 @@ class ExpectationResult(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def judge(sentence: str, seen: MeasuredRecord, at_us: int | None = None) -> ExpectationResult:
-    """Does a sentence hold of a record; where it is about an instant, at `at_us`?
+    """Evaluate one expectation against a measured trial.
 
-    Raises InputError for what is no sentence.
+    An expectation about a single instant is evaluated at `at_us`, or by default at the end of the
+    trial. Raises InputError if `sentence` is not a valid expectation.
     """
     for form, answer in FORMS:
         if parts := form.fullmatch(sentence.strip()):
@@ -88,7 +91,9 @@ def judge(sentence: str, seen: MeasuredRecord, at_us: int | None = None) -> Expe
 
 
 def classify_response(operation: Operation) -> str:
-    """What a client got: ok, refused (it did not happen) or no answer (nobody can say)."""
+    """Classify a response as `ok`, `refused` (rejected without effect) or `no answer` (timed out or
+    of unknown outcome).
+    """
     if operation.type == "ok":
         return "ok"
     is_told = operation.type == "fail" and operation.error not in ("timeout", UNSENT)
@@ -121,7 +126,7 @@ def judge_answer(expect: str, operation: Operation) -> ExpectationResult:
 
 
 def format_stored_value(value: Any) -> str:
-    """A value, or siblings, as expectations write them."""
+    """Format a value or a list of siblings in the syntax of expectations."""
     if value is None or value == []:
         return NOTHING
     if isinstance(value, (list, tuple)):
@@ -130,13 +135,13 @@ def format_stored_value(value: Any) -> str:
 
 
 def _tidy(text: str) -> str:
-    """`3, 2` is `2,3`; quotation marks are only for reading."""
+    """Normalize an expected value by removing its quotes or sorting its items (`3, 2` to `2,3`)."""
     if text.startswith('"'):
         return str(json.loads(text))
     return ",".join(sorted(part.strip() for part in text.split(",")))
 
 
-# ---- the sentences -------------------------------------------------------------------------------
+# ---- the kinds of expectations -------------------------------------------------------------------
 Answer = tuple[bool, str]
 
 
@@ -154,9 +159,12 @@ def _consistency(parts: re.Match[str], seen: MeasuredRecord, at_us: int | None) 
 
 
 def regroup_by_session(history: Sequence[Operation]) -> Sequence[Operation]:
-    """Operations asked one after another, at whichever server, as one client's session. A named
-    client's operations are its session. Where any overlap, sessions stay as they are: those of
-    clients beside their servers."""
+    """Return the history with one process per client session, for checking session guarantees.
+
+    Each named client forms one session, and all other operations together form one more session,
+    whichever servers they went to. If operations of one session overlap in time, the history is
+    returned unchanged.
+    """
     asked: dict[int | None, list[Operation]] = {}
     for operation in history:
         asked.setdefault(operation.session, []).append(operation)
@@ -206,7 +214,9 @@ def _leads(parts: re.Match[str], seen: MeasuredRecord, at_us: int | None) -> Ans
 
 
 def _leader_within(parts: re.Match[str], seen: MeasuredRecord, at_us: int | None) -> Answer:
-    """From an instant on, or each time that there is none."""
+    """Check that a leader is elected within a time limit, measured from `at_us` if it is given and
+    otherwise from the start of every leaderless interval.
+    """
     record = seen.record
     if record.roles is None:
         return False, "this policy has no leaders"
@@ -222,8 +232,11 @@ def _leader_within(parts: re.Match[str], seen: MeasuredRecord, at_us: int | None
 
 
 def _all_answer(parts: re.Match[str], seen: MeasuredRecord, at_us: int | None) -> Answer:
-    """In the end: by the last reads, or else each node's last request. A node that is down is not
-    meant; one whose connection was reset is there."""
+    """Check that every live node answered a final read, or its last request if the trial has no
+    final reads.
+
+    Nodes that are down are ignored. A node that reset the connection counts as having answered.
+    """
     history = seen.record.history
     asked = [op for op in history if op.final] or {op.node: op for op in history}.values()
     there = {op.node for op in asked if op.node is not None and op.error not in DOWN}
@@ -253,15 +266,16 @@ def _measure(parts: re.Match[str], seen: MeasuredRecord, at_us: int | None) -> A
 
 
 def _by_order(column: str, measurement: Mapping[str, Any]) -> str:
-    """A column of stale reads by the store's own order, where that is known: what a history alone
-    proves is less than what is so."""
+    """Replace a stale-read column with its `_ordered` variant if that variant has a value, because
+    the history alone gives only a lower bound.
+    """
     name = STALE.match(column)
     ordered = f"{name[0]}_ordered{column[name.end() :]}" if name else column
     return ordered if measurement.get(ordered) is not None else column
 
 
 def _wanted(text: str, like: Any, column: str) -> Any:
-    """The value that a measure is compared with, of the measure's own kind."""
+    """Parse the expected value of a metric into the type of the measured value (`like`)."""
     if column.endswith("_us"):
         return duration_us(text, f"expect {column.removesuffix('_us')}")
     if isinstance(like, bool):
@@ -275,7 +289,7 @@ def _wanted(text: str, like: Any, column: str) -> Any:
 
 
 def show_measure(column: str, value: Any) -> str:
-    """A measure's value as expectations write it."""
+    """Format the value of a metric in the syntax of expectations."""
     if value is None:
         return "not measured"
     if column.endswith("_us"):
@@ -286,7 +300,9 @@ def show_measure(column: str, value: Any) -> str:
 
 
 def node_number(name: str, names: Sequence[str]) -> int:
-    """A node's number from its name or number.  Raises InputError."""
+    """Return the number of a node, given its name or number. Raises InputError for an unknown
+    node.
+    """
     if name in names:
         return list(names).index(name)
     if name.isdecimal() and int(name) < len(names):

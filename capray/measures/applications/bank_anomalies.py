@@ -1,9 +1,9 @@
-"""What transactions did to people, in words: money from nothing, a payment made twice, ...
+"""Find the application-level damage that transactions caused, such as money created or lost.
 
-Decides: what counts as a harm, which tries did it, and in which order harms are told.
-May not know: how they are shown.
-
-Not every anomaly harms: a transfer in place reads a balance that then changes, and all is well.
+Each finding names the responsible transaction attempts and has a short description for users.
+Findings are ordered by severity. Isolation anomalies that do no damage are not listed. For example,
+a transfer that updates a balance in place is still correct if the balance changes after the
+transfer read it.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ from capray.record.record import Operation, Record
 LOST, TWICE, CREATED, VANISHED = "lost", "twice", "created", "vanished"
 OVERWRITTEN, OVERDRAWN, NOBODY = "overwritten", "overdrawn", "nobody"
 FORK, STALE = "long fork", "stale read"
-# harm -> what is said of one, and of several; the worst first
+# The singular and plural description of each kind of damage, most severe first.
 SAID = {
     LOST: ("1 confirmed transaction is gone", "{:,} confirmed transactions are gone"),
     TWICE: ("1 payment was made twice", "{:,} payments were made twice"),
@@ -39,7 +39,7 @@ SAID = {
 
 
 class BankAnomaly(NamedTuple):
-    """One of SAID: how much of it, and the tries that did it, or met it."""
+    """One kind of damage (a key of `SAID`), its amount, and the attempts that caused or saw it."""
 
     what: str
     size: int
@@ -47,23 +47,23 @@ class BankAnomaly(NamedTuple):
 
     @property
     def said(self) -> str:
-        """`1 payment was made twice`."""
+        """A description for users, such as `1 payment was made twice`."""
         return SAID[self.what][self.size > 1].format(self.size)
 
     @property
     def at_us(self) -> int:
-        """When the first of those tries ended."""
+        """The time at which the first of the involved transaction attempts ended."""
         return min((int(one.value["ended_us"]) for one in self.tries), default=0)
 
 
 def find_bank_anomalies(record: Record) -> list[BankAnomaly]:
-    """All of a trial, the worst first; none where it has no transactions."""
+    """Return all damage that a trial's transactions caused or observed, most severe first."""
     tries = transaction_attempts(record.history)
     return [*find_ledger_anomalies(record, tries), *_of_readers(tries)] if tries else []
 
 
 def find_ledger_anomalies(record: Record, tries: Sequence[Operation]) -> list[BankAnomaly]:
-    """Those that the store shows in the end, or has shown."""
+    """Return the damage to stored data that the committed transactions of a trial caused."""
     books = final_ledger(record)
     kept = [one for one in tries if one.value["id"] in books.transactions]
     pays = [one for one in kept if one.value["do"] == "pay"]
@@ -89,13 +89,15 @@ def find_ledger_anomalies(record: Record, tries: Sequence[Operation]) -> list[Ba
 
 
 def find_lost_transactions(tries: Sequence[Operation], kept: set[int]) -> list[Operation]:
-    """The tries that were confirmed, and are not among these transactions."""
+    """Return the acknowledged write transactions whose ids are not in `kept`."""
     confirmed = (one for one in tries if one.type == "ok" and has_written(one))
     return [one for one in confirmed if one.value["id"] not in kept]
 
 
 def _repeated(pays: Sequence[Operation]) -> list[Operation]:
-    """Those of which an earlier try was done too."""
+    """Return the committed transfers that repeat an earlier committed attempt of the same
+    request.
+    """
     made, again = Counter[int](), []
     for one in pays:
         made[one.value["first_try"]] += 1
@@ -105,7 +107,7 @@ def _repeated(pays: Sequence[Operation]) -> list[Operation]:
 
 
 def _overwriting(record: Record, pays: Sequence[Operation]) -> list[Operation]:
-    """Those that changed an account by something else than their amount."""
+    """Return the transfers that changed a balance by something other than their own amount."""
     changed = {
         (one.order[2], one.key): one.value - one.superseded[0]
         for one in record.versions or ()
@@ -142,7 +144,9 @@ def _last_to_leave(kept: Sequence[Operation], books: ServerLedger) -> list[Opera
 
 
 def _of_readers(tries: Sequence[Operation]) -> Iterator[BankAnomaly]:
-    """What those saw who only check, as far as the checker's shortest evidence is about them."""
+    """Yield the long forks and stale reads that read-only transactions observed, as far as those
+    transactions appear in the checker's shortest counterexamples.
+    """
     if any(one.value["do"] == "check" for one in tries):
         shown = [one.evidence for one in isolation(tries, guess=False).levels if one.evidence]
         for what in (FORK, STALE):

@@ -48,7 +48,7 @@ DEFINITIONS = definitions_from_docstring(
 
 
 def measure(seen: TrialData) -> Row:
-    """The columns of logs; none where keys are none."""
+    """Return the log columns, or no columns if the keys are not logs."""
     if seen.logs is None:
         return {}
     logs, lost, late = seen.logs.values(), lost_records(seen), late_polls(seen)
@@ -66,7 +66,7 @@ def measure(seen: TrialData) -> Row:
 
 
 def lost_records(seen: TrialData) -> list[int]:
-    """The positions, in the history, of the acknowledged appends that are lost."""
+    """Return the positions in the history of the acknowledged appends that were lost."""
     logs = (seen.logs or {}).values()
     return sorted(fault.at for log in logs for fault in log.faults if fault.how == LOST)
 
@@ -76,12 +76,14 @@ def _longest(times: Iterable[int | None]) -> int | None:
 
 
 def _lasting(log: Partition, lost: set[int]) -> list[int]:
-    """The acknowledged appends that are not lost."""
+    """Return the positions of a log's durable appends, which were acknowledged and not lost."""
     return [i for i in log.appends if i not in lost and log.ops[i].type == "ok"]
 
 
 def _lasting_gap(log: Partition, lost: set[int], since: int) -> int | None:
-    """The longest time without an append that lasted; null where nobody appended."""
+    """Return the longest time after `since` without a durable append, or None if no append was sent
+    after `since`.
+    """
     ends = sorted(end_of(log.ops[i]) for i in _lasting(log, lost))
     later = [end for end in ends if end >= since]
     last = max([log.ops[i].invoke for i in log.appends], default=-1)
@@ -132,15 +134,15 @@ def _acknowledged_offsets(log: Partition, lost: set[int]) -> list[tuple[int, int
 
 def _late(log: Partition, lost: set[int], polls: list[int]) -> Iterator[tuple[int, int]]:
     acked = _acknowledged_offsets(log, lost)
-    # from when on something was there to be read, at each offset or behind it
+    # For each durable record, the earliest acknowledgement of that record or of a later offset.
     known = [*accumulate([end for _, end in reversed(acked)], min)][::-1]
-    stands: dict[int, int] = {}  # reader -> the offset that it has read, where that is known
+    stands: dict[int, int] = {}  # the last offset that each consumer has read, if known
     for i in polls:
         op, reader = log.ops[i], _reader(log.ops[i])
         if op.value is not None and op.type == "ok":
             stands[reader] = op.value - 1
         for offset, value in reversed(op.result or ()):
-            if log.has(offset, value):  # else it was on a branch that is gone
+            if log.has(offset, value):  # otherwise the record was on a truncated branch
                 stands[reader] = offset
                 break
         unread = bisect_right(acked, (stands.get(reader, NEVER_US), NEVER_US))
@@ -149,5 +151,5 @@ def _late(log: Partition, lost: set[int], polls: list[int]) -> Iterator[tuple[in
 
 
 def _reader(op: Operation) -> int:
-    """Who polls: a client that knows several servers, one beside a node, or a process."""
+    """Identify the consumer of a poll by its session, its node or its process, in that order."""
     return next(one for one in (op.session, op.node, op.process) if one is not None)

@@ -1,14 +1,13 @@
-"""Inconsistency where updates commute (counters, sets): the updates that each read had seen.
+"""Inconsistency metrics for counters and sets, whose updates commute.
 
-Decides: what a replica had included when it answered; which of the columns read from a history
-(docs/measures.md) such a trial has.
-May not know: policies.
-Sources: docs/measures.md; capray.checkers.weak.commuting.
+No update overwrites another in these data types. A read is therefore stale if it lacks an update
+that was acknowledged before the read was invoked. Its age is measured from the earliest such
+acknowledgement, and it is one version behind for each missing update.
 
-One update never overwrites another there. So a read is stale iff it lacks an update that had been
-acknowledged before it was invoked; its age counts from the earliest such acknowledgement, and it is
-as many versions behind as it lacks. Null: Gamma and the counts of session violations (of registers;
-capray.checkers.weak.commuting has the levels), and everything where what a read saw is not known.
+A read of a set shows which updates it saw. For a counter, this module reconstructs those updates
+from the replica versions, and capray.checkers.weak.commuting verifies the reconstruction. The
+stale-read columns are null if the updates that a read saw are unknown. Gamma and the counts of
+session violations are always null, because they are defined only for registers.
 """
 
 from __future__ import annotations
@@ -36,12 +35,14 @@ from capray.measures.service.availability import Row
 from capray.record.record import Operation, Record
 
 BUDGET = 20_000
-DEFINITIONS = ()  # its columns are those of capray.measures.consistency.inconsistency
+DEFINITIONS = ()  # this module overwrites columns that other modules define
 
 
 def measure(seen: TrialData) -> Row:
-    """The columns of capray.measures.consistency.inconsistency where updates commute; those of
-    capray.measures.consistency.stale_by_write_order say the same there."""
+    """Return the inconsistency columns of a trial with commuting updates, and otherwise no columns.
+
+    The stale-read columns by history and by write order have the same values in such a trial.
+    """
     if not has_commuting_updates(seen.keys):
         return {}
     row, stale = _measure(seen.record, seen.calendar, BUDGET)
@@ -50,12 +51,12 @@ def measure(seen: TrialData) -> Row:
 
 
 def has_commuting_updates(keys: Mapping[str, KeyVersions] | None) -> bool:
-    """Whether a trial's updates commute."""
+    """Return whether any key of a trial is a counter or a set, whose updates commute."""
     return keys is not None and any(holdings.merges for holdings in keys.values())
 
 
 def infer_set_or_counter(history: list[Operation]) -> str:
-    """`set` where reads answer lists, else `counter`."""
+    """Return `set` if some read returned a list, and otherwise `counter`."""
     return (
         "set"
         if any(isinstance(op.result, (list, tuple)) for op in history if op.f == "read")
@@ -64,14 +65,17 @@ def infer_set_or_counter(history: list[Operation]) -> str:
 
 
 class _Line:
-    """One key on one replica: the updates in the order it told of them, and its states: since when,
-    their total, from which update to which. A replica that was restarted begins with none, and
-    tells again what it has."""
+    """The successive states of one counter on one replica.
+
+    `positions` lists the updates in the order in which the replica applied them. Each state has a
+    start time in `since`, a total, and a range of `positions`. A restarted replica begins with an
+    empty state and reports its updates again.
+    """
 
     def __init__(self) -> None:
         self.positions: list[int] = []
         self.since = [0]
-        self.states = [(0, 0, 0)]  # total, from, to
+        self.states = [(0, 0, 0)]  # the total, and the start and end of a range in `positions`
 
     def include(self, at: int, position: int, value: Any) -> None:
         self.positions.append(position)
@@ -84,7 +88,9 @@ class _Line:
         self.states.append((0, len(self.positions), len(self.positions)))
 
     def explains(self, read: Operation) -> list[int] | None:
-        """The updates of the latest state within the read's interval that adds up to its answer."""
+        """Return the updates of the latest state during `read` whose total equals the read's
+        result, or None if no state matches.
+        """
         assert read.complete is not None
         for k in range(bisect_right(self.since, read.complete) - 1, -1, -1):
             total, start, end = self.states[k]
@@ -96,9 +102,11 @@ class _Line:
 
 
 def build_visibility_witness(record: Record) -> dict[int, list[int]]:
-    """For each ok read the updates that its node's replica had included when it answered. A witness
-    for capray.checkers.weak.commuting, to be verified; reads that no state explains are left
-    out."""
+    """Return, for each successful counter read, the updates that its replica had applied.
+
+    capray.checkers.weak.commuting verifies this witness. Reads whose result matches no state of the
+    replica are omitted.
+    """
     asked = {
         (op.key, canonical(op.value)): i for i, op in enumerate(record.history) if is_update(op)
     }
@@ -127,7 +135,7 @@ def build_visibility_witness(record: Record) -> dict[int, list[int]]:
 
 
 def check_commuting_trial(record: Record, budget: int) -> dict[str, Verdict]:
-    """The verdicts of capray.checkers.weak.commuting on a trial whose updates commute."""
+    """Check a counter or set trial against each consistency level, and return the verdicts."""
     return check_commuting_levels(record.history, *kind_and_witness(record), budget)
 
 
@@ -148,7 +156,9 @@ def _measure(
 
 
 def stale_reads_of_record(record: Record) -> list[StaleRead]:
-    """The stale reads of a trial whose updates commute; none where what they saw is not known."""
+    """Return the stale reads of a counter or set trial, or an empty list if the updates that the
+    reads saw are unknown.
+    """
     return (
         find_reads_missing_updates(
             record.history, visible_updates_by_read(record.history, *kind_and_witness(record))
@@ -158,7 +168,9 @@ def stale_reads_of_record(record: Record) -> list[StaleRead]:
 
 
 def kind_and_witness(record: Record) -> tuple[str, dict[int, list[int]] | None]:
-    """`set` or `counter`; and what the reads of a counter had seen."""
+    """Return a trial's data type (`set` or `counter`) and, for a counter, the updates that each
+    read saw.
+    """
     kind = infer_set_or_counter(record.history)
     return kind, build_visibility_witness(record) if kind == "counter" else None
 
@@ -166,8 +178,11 @@ def kind_and_witness(record: Record) -> tuple[str, dict[int, list[int]] | None]:
 def find_reads_missing_updates(
     history: list[Operation], seen: Mapping[int, Any] | None
 ) -> list[StaleRead] | None:
-    """The reads that lack an update acknowledged before they were invoked; None where what they saw
-    is not known."""
+    """Return the reads that lack an update that was acknowledged before they were invoked.
+
+    `seen` maps each read's position to the updates that the read saw. Returns None if `seen` is
+    None.
+    """
     if seen is None:
         return None
     done: dict[str | None, list[tuple[int, int]]] = {}

@@ -1,7 +1,7 @@
-"""The wrong answers of one trial: reads out of date, writes that were lost.
+"""Identify the individual stale reads and lost writes of a trial.
 
-Decides: nothing: the measures that count them say which they are.
-May not know: phases, sides, how many there are.
+The metric modules count these operations. This module returns their positions in the history, so
+that figures and terminal output can mark them, and uses the same rules as the metrics.
 """
 
 from __future__ import annotations
@@ -34,16 +34,21 @@ OLD, LOST = "out of date", "lost"
 
 
 class WrongAnswer(NamedTuple):
-    """Why an answer was wrong: OLD or LOST; `age_us`: how long before the read began its
-    value had been overwritten."""
+    """The anomaly of one operation. `how` is `OLD` for a stale read and `LOST` for a lost write.
+
+    For a stale read, `age_us` is the time from the overwriting of the value to the start of the
+    read.
+    """
 
     how: str
     age_us: int = 0
 
 
 def wrong_answers(record: Record, seen: TrialData | None = None) -> dict[int, WrongAnswer]:
-    """The answers that were ok and wrong, by their positions in the history. `seen`: of the record,
-    where that was made already."""
+    """Return a trial's stale reads and lost writes, by their positions in the history.
+
+    Pass `seen` to reuse a `TrialData` that was already built for the record.
+    """
     if seen is None:
         seen = TrialData(record.history, FaultTimeline(record.faults, record.nodes), record=record)
     if "txn" in seen.history.functions and (tries := transaction_attempts(record.history)):
@@ -55,8 +60,11 @@ def wrong_answers(record: Record, seen: TrialData | None = None) -> dict[int, Wr
 
 
 def stale_read_ages(seen: TrialData) -> dict[int, int]:
-    """Position -> age in microseconds of each stale ok read of a trial: by the store's own order
-    where replicas told it, else what the history alone shows."""
+    """Return the age of each stale read in microseconds, by the read's position in the history.
+
+    The database's write order is used if replica versions are known, and otherwise the history
+    alone.
+    """
     if seen.logs is not None:
         return stale_polls(seen)
     if seen.keys is None:
@@ -67,7 +75,10 @@ def stale_read_ages(seen: TrialData) -> dict[int, int]:
 
 
 def is_trial_consistent(seen: TrialData) -> bool | None:
-    """Whether one copy could have given all of a trial's answers; null where that is not known."""
+    """Return whether a trial was consistent, or None if that cannot be determined.
+
+    Registers, counters and sets must be linearizable. Logs and transactions must have no anomalies.
+    """
     status: str | None
     if "txn" in seen.history.functions and any(map(is_transaction_attempt, seen.history)):
         return not find_bank_anomalies(seen.record)

@@ -1,18 +1,17 @@
-"""The distance of a register history from linearizable: Gamma, Delta, stale reads, provably lost
-writes.
+"""Measure how far a register history is from linearizable, using the history alone.
 
-Decides: these measures.
-May not know: policies, versions.
-Sources: docs/measures.md, "Inconsistency"; Golab, Li and Shah, "Analyzing consistency properties
-for fun and profit", PODC 2011 (Delta); Golab et al., "Client-centric benchmarking of eventual
-consistency", ICDCS 2014 (Gamma, its scores from zones).
+This module computes Gamma, Delta, stale reads and provably lost writes. All of them require unique
+written values, and are None otherwise. Delta is from Golab, Li and Shah, "Analyzing consistency
+properties for fun and profit", PODC 2011. Gamma and its computation from zones are from Golab et
+al., "Client-centric benchmarking of eventual consistency", ICDCS 2014. A cluster here is a write
+together with the reads that returned its value.
 
-All need distinct written values, else they are None.
-A delete is an operation that overwrites, and that is lost where what it deleted is read again. A
-read that finds nothing does not say which delete it is of. So it counts as a read of the last
-possible delete: results are lower bounds there, Gamma and Delta None.
-What is stale by the store's own order, which finds more, is in
-capray.measures.consistency.stale_by_write_order.
+A delete overwrites a value like a write, and is lost if the deleted value is read again. An empty
+read does not identify the delete that it observed, so it is attributed to the latest possible
+delete. With deletes, the counts are therefore lower bounds, and Gamma and Delta are None.
+
+capray.measures.consistency.stale_by_write_order finds more stale reads by also using the database's
+own write order.
 """
 
 from __future__ import annotations
@@ -39,26 +38,26 @@ OVERWRITES = ("write", "delete")
 
 
 def gamma_us(ops: Sequence[Operation], initial: Any = None) -> int | None:
-    """The smallest g such that the history is linearizable with each operation's start g/2 earlier
-    and end g/2 later, in microseconds.
+    """Return Gamma, the smallest g that makes the history linearizable if every operation starts
+    g/2 earlier and ends g/2 later, in microseconds.
 
-    None where values are not distinct, or where some read returned what was never written (no g
-    helps).
+    Returns None if written values are not unique or a read returned a value that was never written.
     """
     clusters = clusters_of(ops, initial)
     if clusters is None or clusters.thin:
         return None
-    # Moving every completion g later is the same, for every comparison, as g/2 on either side.
+    # Delaying every completion by g is equivalent to extending each operation by g/2 at both ends.
     early = max((clusters.begin[c] - _end(ops[i]) for i, c in clusters.early), default=0)
     return max(early, _overlap(clusters.columns))
 
 
 def _overlap(columns: ClusterArrays) -> int:
-    """The most by which two clusters of one key contradict each other, 0 for none.
+    """Return the largest time by which two clusters of one key contradict each other, or 0.
 
-    Of a and b each must come before the other by the lesser of last(b) - first(a) and last(a) -
-    first(b). That is the second where first + last is the lesser for a: so in this order each needs
-    only to be held against the greatest `last` before it."""
+    Clusters a and b contradict each other by the smaller of last(b) - first(a) and last(a) -
+    first(b). The second term is the smaller if a has the smaller sum first + last. After sorting by
+    that sum, each cluster therefore needs to be compared only with the largest `last` before it.
+    """
     order = np.lexsort((columns.first + columns.last, columns.key))
     first, last, key = columns.first[order], columns.last[order], columns.key[order]
     by = _greatest_so_far(key, last)[:-1] - first[1:]
@@ -66,16 +65,19 @@ def _overlap(columns: ClusterArrays) -> int:
 
 
 def _greatest_so_far(key: Times, values: Times) -> Times:
-    """The running maximum of each key's values; the keys ascend. Each key's ranks lie above those
-    of the key before it, so that all keys are one line."""
+    """Return the running maximum of `values` within each key. `key` must be sorted.
+
+    Each key's ranks are shifted above those of the previous key, so that one pass handles all keys.
+    """
     levels, lift = np.sort(values), key * len(values)
     top = np.maximum.accumulate(np.searchsorted(levels, values) + lift) - lift
     return np.asarray(levels[top])
 
 
 def _greatest_until(key: Times, at: Times, values: Times, of: Times, until: Times) -> Times:
-    """For each instant `until`, of the key `of`, the greatest of that key's values from before
-    it. There is one."""
+    """Return, for each query (`of`, `until`), the largest value of key `of` with a time before
+    `until`. Such a value must exist.
+    """
     instants, size = np.sort(at), len(at) + 1
     line = np.searchsorted(instants, at) + key * size
     order = np.argsort(line, kind="stable")
@@ -84,11 +86,11 @@ def _greatest_until(key: Times, at: Times, values: Times, of: Times, until: Time
 
 
 def delta_us(ops: Sequence[Operation], initial: Any = None) -> int | None:
-    """The smallest d such that the history is linearizable with each read's start d earlier, in
-    microseconds: every read is at most d stale.
+    """Return Delta, the smallest d that makes the history linearizable if every read starts d
+    earlier, in microseconds. No read is staler than Delta.
 
-    None where values are not distinct, or where a read returned what was never, or only later,
-    written (no d helps).
+    Returns None if written values are not unique, or if a read returned a value that was written
+    only later or never.
     """
     clusters = clusters_of(ops, initial)
     if clusters is None or clusters.thin or clusters.early:
@@ -104,8 +106,9 @@ def _end(op: Operation) -> int:
 
 
 def _least(holds: Callable[[int], bool], ops: Sequence[Operation]) -> int:
-    """The least value at which a property that then stays true holds; the history's own length is
-    always enough."""
+    """Find the smallest duration for which the monotonic predicate `holds` is true, by binary
+    search up to the length of the history.
+    """
     if holds(0):
         return 0
     low, high = (
@@ -122,9 +125,12 @@ def _least(holds: Callable[[int], bool], ops: Sequence[Operation]) -> int:
 
 
 class StaleRead(NamedTuple):
-    """A read that returned an overwritten value: its position, its invocation minus the earliest
-    completion of a write that overwrites what it returned, and the number of such writes completed
-    before it began (a lower bound of k - 1 of k-atomicity)."""
+    """A read that returned an overwritten value.
+
+    `position` is the read's index in the history. `age_us` is the time from the first completion of
+    an overwriting write to the start of the read. `behind` counts the overwriting writes that
+    completed before the read began, which is a lower bound on k - 1 in k-atomicity.
+    """
 
     position: int
     age_us: int
@@ -132,7 +138,7 @@ class StaleRead(NamedTuple):
 
 
 class _Writes:
-    """One key's ok writes in order of invocation."""
+    """The acknowledged writes of one key, in order of invocation."""
 
     def __init__(self, writes: list[tuple[int, int]]) -> None:
         writes.sort()
@@ -142,8 +148,11 @@ class _Writes:
         self.earliest_after = [*reversed(tail), FOREVER]
 
     def staleness(self, completed: int, begins: int) -> tuple[int, int] | None:
-        """(age, versions behind) of a read that begins then, of a write completed then; None if it
-        is fresh."""
+        """Return the age and the number of missed writes of a read, or None if the read is not
+        stale.
+
+        The read starts at `begins` and returned a write that completed at `completed`.
+        """
         later = bisect_right(self.invoke, completed)
         earliest = self.earliest_after[later]
         if earliest >= begins:
@@ -153,21 +162,25 @@ class _Writes:
 
 
 def stale_reads(ops: Sequence[Operation], initial: Any = None) -> list[StaleRead] | None:
-    """Every stale ok read of a whole history, in order of position (docs/measures.md: an ok write
-    overwrites w iff invoked after w had completed; the initial value is overwritten by every
-    write). A read of what was never written is not stale but wrong: it is not in the list. None
-    where values are not distinct."""
+    """Return the stale reads of a history in order, or None if written values are not unique.
+
+    An acknowledged write overwrites every write that completed before it was invoked, as well as
+    the initial value. A read of a value that was never written is invalid rather than stale, and is
+    omitted.
+    """
     completed = _completed(ops, initial)
     return None if completed is None else _stale(ops, completed)
 
 
 def possibly_stale_reads(ops: HistoryColumns, found: ValueClusters) -> list[tuple[int, int]]:
-    """The reads, as in `ValueClusters.reads`, that may be stale or break a session's order: before
-    each began, something of its key was over that was written after something of its own cluster
-    was.
+    """Select the reads that might be stale or violate a session guarantee, as (position, cluster).
 
-    All others are neither stale nor, where processes ask one by one and no read came before its
-    write, out of order: whatever a guarantee makes visible to a read was over when it began."""
+    A read is selected if an operation of another cluster of its key finished before the read began,
+    and that cluster's write started after an operation of the read's own cluster had finished. No
+    other read is stale. No other read violates a session guarantee either, provided that processes
+    are sequential and no read precedes its write, because everything that a guarantee makes visible
+    to a read has finished before the read begins.
+    """
     first, _, begin, _, key, position, cluster = found.columns
     newest = _greatest_until(key, first, begin, key[cluster], ops.invoke[position] + 1)
     return [found.reads[i] for i in np.flatnonzero(newest > first[cluster]).tolist()]
@@ -176,14 +189,15 @@ def possibly_stale_reads(ops: HistoryColumns, found: ValueClusters) -> list[tupl
 def filter_stale_reads(
     ops: Sequence[Operation], found: ValueClusters, reads: list[tuple[int, int]]
 ) -> list[StaleRead]:
-    """Which of some of the clusters' reads are stale."""
+    """Return the stale reads among `reads`, which are (position, cluster) pairs."""
     return _stale(ops, _completions(ops, found, reads)) if reads else []
 
 
 def sibling_reads(ops: Sequence[Operation], found: ValueClusters) -> list[tuple[int, int]]:
-    """The reads that returned several written values at once, each with the cluster of that which
-    was completed last. So `filter_stale_reads` finds those that lack a write later than all of
-    them."""
+    """Return the reads that returned siblings, each with the cluster of the last completed sibling.
+
+    `filter_stale_reads` can then find the reads that missed a write later than all their siblings.
+    """
     reads = []
     for i in found.thin:
         op = ops[i]
@@ -197,7 +211,7 @@ def sibling_reads(ops: Sequence[Operation], found: ValueClusters) -> list[tuple[
 
 
 def _stale(ops: Sequence[Operation], completions: list[tuple[int, int]]) -> list[StaleRead]:
-    """Which of some reads are stale, given when what they returned was completed."""
+    """Return the stale reads, given each read's position and the completion time of its write."""
     written: dict[str | None, list[tuple[int, int]]] = {}
     for op in ops:
         if op.f in OVERWRITES and op.type == "ok":
@@ -214,10 +228,12 @@ def _stale(ops: Sequence[Operation], completions: list[tuple[int, int]]) -> list
 
 
 def _completed(ops: Sequence[Operation], initial: Any) -> list[tuple[int, int]] | None:
-    """Each ok read of what was written (its position), and when that was completed: FOREVER for
-    what is not known to have happened, -FOREVER for the initial value. A read that finds nothing is
-    of the initial value or of any delete that began before it was over: of the last to be
-    completed."""
+    """Return the position of each successful read with the completion time of the write it saw.
+
+    The time is FOREVER for a write of unknown outcome and -FOREVER for the initial value. An empty
+    read is attributed to the last completed delete that began before the read ended. Returns None
+    if values do not identify their writes.
+    """
     deletes: dict[str | None, list[Operation]] = {}
     for op in ops:
         if op.f == "delete" and op.type != "fail":
@@ -242,24 +258,23 @@ def _completed(ops: Sequence[Operation], initial: Any) -> list[tuple[int, int]] 
 def _completions(
     ops: Sequence[Operation], clusters: ValueClusters, reads: Sequence[tuple[int, int]]
 ) -> list[tuple[int, int]]:
-    """Some of the clusters' reads, each with when the write that it returned was completed."""
+    """Replace the cluster in each (position, cluster) pair with its write's completion time."""
     return [(i, _completion(ops, clusters, cluster)) for i, cluster in reads]
 
 
 def _completion(ops: Sequence[Operation], clusters: ValueClusters, cluster: int) -> int:
-    """When a cluster's write was completed; -FOREVER for an initial value."""
+    """Return when a cluster's write completed, or -FOREVER for the initial value."""
     source = clusters.write[cluster]
     return -FOREVER if source < 0 else _end(ops[source])
 
 
 def lost_writes_provable(ops: Sequence[Operation], initial: Any = None) -> int | None:
-    """How many ok writes and deletes the history alone proves lost: invoked after everything that
-    their key's last reads returned had completed.
+    """Count the acknowledged writes and deletes that the history alone proves lost.
 
-    The last reads of a key are its `final` ones; where the history marks none at all, those that
-    began after every other operation on the key was over. Where the last reads differ, a write
-    counts only if it is later than all that they returned. None where values are not distinct or
-    there are no last reads; an `info` write that is still read proves nothing.
+    A write is provably lost if it started after every write returned by its key's last reads had
+    completed (see `last_reads`), and was acknowledged before those reads began. A last read of a
+    write with unknown outcome proves nothing. Returns None if written values are not unique or
+    there are no last reads.
     """
     completions = _completed(ops, initial)
     if completions is None:
@@ -284,7 +299,11 @@ def lost_writes_provable(ops: Sequence[Operation], initial: Any = None) -> int |
 
 
 def last_reads(ops: Sequence[Operation]) -> list[int]:
-    """The positions of the ok reads that show what was left at the end (`lost_writes_provable`)."""
+    """Return the positions of the successful reads that show the final state of their keys.
+
+    These are the reads marked `final`. If the history has none, they are the reads that began after
+    the last write or delete of their key.
+    """
     columns = with_columns(ops)
     answered = columns.is_read & columns.said_ok
     if (answered & columns.final).any():

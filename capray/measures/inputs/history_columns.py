@@ -1,7 +1,7 @@
-"""A history with arrays of its operations' times and outcomes, made once for all measures.
+"""A history with NumPy arrays of its operations' times and outcomes.
 
-Decides: nothing. phases.py judges one operation, these arrays hold all.
-May not know: faults, what is measured.
+The arrays are built once per trial and shared by all metrics. They apply the rules that `phases.py`
+defines for a single operation to the whole history.
 """
 
 from __future__ import annotations
@@ -21,16 +21,20 @@ from capray.record.record import Operation
 Flags = npt.NDArray[np.bool_]
 Times = npt.NDArray[np.int64]
 Found = TypeVar("Found")
-Place = tuple[int, int]  # a stretch of time (its number in FaultTimeline.cells), and a node
+Place = tuple[int, int]  # a time segment (an index in FaultTimeline.cells) and a node
 
 
 class HistoryColumns(list[Operation]):
-    """The operations of a history, and arrays with a value for each of them.
+    """A list of operations that also has arrays with one entry per operation.
 
-    Times, in microseconds: `due`, `invoke`, `complete`, `deadline` (NEVER_US where there is none).
-    Flags: `ok` (answered in time), `said_ok` (answered at all by `ok`), `unanswered`, `final`,
-    `is_read`. `node` is -1 where it is not known.
-    `of["read"]`, `of["write"]`, `of[""]`: which operations are of that kind, without final reads.
+    Attributes:
+        due, invoke, complete, deadline: Times in microseconds, or `NEVER_US` if there is none.
+        ok: Whether the operation got a valid response before its deadline.
+        said_ok: Whether the operation has the type `ok`, even if the response was late.
+        unanswered, final, is_read: Whether the operation timed out, is a final read, or is a read.
+        node: The node that received the operation, or -1 if the node is unknown.
+        of: Masks that select the reads (`"read"`), writes (`"write"`) or both (`""`), without the
+            final reads.
     """
 
     def __init__(self, history: Sequence[Operation]) -> None:
@@ -58,7 +62,7 @@ class HistoryColumns(list[Operation]):
         self.of = {"": ~self.final, "read": reads & ~self.final, "write": ~(reads | self.final)}
 
     def places(self, calendar: FaultTimeline) -> tuple[list[Place], Times]:
-        """The places at which something was due; and by operation the number of its place."""
+        """Return all (time segment, node) pairs, and the index of the pair of each operation."""
         if self._places is None or self._places[0] is not calendar:
             nodes = sorted(set(self.node.tolist()))
             cell = np.searchsorted(_times(calendar.edges), self.due, side="right")
@@ -68,13 +72,15 @@ class HistoryColumns(list[Operation]):
         return self._places[1:]
 
     def clusters(self, initial: Any) -> ValueClusters | None:
-        """The clusters of capray.checkers.linearizability.zones."""
+        """Group the operations by the value that they wrote or read, and cache the result (see
+        capray.checkers.linearizability.zones).
+        """
         if self._clusters is None or self._clusters[0] is not initial:
             self._clusters = initial, build_value_clusters(self, initial)
         return self._clusters[1]
 
     def only(self, chosen: Flags) -> HistoryColumns:
-        """Some of the operations."""
+        """Return a new `HistoryColumns` with the operations that the mask `chosen` selects."""
         part = HistoryColumns.__new__(HistoryColumns)
         part.extend(compress(self, chosen.tolist()))
         for name, column in vars(self).items():
@@ -87,13 +93,16 @@ class HistoryColumns(list[Operation]):
 
 
 def with_columns(history: Sequence[Operation]) -> HistoryColumns:
-    """The history with its columns, made where it has none."""
+    """Return `history` as `HistoryColumns`, building the arrays only if it has none yet."""
     return history if isinstance(history, HistoryColumns) else HistoryColumns(history)
 
 
 class ReadTally(NamedTuple, Generic[Found]):
-    """The reads of a phase and side, without final ones: how many were meant and answered, and what
-    was found of the stale ones."""
+    """The reads of one phase and side, excluding final reads.
+
+    `meant` counts the scheduled reads and `answered` the successful reads. `stale` has one finding
+    per stale read.
+    """
 
     phase: str
     side: str
@@ -105,8 +114,11 @@ class ReadTally(NamedTuple, Generic[Found]):
 def tally_reads_by_phase_and_side(
     ops: HistoryColumns, calendar: FaultTimeline, stale: Mapping[int, Found] | None
 ) -> Iterator[ReadTally[Found]]:
-    """The reads of each phase and side. `stale`: findings by position; null: not known which are
-    stale, and then no read is counted."""
+    """Yield a tally of the reads for each combination of phase and side.
+
+    `stale` maps the position of each stale read to a finding. If `stale` is None, the stale reads
+    are unknown and all tallies are empty.
+    """
     places, place = ops.places(calendar)
     reads = ops.is_read & ~ops.final
     meant = np.bincount(place[reads], minlength=len(places)).tolist()
@@ -127,7 +139,7 @@ def tally_reads_by_phase_and_side(
 
 
 def clusters_of(history: Sequence[Operation], initial: Any) -> ValueClusters | None:
-    """The clusters of a history, made where it has none."""
+    """Group a history's operations by value, reusing the cached groups of a `HistoryColumns`."""
     if isinstance(history, HistoryColumns):
         return history.clusters(initial)
     return build_value_clusters(history, initial)
@@ -138,4 +150,4 @@ def _times(column: list[int]) -> Times:
 
 
 def _flags(column: list[bool]) -> Flags:
-    return np.frombuffer(bytes(column), bool)  # a third of what np.array takes
+    return np.frombuffer(bytes(column), bool)  # three times as fast as np.array

@@ -1,8 +1,8 @@
-"""The times in which each node announced that it led.
+"""The intervals in which each node considered itself the leader.
 
-Decides: when a node's reign begins and ends. Others may not follow it
-(capray.measures.service.leaders).
-May not know: policies, measures.
+An interval starts when a node announces the leader role, and ends when the node announces another
+role or crashes. capray.measures.service.leaders additionally checks whether such a leader could
+reach a majority.
 """
 
 from __future__ import annotations
@@ -16,8 +16,10 @@ LEADER = "leader"
 
 
 def leadership_spans(record: Record, node: int | None = None) -> Iterator[tuple[int, int, int]]:
-    """When a node took itself for the leader: from, until, the node. Null: all nodes, one after
-    another."""
+    """Yield (start, end, node) for each interval in which `node` considered itself the leader.
+
+    If `node` is None, the intervals of all nodes are yielded, node by node.
+    """
     if node is None:
         for each in range(record.nodes):
             yield from leadership_spans(record, each)
@@ -36,5 +38,7 @@ def leadership_spans(record: Record, node: int | None = None) -> Iterator[tuple[
 
 
 def leaders_at(record: Record, at_us: int) -> list[int]:
-    """The nodes that take themselves for the leader: several where a cut has left each side one."""
+    """Return the nodes that consider themselves the leader at `at_us`. A split brain gives
+    several.
+    """
     return [node for begins, ends, node in leadership_spans(record) if begins <= at_us < ends]

@@ -1,19 +1,18 @@
-"""The phases of a trial, the sides of a cut, and the times at which nodes had failed.
+"""Assign operations to phases, partition sides and kinds, and name result columns after them.
 
-Decides: to which phase, side and kind an operation counts, and how columns are named after them.
-May not know: versions, verdicts.
-Source: docs/measures.md, "How column names are formed".
+An operation belongs to the phase in which it was scheduled (`intended`, or `invoke` if no scheduled
+time was recorded). The phases are `before` the first fault, `during` a fault window [at, until),
+and `after` for any other time. An operation that is in flight when a partition starts counts as
+`before`, so availability in that phase can be slightly below 1. With several faults, `during_1`,
+`during_2` and so on are the individual windows.
 
-An operation belongs to the phase in which it was *due* (`intended`; `invoke` where nobody recorded
-that): `before` the first fault, `during` (inside a fault window, [at, until)), `after` (any other
-time). So an operation that was under way when the cut came counts as `before`, and is what keeps
-availability there from being exactly 1. `during_1`, `during_2`, ... are the windows one by one,
-where there are several.
+A node's side is its group in the most recently started partition, or in the first partition if none
+has started yet. `majority` is a group with more than half of the nodes, and `minority` is all other
+nodes. If no group has a majority, each side is named after its members (`n0n1`) and has columns
+only for `during`. `largest` is the largest group, or the union of the largest groups if they are
+equal in size.
 
-A node's side is its group in the cut that is open or was the last to begin (before the first cut:
-in the first). `majority` is a group of more than half of the nodes, `minority` all other nodes;
-where no group is that large, sides are named by their members (`n0n1`), and only `during`.
-`largest` is the largest group, or all of the largest where several are equally large.
+docs/measures.md explains the column names to users.
 """
 
 from __future__ import annotations
@@ -34,47 +33,53 @@ PHASES = ("", "before", "during", "after")
 SIDES = ("", "majority", "minority", "largest")
 KINDS = ("", "read", "write")
 NO_KEY = "key-does-not-exist"  # Maelstrom's error 20
-# what a store does only under a condition, and the errors that say that it does not hold
+# Conditional operations, and the errors that mean that the condition was not met.
 CONDITIONAL = frozenset(("cas", "dequeue", "acquire", "release", "transfer"))
 NO = re.compile(
     r"did-not-succeed|precondition|match|differ|exist|empty|held|insufficient|negative",
     re.IGNORECASE,
 )
-# errors of clients that had no answer
+# The errors that a client reports when it received no response.
 GIVEN_UP = frozenset(("timeout", "client_timeout", "connect-timeout", "connection reset"))
 READS = frozenset(("read", "get", "poll"))
 Groups = tuple[tuple[int, ...], ...]
-Span = tuple[int, int]  # from, until
+Span = tuple[int, int]  # start and end time
 
 
 def intended_start_us(op: Operation) -> int:
-    """When an operation was meant to be asked, microseconds."""
+    """Return the scheduled start of an operation in microseconds."""
     return op.invoke if op.intended is None else op.intended
 
 
 def kind_of(op: Operation) -> str:
-    """`read`, or `write` for all that may change something."""
+    """Return `read` for a read-only operation, and `write` for any other operation."""
     return "read" if op.f in READS else "write"
 
 
 def is_negative_response(op: Operation) -> bool:
-    """Did the store answer that a condition does not hold, or that there is no such key? Jepsen's
-    clients tell that as a `fail`, without an error or with one that names it."""
+    """Return whether the database answered that a condition failed or a key does not exist.
+
+    Jepsen clients record such a response as `fail`, either without an error or with an error that
+    names the reason.
+    """
     if op.type != "fail" or op.f not in CONDITIONAL:
         return op.type == "fail" and op.error is not None and NO_KEY in op.error
     return op.error is None or NO.search(op.error) is not None
 
 
 def is_ok(op: Operation) -> bool:
-    """Answered, by `ok` or by a no, and before its deadline where it has one."""
+    """Return whether an operation got a successful or valid negative response by its deadline."""
     return (op.type == "ok" or is_negative_response(op)) and (
         op.deadline is None or op.complete is None or op.complete <= op.deadline
     )
 
 
 def is_unanswered(op: Operation) -> bool:
-    """Was it given up without an answer? `info`, or a read that its client (not the store) ended:
-    at its deadline, or told so by `error`."""
+    """Return whether the client gave up on an operation without a response.
+
+    This covers operations of type `info`, and failed operations that reached their deadline or have
+    an error in `GIVEN_UP`.
+    """
     if op.type != "fail":
         return op.type == "info"
     return op.error in GIVEN_UP or (
@@ -84,7 +89,7 @@ def is_unanswered(op: Operation) -> bool:
 
 @lru_cache(maxsize=256)
 def sides_of(groups: Groups, nodes: int) -> dict[str, frozenset[int]]:
-    """The named sides of a cut; empty without groups."""
+    """Return the nodes on each named side of a partition into `groups`."""
     if not groups:
         return {}
     size = max(map(len, groups))
@@ -99,14 +104,14 @@ def sides_of(groups: Groups, nodes: int) -> dict[str, frozenset[int]]:
 
 
 def span_of(fault: FaultWindow) -> Span:
-    """When a fault was in force; until NEVER_US where it never ended."""
+    """Return the start and end of a fault. The end is `NEVER_US` if the fault never ended."""
     return fault.at, NEVER_US if fault.until is None else fault.until
 
 
 def fault_spans_by_node(
     faults: Iterable[FaultWindow], kinds: Container[str]
 ) -> dict[int, list[Span]]:
-    """By node when it had a fault of these kinds."""
+    """Return, for each node, the intervals in which a fault of one of `kinds` affected the node."""
     spans: dict[int, list[Span]] = {}
     for fault in faults:
         for node in fault.nodes if fault.kind in kinds else ():
@@ -115,15 +120,19 @@ def fault_spans_by_node(
 
 
 def with_latest_ends(spans: Iterable[Span]) -> list[Span]:
-    """The spans by their beginnings, each with the latest end up to there. So one search, for the
-    last span begun, tells whether any span still lasts."""
+    """Sort intervals by start, and replace each end with the latest end so far.
+
+    One binary search then shows whether any interval covers a given instant.
+    """
     ordered = sorted(spans)
     return list(zip([since for since, _ in ordered], accumulate((b for _, b in ordered), max)))
 
 
 def active_spans_at(spans: Sequence[Span], edges: Iterable[int]) -> Iterator[tuple[int, ...]]:
-    """For each instant of `edges`, which ascend and have all limits of the spans among them, the
-    numbers of the spans [from, until) that it lies in."""
+    """Yield, for each instant in `edges`, the indices of the half-open intervals that contain it.
+
+    `edges` must be sorted and must include every start and end of the intervals.
+    """
     begins: dict[int, list[int]] = {}
     ends: dict[int, list[int]] = {}
     for number, (since, until) in enumerate(spans):
@@ -138,14 +147,18 @@ def active_spans_at(spans: Sequence[Span], edges: Iterable[int]) -> Iterator[tup
 
 
 class PhaseSegment(NamedTuple):
-    """One stretch of time in which neither phase nor sides change."""
+    """A time segment in which neither the phases nor the partition sides change."""
 
     phases: frozenset[str]
     sides: dict[str, frozenset[int]]
 
 
 class FaultTimeline:
-    """A trial's fault windows, as the measures need them."""
+    """A trial's fault windows, divided into time segments with constant phases and sides.
+
+    `edges` holds the sorted boundaries of the faults, and `cells` the segments before, between and
+    after those boundaries.
+    """
 
     def __init__(self, faults: Sequence[FaultWindow], nodes: int) -> None:
         self.faults = list(faults)
@@ -159,7 +172,9 @@ class FaultTimeline:
         self.down = {node: with_latest_ends(spans) for node, spans in down.items()}
 
     def _cell(self, at: int, inside: tuple[int, ...]) -> PhaseSegment:
-        """The stretch that begins at an instant; `inside`: the numbers of the faults there."""
+        """Build the segment that starts at `at`, where the faults with indices `inside` are
+        active.
+        """
         phases = set()
         if self.faults:
             phases = {"during"} if inside else {"before" if at < self.edges[0] else "after"}
@@ -171,12 +186,12 @@ class FaultTimeline:
 
     @property
     def begins(self) -> int | None:
-        """When the first fault begins; null without faults."""
+        """The start time of the first fault, or None if there are no faults."""
         return min((f.at for f in self.faults), default=None)
 
     @property
     def heals(self) -> int | None:
-        """When the last fault has ended; null without faults, or where one never ended."""
+        """The end time of the last fault, or None if there are no faults or a fault never ended."""
         ends = [f.until for f in self.faults]
         return (
             max((end for end in ends if end is not None), default=None)
@@ -185,22 +200,25 @@ class FaultTimeline:
         )
 
     def failed(self, node: int | None, since: int, until: int) -> bool:
-        """Was `node` down (crashed, paused or wiped) at any time in [since, until]?"""
+        """Return whether `node` was crashed, paused or wiped at any time in [since, until]."""
         spans = [] if node is None else self.down.get(node, [])
         begun = bisect_right(spans, until, key=lambda span: span[0])
         return begun > 0 and since < spans[begun - 1][1]
 
     def up_at(self, at: int) -> frozenset[int]:
-        """The nodes that are not down at an instant."""
+        """Return the nodes that are up at time `at`."""
         return frozenset(node for node in range(self.nodes) if not self.failed_at(node, at))
 
     def failed_at(self, node: int, at: int) -> bool:
-        """Was `node` down at the instant `at`?"""
+        """Return whether `node` was crashed, paused or wiped at time `at`."""
         return self.failed(node, at, at)
 
     def serving_side(self) -> frozenset[int]:
-        """The largest side of the first fault: of its groups if it is a cut, else the nodes that it
-        does not take down."""
+        """Return the nodes that are expected to keep serving during the first fault.
+
+        For a partition these are the largest side, and otherwise the nodes that the fault leaves
+        up.
+        """
         first = min(self.faults, key=lambda f: f.at)
         if first.groups:
             return sides_of(first.groups, self.nodes)["largest"]
@@ -209,7 +227,7 @@ class FaultTimeline:
         )
 
     def narrowings(self) -> Iterator[tuple[str, str]]:
-        """All (phase, side) pairs that have columns; "" stands for all phases, all sides."""
+        """Yield each (phase, side) pair that has result columns. "" means all phases or sides."""
         for phase in PHASES:
             for side in SIDES:
                 yield phase, side
@@ -223,8 +241,11 @@ class FaultTimeline:
                 yield f"during_{i + 1}", ""
 
     def places(self, found: Sequence[tuple[int, int]]) -> dict[tuple[str, str], list[int]]:
-        """For each of `narrowings` which of some places belong to it, by their numbers. A place is
-        a stretch of time (its number in `cells`) and a node."""
+        """Return, for each (phase, side) pair, the indices of the entries of `found` that it
+        covers.
+
+        Each entry of `found` is the index of a time segment in `cells` and a node.
+        """
         fitting: dict[tuple[str, str], list[int]] = {pair: [] for pair in self.narrowings()}
         for number, (cell, node) in enumerate(found):
             phases, sides = self.cells[cell]
@@ -237,7 +258,8 @@ class FaultTimeline:
 
 @lru_cache(maxsize=4096)
 def metric_column_name(measure: str, phase: str = "", side: str = "", kind: str = "") -> str:
-    """A column's name: the measure, then phase, side and kind as far as narrowed; a unit stays
-    last."""
+    """Build a column name from a metric, phase, side and kind, keeping the unit `_us` at the
+    end.
+    """
     stem, unit = (measure[:-3], "_us") if measure.endswith("_us") else (measure, "")
     return "_".join(part for part in (stem, phase, side, kind) if part) + unit

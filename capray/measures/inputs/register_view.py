@@ -1,7 +1,7 @@
-"""A history recorded elsewhere, as reads and writes of registers.
+"""Adapt an imported history to the register operations that the metrics expect.
 
-Decides: what its reads and writes are, and what each key held at first.
-May not know: files, faults.
+Histories from Jepsen and similar tools use `read` and `write` for several different workloads. This
+module normalizes register and log histories, and infers the initial value of the registers.
 """
 
 from __future__ import annotations
@@ -22,9 +22,12 @@ REGISTERS = ("register", "cas-register")
 
 
 def as_registers(history: Sequence[Operation]) -> list[Operation]:
-    """The operations, their values without the versions that some stores count; those of logs by
-    our names. Where reads and writes are another workload's (Jepsen's long-fork, say), writes are
-    called `update`: then no measure takes them for a register's."""
+    """Return an imported history in the form that the metrics expect.
+
+    Version numbers are removed from the values of versioned registers, and log operations get
+    capray's names. If the reads and writes belong to another workload (such as Jepsen's long-fork),
+    the writes are renamed to `update` so that no metric treats them as register writes.
+    """
     try:
         model = infer_model(history)
     except InputError:
@@ -41,7 +44,9 @@ def as_registers(history: Sequence[Operation]) -> list[Operation]:
 
 
 def initial_of(history: Sequence[Operation]) -> Any:
-    """The first value of each register, as far as the history tells."""
+    """Infer the initial value of the registers from a history, or return None for other
+    workloads.
+    """
     if {op.f for op in history} <= set(MODELS["cas-register"].functions):
         return infer_initial(history, MODELS["cas-register"])
     return None

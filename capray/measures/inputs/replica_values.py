@@ -1,6 +1,7 @@
-"""The values that each replica held at one instant, as people read them; and the logs at the end.
+"""Look up the values that each replica held at a given instant, and the final content of logs.
 
-Decides: which of a replica's versions are its newest then.  May not know: policies.
+The values are reconstructed from the versions in a trial's record, for example to evaluate the
+story expectation `A holds x = 1`.
 """
 
 from __future__ import annotations
@@ -21,10 +22,10 @@ __all__ = ["is_down", "leaders_at", "replica_values_at"]
 
 
 def replica_values_at(record: Record, key: str, at_us: int) -> dict[int, list[Any]] | None:
-    """The newest values of `key` on each replica at `at_us`: none, one, or siblings.
+    """Return the newest values of `key` on each replica at time `at_us`.
 
-    A replica whose process is down holds nothing to anyone, and is left out.
-    Null where the policy does not tell its versions.
+    Each list is empty, has one value, or has several siblings. Crashed replicas are omitted.
+    Returns None if the policy does not record replica versions.
     """
     if any(is_transaction_attempt(op) and key in op.value["rows"] for op in record.history):
         return _row_at(record, key, at_us)
@@ -40,13 +41,15 @@ def replica_values_at(record: Record, key: str, at_us: int) -> dict[int, list[An
     counted = any(
         op.key == key and op.f == "read" and _is_number(op.result) for op in record.history
     )
-    if of_key is not None and of_key.merges and counted:  # its updates are a counter's
+    if of_key is not None and of_key.merges and counted:  # the key is a counter
         return {node: [sum(values)] for node, values in held.items()}
     return held
 
 
 def _row_at(record: Record, row: str, at_us: int) -> dict[int, list[Any]] | None:
-    """The same of a row of transactions; null where nobody ever wrote or read it."""
+    """Return the value of a table row on each live replica at time `at_us`, or None if no
+    transaction read or wrote the row.
+    """
     steps = (step for op in record.history if is_transaction_attempt(op) for step in op.result)
     read = (step[2] for step in steps if step[1] == row and step[3] is None)
     written = (one.superseded[0] for one in record.versions or () if one.key == row)
@@ -57,17 +60,20 @@ def _row_at(record: Record, row: str, at_us: int) -> dict[int, list[Any]] | None
 
 
 def logs_at_end(record: Record) -> dict[str | None, dict[int, Any]]:
-    """Each log at the end, by offset: that of the replica whose last record is of the newest leader
-    and, of those, the furthest."""
+    """Return the final content of each log as a mapping from offset to value.
+
+    The content comes from the replica whose last record has the newest leader epoch, with ties
+    broken by the highest offset.
+    """
     logs: dict[tuple[str, int], dict[int, tuple[int, Any]]] = {}
     for one in record.versions or ():
-        if not one.key:  # back from a crash, it tells again what it has
+        if not one.key:  # after a restart, the replica reports its records again
             logs = {place: log for place, log in logs.items() if place[1] != one.node}
             continue
         log, (offset, epoch) = logs.setdefault((one.key, one.node), {}), one.order
         if one.kind == "merge":
             log[offset] = epoch, one.value
-        elif log.get(offset) == (epoch, one.value):  # a branch that was cut off
+        elif log.get(offset) == (epoch, one.value):  # the record was truncated
             del log[offset]
     furthest: dict[str | None, tuple[int, int, int]] = {}
     for (key, node), log in logs.items():
@@ -85,10 +91,10 @@ def _is_number(value: Any) -> bool:
 
 
 def _plain(values: list[Any]) -> list[Any]:
-    """Without tombstones, in an order of their own."""
+    """Return the values without tombstones, sorted by their text."""
     return sorted((one for one in values if not isinstance(one, Tombstone)), key=str)
 
 
 def is_down(record: Record, node: int, at_us: int) -> bool:
-    """Whether a node's process is down at an instant."""
+    """Return whether the process of `node` is down at time `at_us` because of a crash."""
     return any(a <= at_us < b for a, b in fault_spans_by_node(record.faults, CRASHES).get(node, ()))

@@ -1,22 +1,21 @@
-"""The versions of a record as intervals: since when and until when each replica held each write.
+"""Reconstruct the interval in which each replica held each write, from a record's versions.
 
-Decides: how a record's versions (apply, late, discard, merge, superseded) are read.
-May not know: phases, how a measure is made of it.
-Source: Version's contract in capray.record.
+`build_key_versions` replays the `Version` events of a record (see capray.record) into one
+`KeyVersions` per key. The metrics of lost writes, divergence and staleness use the result.
 
-A replica holds a version from its `apply` (or `late`: part of its order, never visible) until it
-discards it. A replica that was restarted after a crash holds what it announces at the instant of
-its restart, if it announces anything then; else what it held before. Where the crash took records
-of its journal, or none was ever written, its machine announces (a version without a key) that it
-holds nothing but what is told from then on. Versions that it held and that the store orders before
-an announced one of that key count as overwritten, though nobody recorded by what.
-
-A tombstone (value null) is known by its order, since nothing says whose delete it was: it takes
-part in what is newest, and is never lost or in conflict itself. Purging one leaves nothing of the
-key up to its order; versions it replaced are overwritten, not lost.
-
-A key with a `merge` is of a type whose updates commute: a replica's state is all that it holds, no
-version of it is the newest.
+- A replica holds a version from its `apply` event until it discards the version. A `late` version
+  is held in the same way, but never becomes visible.
+- A replica that announces versions at the instant of its restart holds only those versions.
+  Otherwise it keeps what it held before the crash. If the crash destroyed journal records or there
+  was no journal, the node emits a version without a key, which means that the replica starts empty.
+  Versions that the replica held and that are ordered before an announced version count as
+  overwritten.
+- A tombstone (a version with the value None) is identified by its position in the write order,
+  because it does not name its delete request. It can be the newest version, but is never counted as
+  lost or conflicting. Purging a tombstone removes all versions of the key up to that position, and
+  they count as overwritten rather than lost.
+- A key with `merge` events has commuting updates. A replica's state is then the set of all updates
+  that it holds, and no single version is the newest.
 """
 
 from __future__ import annotations
@@ -37,58 +36,66 @@ from capray.record.record import Operation, Record, Version
 
 
 class Tombstone(msgspec.Struct, frozen=True):
-    """A delete's place among the values of its key, where its null would say nothing."""
+    """Stands for a delete among the values of a key, and is identified by its write order."""
 
     deleted: tuple[int, ...]
 
 
-WORDS = frozenset((int, str))  # the types of most values: they stand for themselves
-# One version on one replica: the write's number, when it got there, when it was discarded (plain
-# tuples: there are tens of thousands).
+WORDS = frozenset((int, str))  # the most common value types, which need no conversion
+# One version on one replica: the write's number, its arrival time and the time when it was
+# discarded. This is a plain tuple for speed, because a trial has tens of thousands.
 Held = tuple[int, int, int]
 
 
 class ReplicaVersions(msgspec.Struct, eq=False):
-    """One key on one replica: since when it holds each write, which of them are its newest, and
-    what it has discarded."""
+    """The state of one key on one replica: the writes held, the newest writes, and the writes that
+    were discarded.
+    """
 
     since: dict[int, int] = {}
-    turns: dict[int, int] = {}  # in which turn, among all versions, it first had each
+    # the index in the record's versions at which each write first arrived
+    turns: dict[int, int] = {}
     newest: tuple[int, ...] = ()
-    # the newest was discarded and none told since: the latest one left is newest
+    # The newest write was discarded and nothing replaced it, so the latest remaining write is
+    # newest.
     uncovered: bool = False
-    # the values of `newest`, where they are one or none and all is as it was told; else None
+    # A cache for the fast path: the values of `newest` if there is at most one and nothing unusual
+    # has happened, and otherwise None.
     shown: tuple[Any, ...] | None = ()
-    replaced: dict[int, tuple[int, ...]] = {}  # what each write that was newest replaced here
-    above: dict[int, list[int]] | None = None  # from the other end, once one was discarded
+    replaced: dict[int, tuple[int, ...]] = {}  # the writes that each write replaced here
+    # the inverse of `replaced`, built at the first discard
+    above: dict[int, list[int]] | None = None
     gone: list[Held] = []
-    restarted: int = -1  # when
-    before: dict[int, int] = {}  # what it held then
+    restarted: int = -1  # the time of the last restart
+    before: dict[int, int] = {}  # the writes held before that restart
 
 
 class KeyVersions:
-    """One key's versions. Writes are numbered as they were first met; `rank` is the place of each
-    in the store's order."""
+    """The versions of one key on all its replicas.
+
+    Writes are numbered in order of first appearance. `rank` gives the position of each write in the
+    database's write order.
+    """
 
     def __init__(self, replicas: tuple[int, ...]) -> None:
         self.replicas = replicas
         self.number: dict[Hashable, int] = {}
-        self.born: list[int] = []  # when the write was invoked
-        self.acked: list[int | None] = []  # when its ok came; None: no ok
+        self.born: list[int] = []  # the invocation time of each write
+        self.acked: list[int | None] = []  # the time of acknowledgement, or None
         self.orders: list[tuple[int, ...]] = []
         self.rank: list[int] = []
-        self.merges = False  # its updates commute
-        # updates that clients asked to take back, and some replica did
+        self.merges = False  # whether the key's updates commute
+        # the set elements that a replica removed at a client's request
         self.removed: set[int] = set()
-        # pairs that were newest on one replica at once, the lower number first
+        # pairs of writes that were newest on one replica at the same time, lower number first
         self.siblings: set[tuple[int, int]] = set()
-        self.deletes: set[int] = set()  # those of the writes that are tombstones
-        self.purged: dict[int, set[int]] = {}  # node -> the writes that it forgot with a tombstone
-        self.on: dict[int, ReplicaVersions] = {}  # by node; a hint's keeper is no replica
+        self.deletes: set[int] = set()  # the writes that are tombstones
+        self.purged: dict[int, set[int]] = {}  # by node, the writes purged with a tombstone
+        self.on: dict[int, ReplicaVersions] = {}  # by node; storing a hint does not count
         self._kept: dict[frozenset[int], set[int]] = {}
 
     def write(self, value: Hashable, invoked: int, acked: int | None = None) -> int:
-        """The number of a value's write, a new one where it was not met before."""
+        """Return the number of the write with this value, registering the write if it is new."""
         number = self.number.get(value)
         if number is None:
             number = self.number[value] = len(self.born)
@@ -98,7 +105,7 @@ class KeyVersions:
         return number
 
     def restart(self, node: int, at: int) -> None:
-        """The replica begins anew and will announce its versions."""
+        """Clear a restarted replica, which is about to announce the versions that it recovered."""
         replica = self.on.get(node)
         if replica is not None:
             replica.gone += [(write, since, at) for write, since in replica.since.items()]
@@ -107,15 +114,17 @@ class KeyVersions:
             replica.newest, replica.shown, replica.uncovered = (), None, False
 
     def forget_newest(self, node: int) -> None:
-        """The replica was restarted and did not say what it holds: which of it was newest is not
-        known any more."""
+        """Mark a replica's newest version as unknown, after a restart without an announcement."""
         replica = self.on.get(node)
         if replica is not None:
             replica.newest, replica.shown, replica.uncovered = (), None, False
 
     def follow(self, turn: int, version: Version) -> bool:
-        """Take in the usual version: a client's write, new to the replica, that comes late or
-        replaces exactly its newest values. For any other do nothing and return False."""
+        """Apply a version on the fast path, and return whether the fast path could handle it.
+
+        The fast path handles a client's write that is new to the replica and either is `late` or
+        replaces exactly the replica's newest values. Any other version changes nothing.
+        """
         value = version.value
         replica = self.on.get(version.node)
         if replica is None or value.__class__ not in WORDS:
@@ -144,8 +153,10 @@ class KeyVersions:
         order: tuple[int, ...],
         older: list[int] | None,
     ) -> None:
-        """The replica has applied a write as (one of) its newest, in place of `older`; None: it
-        came late."""
+        """Record that a replica applied a write as a newest version that replaces `older`.
+
+        If `older` is None, the replica holds the write without making it a newest version.
+        """
         replica = self.on.get(node)
         if replica is None:
             replica = self.on[node] = ReplicaVersions()
@@ -169,21 +180,21 @@ class KeyVersions:
         replica.newest, replica.shown, replica.uncovered = newest, None, False
 
     def include(self, node: int, at: int, turn: int, write: int, order: tuple[int, ...]) -> None:
-        """The replica has taken an update in, beside all that it holds."""
+        """Record that a replica merged a commuting update into its state."""
         self.merges = True
         self.hold(node, at, turn, write, order, None)
         self.on[node].replaced.setdefault(write, ())
 
     def remove(self, node: int, at: int, write: int) -> None:
-        """The replica has taken an element away, as a client asked it or a peer: that is no
-        loss."""
+        """Record that a replica removed a set element on request, which is not a lost write."""
         self.merges = True
         self.removed.add(write)
         self.discard(node, at, write)
 
     def discard(self, node: int, at: int, write: int) -> None:
-        """The replica has dropped a write with a branch of its history, and with it what it had
-        replaced."""
+        """Record that a replica rolled back a write, and unlink it from the writes that replaced
+        it.
+        """
         replica = self.on.get(node)
         if replica is None:
             return
@@ -203,8 +214,7 @@ class KeyVersions:
             )
 
     def purge(self, node: int, at: int, order: tuple[int, ...]) -> None:
-        """The replica has forgotten a tombstone of that order, and with it all of the key up to
-        there."""
+        """Record that a replica purged a tombstone and all versions of the key up to `order`."""
         replica = self.on.get(node)
         if replica is not None:
             gone = {write for write in replica.since if self.orders[write] <= order}
@@ -214,7 +224,7 @@ class KeyVersions:
             self.purged.setdefault(node, set()).update(gone)
 
     def tombstones(self, node: int) -> list[int]:
-        """The tombstones that are newest on a replica."""
+        """Return the tombstones among a replica's newest versions."""
         replica = self.on.get(node)
         return (
             []
@@ -223,7 +233,7 @@ class KeyVersions:
         )
 
     def newest(self, node: int) -> list[Hashable]:
-        """The values that are newest on a replica; all that it holds, where updates commute."""
+        """Return a replica's newest values, or all its values if the key's updates commute."""
         replica = self.on.get(node)
         if replica is None:
             return []
@@ -233,13 +243,13 @@ class KeyVersions:
         return [value for value, write in self.number.items() if write in held]
 
     def close(self) -> None:
-        """No more versions: rank the orders."""
+        """Compute the rank of each write. Call this after the last version has been added."""
         place = {order: i for i, order in enumerate(sorted(self.orders))}
         self.rank = [place[order] for order in self.orders]
 
     @cached_property
     def held(self) -> dict[int, list[Held]]:
-        """By node all it ever held, once `close`d."""
+        """Every interval in which each node held a write. Valid only after `close`."""
         return {
             node: replica.gone + [(write, at, NEVER_US) for write, at in replica.since.items()]
             for node, replica in self.on.items()
@@ -247,14 +257,16 @@ class KeyVersions:
 
     @cached_property
     def turns(self) -> Times:
-        """In which turn each replica of `on` first had each write: a row a write, NEVER_US for
-        never."""
+        """The version index at which each replica in `on` (column) first had each write (row), or
+        `NEVER_US` if the write never arrived.
+        """
         return self._table([replica.turns for replica in self.on.values()])
 
     @cached_property
     def origins(self) -> list[tuple[int, int]]:
-        """The writes in the order in which they were first applied, each with the column, in
-        `turns`, of the replica that was the first."""
+        """The writes in order of first application, each with the column in `turns` of the replica
+        that applied the write first.
+        """
         if not self.on:
             return []
         first, columns = self.turns.min(axis=1), self.turns.argmin(axis=1)
@@ -263,8 +275,9 @@ class KeyVersions:
 
     @cached_property
     def since(self) -> Times | None:
-        """Since when each of `replicas` holds each write, in the same way; None where something was
-        discarded."""
+        """The time from which each replica (column) holds each write (row), or None if any replica
+        discarded a write.
+        """
         replicas = [self.on.get(node) for node in self.replicas]
         if any(replica is not None and replica.gone for replica in replicas):
             return None
@@ -281,12 +294,15 @@ class KeyVersions:
 
     @property
     def visible(self) -> set[int]:
-        """The writes that were newest on some replica."""
+        """The writes that were the newest version on some replica at some time."""
         return set().union(*[replica.replaced for replica in self.on.values()])
 
     def kept(self, surviving: frozenset[int]) -> set[int]:
-        """The writes in the order that the surviving replicas keep: what they hold at the end, and
-        whatever that replaced, step by step; and what was removed on request."""
+        """Return the writes that survive on the replicas `surviving`.
+
+        These are the writes that those replicas hold at the end or have purged, the elements that
+        were removed on request, and all writes that any of these transitively replaced.
+        """
         found = self._kept.get(surviving)
         if found is None:
             found = self._kept[surviving] = self.removed.union(
@@ -306,8 +322,11 @@ class KeyVersions:
 
 
 def build_key_versions(record: Record) -> dict[str, KeyVersions] | None:
-    """Every key's holdings; null where versions are not known, as of a policy that tells of none
-    though it acknowledges writes. Keys with a placement come first, in its order."""
+    """Replay a record's versions into one `KeyVersions` per key.
+
+    Keys with a replica placement come first, in the order of the placement. Returns None if
+    versions are unknown, which includes a policy that acknowledges writes but reports no versions.
+    """
     if (
         record.versions is None
         or not record.versions
@@ -327,7 +346,7 @@ def build_key_versions(record: Record) -> dict[str, KeyVersions] | None:
         if version.value is None and version.kind == "merge":
             for one in version.superseded if of_key is not None else ():
                 of_key.remove(version.node, version.at, of_key.write(canonical(one), version.at))  # type: ignore[union-attr]
-        elif version.key:  # without a key a replica only says that it is back, and holds nothing
+        elif version.key:  # a version without a key only announces a restart
             if of_key is None:
                 of_key = keys[version.key] = KeyVersions(everywhere)
             _take_in(of_key, turn, version)
@@ -337,7 +356,7 @@ def build_key_versions(record: Record) -> dict[str, KeyVersions] | None:
 
 
 def _take_in(of_key: KeyVersions, turn: int, version: Version) -> None:
-    """Take in what a replica told of a key."""
+    """Apply one version event of any kind to a key's state. This is the slow path."""
     at, node, kind = version.at, version.node, version.kind
     if kind == "purge":
         of_key.purge(node, at, version.order)
@@ -363,7 +382,9 @@ def _take_in(of_key: KeyVersions, turn: int, version: Version) -> None:
 
 
 def restarts_of(record: Record) -> dict[int, list[int]]:
-    """For each node when it came back, the latest first: from crashes, or as it says itself."""
+    """Return the restart times of each node, latest first, from crashes that ended and from the
+    nodes' own announcements.
+    """
     ended = [fault for fault in record.faults if fault.until is not None]
     back = {
         node: {until for _, until in spans}
@@ -378,15 +399,15 @@ def restarts_of(record: Record) -> dict[int, list[int]]:
 def _restarted(
     keys: dict[str, KeyVersions], restarts: dict[int, list[int]], version: Version
 ) -> None:
-    """Begin a replica anew with the first version since its restart."""
+    """Reset a replica's state if `version` is its first version since a restart."""
     node, at = version.node, version.at
     if at < restarts[node][-1]:
         return
-    while restarts[node] and restarts[node][-1] <= at:  # crashes that overlap end as one
+    while restarts[node] and restarts[node][-1] <= at:  # overlapping crashes count once
         back = restarts[node].pop()
     if not restarts[node]:
         del restarts[node]
-    # without a key, and not by `apply`, the replica says that it holds what it held
+    # A version without a key, of a kind other than `apply`, means that the replica kept its data.
     announces = at == back and (version.key or version.kind == "apply")
     for of_key in keys.values():
         if announces:

@@ -1,15 +1,11 @@
-"""The replicas that a client could still read at the end of a trial, and so the writes that are
-kept.
+"""Determine which writes survive a trial, from the replicas that still serve reads at its end.
 
-Decides: who serves at the end, for each key.
-May not know: policies by their names.
+- If there are live leaders at the end, those leaders serve. Another replica also serves a key if a
+  last read of the key returned that replica's newest value, as with a standby that answers reads.
+- If there is no leader, as in a leaderless database, every live replica serves.
 
-- Where somebody leads at the end, the leaders serve. Any other replica does too if a last read of
-  the key returned what is newest there: so does a standby that answers by itself.
-- Where nobody leads, as in a store without leaders, every replica that is up serves.
-
-A replica that is up and serves nobody may hold a branch of its own, which a deposed leader went on
-with. A write that is in such a branch alone is lost, though a copy of it exists.
+A live replica that serves no client may hold a diverged branch that a deposed leader wrote. A write
+that exists only in such a branch is lost, although a replica still stores it.
 """
 
 from __future__ import annotations
@@ -31,8 +27,9 @@ def surviving_writes(
     keys: Mapping[str, KeyVersions],
     calendar: FaultTimeline,
 ) -> dict[str, set[int]]:
-    """By key the writes that those who serve at the end hold, or have replaced, by their
-    numbers."""
+    """Return, for each key, the numbers of the writes that the serving replicas hold or have
+    replaced at the end of the trial.
+    """
     up = calendar.up_at(record.end)
     leaders = up.intersection(leaders_at(record, record.end - 1))
     if not leaders:
@@ -45,7 +42,7 @@ def surviving_writes(
 
 
 def _last_answers(history: HistoryColumns) -> dict[str | None, set[Hashable]]:
-    """By key the values that its last reads returned."""
+    """Return the values that the last reads of each key returned."""
     answers: dict[str | None, set[Hashable]] = {}
     for position in last_reads(history):
         read = history[position]
@@ -57,7 +54,7 @@ def _last_answers(history: HistoryColumns) -> dict[str | None, set[Hashable]]:
 def _shown_by(
     holdings: KeyVersions, replicas: frozenset[int], answers: set[Hashable]
 ) -> frozenset[int]:
-    """The replicas, of these, whose newest writes some client has read."""
+    """Return those `replicas` that have one of the values in `answers` as a newest version."""
     shown = {holdings.number[value] for value in answers if value in holdings.number}
     return frozenset(
         node

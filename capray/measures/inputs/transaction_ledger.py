@@ -1,7 +1,8 @@
-"""The books of a trial with transactions: which tries there were, and what each server has of them.
+"""The transaction attempts of a trial, and the committed transactions that each server has.
 
-Decides: whose books count in the end: those of the server that took the lead last.
-May not know: policies. A version of a row is ordered by (timeline, record, its transaction).
+A ledger is the state of one server at one instant. The final ledger belongs to the server that
+became primary last, and the bank metrics judge that ledger. The write order of a row version is the
+tuple (timeline, log record, transaction id).
 """
 
 from __future__ import annotations
@@ -18,22 +19,22 @@ BUSY = ("40001", "40P01", "55P03", "1213", "1205")
 
 
 def is_transaction_attempt(operation: Operation) -> bool:
-    """Whether it is a transaction of one of capray's applications."""
+    """Return whether an operation is a transaction of one of capray's built-in applications."""
     return operation.f == "txn" and isinstance(operation.value, dict) and "do" in operation.value
 
 
 def transaction_attempts(history: Sequence[Operation]) -> list[Operation]:
-    """Those transactions."""
+    """Return the operations of a history that are transactions of the built-in applications."""
     return [operation for operation in history if is_transaction_attempt(operation)]
 
 
 def has_written(operation: Operation) -> bool:
-    """Whether a try has changed a row, or would have."""
+    """Return whether a transaction attempt wrote a row, whether or not it then committed."""
     return any(step[0] == "w" for step in operation.result)
 
 
 def original_request(operation: Operation) -> tuple[str, str | None, Any]:
-    """What a client was asked: `f`, `key` and `value` of its request."""
+    """Return the function, key and value of the workload request that led to an operation."""
     value = operation.value
     if is_transaction_attempt(operation):
         return value["do"], ",".join(value["rows"]), value["amount"] or None
@@ -41,8 +42,11 @@ def original_request(operation: Operation) -> tuple[str, str | None, Any]:
 
 
 class ServerLedger(NamedTuple):
-    """What one server shows: its `transactions`; and of each row that they have written what it
-    held at `first`, and holds `now`."""
+    """The visible state of one server.
+
+    `transactions` holds the ids of its committed transactions. For each row that those transactions
+    wrote, `first` has the initial value and `now` the current value.
+    """
 
     transactions: set[int]
     first: dict[str, int]
@@ -50,7 +54,7 @@ class ServerLedger(NamedTuple):
 
 
 def ledger_at(record: Record, node: int, at_us: int) -> ServerLedger:
-    """A server's books at an instant; of one that is down, its last."""
+    """Return the ledger of `node` at time `at_us`. A crashed server keeps its last ledger."""
     restarts = [at for at in restarts_of(record).get(node, ()) if at <= at_us]
     since, shown = max(restarts, default=0), dict[tuple[str, int], Version]()
     for one in record.versions or ():
@@ -67,13 +71,16 @@ def ledger_at(record: Record, node: int, at_us: int) -> ServerLedger:
 
 
 def primary_at(record: Record, at_us: int) -> int:
-    """The server whose books count: of those that lead the one that first did so last; where none
-    does, the last that did."""
+    """Return the server whose ledger is authoritative at time `at_us`.
+
+    Among the current primaries, this is the server that was promoted for the first time most
+    recently. Without a current primary, it is the last server that was promoted.
+    """
     led = [node for begins, _, node in sorted(leadership_spans(record)) if begins <= at_us]
     now = leaders_at(record, min(at_us, record.end - 1))
     return max(now, key=led.index) if now else led[-1] if led else 0
 
 
 def final_ledger(record: Record) -> ServerLedger:
-    """The books that count at the end of a trial."""
+    """Return the ledger of the primary at the end of a trial."""
     return ledger_at(record, primary_at(record, record.end), record.end)

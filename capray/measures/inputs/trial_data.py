@@ -1,6 +1,7 @@
-"""The input of all measures: a history with its faults, and the rest of its trial's record.
+"""`TrialData`, the argument that every metric module receives.
 
-Decides: nothing. Each part is worked out once, when a measure first asks for it.
+It holds a history, its faults and optionally the rest of the trial's record. Intermediate results
+that several metrics need are computed on first use and then cached.
 """
 
 from __future__ import annotations
@@ -28,19 +29,20 @@ from capray.measures.inputs.surviving_writes import surviving_writes
 from capray.record.record import Operation, Record
 
 LOCKS = frozenset(("acquire", "release", "lost"))
-# these leave a value that nobody wrote, or many did: a total, a balance, nothing after a while
+# After these operations, a key's value (a total, a balance or an expired key) does not identify a
+# single write.
 UNWRITTEN = frozenset(("increment", "write-for", "txn"))
 REGISTER = frozenset(("read", "write", "delete", "cas"))
 LOG = frozenset(("append", "poll"))
-Needs = tuple[int | str, int | str]  # of replicas, by a read and a write: a number or a level
+Needs = tuple[int | str, int | str]  # replicas for a read and a write, as a count or level
 
 
 class TrialData:
-    """A history, its faults, and what every key held at first; with a record also what replicas
-    held and what was counted.
+    """A history with its faults, the initial value of its keys, and optionally its trial's record.
 
-    `history` leaves out a trial's locks, which are in `whole`. `needs`: how many replicas an
-    operation needs, where that is known."""
+    `whole` is the complete history, and `history` excludes the lock operations of remote clients.
+    `needs` gives the replicas that a read and a write require, if that is known.
+    """
 
     def __init__(
         self,
@@ -51,7 +53,7 @@ class TrialData:
         needs: Needs | None = None,
     ) -> None:
         self.whole: HistoryColumns = with_columns(history)
-        # a client in line for a lock neither reads nor writes, and waits as long as it takes
+        # A lock request is neither a read nor a write, and it may wait indefinitely.
         in_line = record is not None and record.visitors and self.whole.functions & LOCKS
         keep = np.array([op.f not in LOCKS for op in self.whole], bool) if in_line else None
         self.history = self.whole if keep is None else self.whole.only(keep)
@@ -62,31 +64,37 @@ class TrialData:
 
     @property
     def record(self) -> Record:
-        """The trial's record. Only a measure that is read from the history alone does without."""
+        """The trial's record. Metrics that need only the history must not access this property."""
         assert self._record is not None, "a measure of `H` reads no record"
         return self._record
 
     @property
     def from_boot(self) -> bool:
-        """Whether the cluster started with the history, as in every trial: a trial's record names
-        its scenario, and a real store was up before anyone recorded it."""
+        """Whether the history starts when the cluster boots.
+
+        This is true if the record names a scenario. The database of an imported history was already
+        running when the recording started.
+        """
         return self._record is not None and bool(self._record.scenario)
 
     @cached_property
     def logs(self) -> dict[str | None, Partition] | None:
-        """The log in each key, where keys are logs; else null."""
+        """The log of each key, or None if the keys are not append-only logs."""
         functions = self.history.functions
         asked = functions if self.from_boot else functions & {"poll"}
         if not asked or not functions <= LOG:
-            return None  # a list that is appended to, and read, is none
+            return None  # a list-append workload, for example, is not a log
         was_read = self.history.final.any()
         known = self._record is not None and self._record.versions and not was_read
         return partitions(self.history, logs_at_end(self.record) if known else {})
 
     @cached_property
     def keys(self) -> dict[str, KeyVersions] | None:
-        """What each replica held of every key; null where versions are not known, or hold more than
-        what was written, and of logs, whose values do not replace one another."""
+        """The versions that each replica held, by key.
+
+        This is None if versions are unknown, if values do not identify single writes, or if the
+        keys are logs, whose records do not replace each other.
+        """
         if self.logs is not None:
             return None
         if self.record.visitors and self.whole.functions & UNWRITTEN:
@@ -95,26 +103,30 @@ class TrialData:
 
     @cached_property
     def kept(self) -> dict[str, set[int]]:
-        """By key the writes that are not lost, by their numbers; none where versions are not
-        known."""
+        """The numbers of the surviving writes of each key. Empty if replica versions are
+        unknown.
+        """
         return surviving_writes(self.record, self.history, self.keys or {}, self.calendar)
 
-    # ---- what the history alone proves -----------------------------------------------------------
+    # ---- results that need only the history ------------------------------------------------------
     @cached_property
     def clusters(self) -> ValueClusters | None:
-        """The history's operations by the value that they wrote or read; null where those are not
-        distinct, or no register's."""
+        """The operations grouped by the value that they wrote or read, or None if the keys are not
+        registers or written values are not unique.
+        """
         ops = self.history
         return ops.clusters(self.initial) if ops.functions <= REGISTER else None
 
     @cached_property
     def gamma_us(self) -> int | None:
-        """`staleness.gamma_us` of the history."""
+        """The history's Gamma in microseconds, as computed by `staleness.gamma_us`."""
         return gamma_us(self.history, self.initial)
 
     @cached_property
     def doubtful(self) -> list[tuple[int, int]]:
-        """`staleness.possibly_stale_reads`; none where the history is linearizable."""
+        """The reads that might be stale or violate a session guarantee. Empty if the history is
+        linearizable.
+        """
         clusters = self.clusters
         return (
             []
@@ -124,7 +136,9 @@ class TrialData:
 
     @cached_property
     def stale(self) -> list[StaleRead] | None:
-        """`staleness.stale_reads` of the history."""
+        """The reads that the history alone proves stale, or None if written values are not
+        unique.
+        """
         if self.clusters is None:
             return stale_reads(self.history, self.initial)
         return filter_stale_reads(self.history, self.clusters, self.doubtful)
