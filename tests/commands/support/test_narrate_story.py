@@ -543,5 +543,5 @@ def test_the_page_of_an_incident_tells_its_steps(monkeypatch, capsys, tmp_path):
         (out / "report.html").unlink(missing_ok=True)
         assert call(monkeypatch, capsys, *command)[0] == 0
         page = (out / "report.html").read_text(encoding="utf-8")
-        assert "<p class=kicker>Eight seconds without network. " in page
+        assert "<p class=kicker>An eight-second network partition. " in page
         assert page.count('<span class="told">ok, but lost') == 1 and "One truth told?" in page

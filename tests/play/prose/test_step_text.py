@@ -43,7 +43,7 @@ def test_stores_that_differ_in_one_setting_are_called_by_it():
         "etcd with read consistency linearizable",
     ]
     named = build_stage_from_file(INCIDENTS / "etcd-stale-read.toml", [], [], {})
-    assert [store.title for store in named.stores] == ["Any machine may answer", "Most must agree"]
+    assert [store.title for store in named.stores] == ["Serializable reads", "Linearizable reads"]
     assert [store.title for store in build_stage_from_file(None, [], [], {}).stores] == [
         "Cassandra, 2 machines must agree",
         "Cassandra, one machine may answer",

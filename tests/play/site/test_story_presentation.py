@@ -63,8 +63,8 @@ def test_the_page_ends_with_the_answer_for_each_database(lost: StoryPresentation
     page = story_page(lost)
     ends = re.findall(r'class="end \w*" data-name="([^"]+)">([^<]+)', page)
     assert ends == [
-        ("Does not wait for a copy", "No: 1 write was lost"),
-        ("Waits for a copy", "Yes"),
+        ("Asynchronous standby", "No: 1 write was lost"),
+        ("Synchronous standby", "Yes"),
     ]
     assert "default-src 'none'" in page and "http" not in page.replace("http-equiv", "")
 
@@ -76,7 +76,10 @@ def test_the_card_shows_what_went_wrong_what_came_of_it_and_the_end(
     assert chosen[0] == "Somebody writes x = 2 at East." and len(chosen) == 3
     svg = ElementTree.fromstring(render_share_card(lost))
     assert svg.attrib["viewBox"] == "0 0 1200 630"
-    assert "A write that was answered ok never came back." in render_share_card(lost)
+    assert (
+        "A failover to an asynchronous standby loses an acknowledged write."
+        in render_share_card(lost)
+    )
     options = _for_kaleido(render_share_card(lost), Path("card.png"), AS_IT_IS)["opts"]
     assert (options["width"], options["height"], options["scale"]) == (1200, 630, 1.0)
 
