@@ -12,7 +12,7 @@ TEXTS = [
     *(path for path in sorted(ROOT.glob("capray/**/*.py")) if "_compat" not in path.parts),
 ]
 # Working papers that no clone has.
-PAPERS = re.compile(r"(?:DESIGN|METRICS|published|real_servers)\.md|\bshared[/]reference\b")
+PAPERS = re.compile(r"(?:DESIGN|METRICS|published|real_servers)\.md")
 FILE = re.compile(r"(?<![\w/.-])((?:capray|docs|tests|experiments)/[\w/.-]+\.\w+)")
 LINK = re.compile(r"\]\((?!https?:)([^)#\s]*)(?:#([^)\s]+))?\)")
 MODULE = re.compile(r"(?<![\w/.-])capray((?:\.[A-Za-z_]\w*)+)")

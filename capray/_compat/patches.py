@@ -65,9 +65,9 @@ def accept_both_definition_orders(module: ModuleType) -> None:
 def restore_duration_section(module: ModuleType) -> None:
     """Give `SweepOverview` its method `longer`, whose section the report no longer shows."""
 
-    def longer(overview: Any) -> str:
-        nodes, _ = overview.shown
-        partitions = [summary for (size, _), summary in overview.cuts.items() if size == nodes]
+    def longer(self: Any) -> str:
+        nodes, _ = self.shown
+        partitions = [summary for (size, _), summary in self.cuts.items() if size == nodes]
         if len(partitions) < 2:
             return ""
         draw = import_module("capray.report.figures.static.by_duration").draw_duration_panels

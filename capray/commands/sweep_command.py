@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING
 
 from capray.commands.support import options
 from capray.commands.support.options import command_line
+from capray.errors import warn_input
 
 if TYPE_CHECKING:
     from capray.sweep.grid import Sweep
@@ -44,8 +45,11 @@ def sweep(
     database: options.Databases = [],
     server_path: options.ServerPath = [],
 ) -> None:
-    """Run a sweep and draw its report. A killed sweep goes on where it stopped when it is started
-    again."""
+    """Run a sweep, and write its results and an HTML report with plots.
+
+    Without a file, this command runs the built-in partition sweep. An interrupted sweep resumes when
+    you run the same command again.
+    """
     from capray.commands.support.sweep_options import (
         engine_config_from_options,
         resolve_name_and_directory,
@@ -87,6 +91,8 @@ def _load_sweep(spec: Path | None, config: list[Path], scale: str, seeds: int | 
 
     if spec is None and not config:
         return build_partition_sweep(scale, seeds)
+    if scale != "default":
+        warn_input(f"--scale {scale} has no effect, because it applies only to the built-in sweep")
     raw = read_toml(spec) if spec else {}
     if config:
         from capray.commands.support.config_options import sweep_from_config

@@ -282,7 +282,7 @@ class Agent:
         if leader is None or not leader.primary:
             return False
         self.may_differ = False
-        if not self.instance.diverged(leader.timeline, leader.forks):
+        if not self.instance.diverged(leader.forks, leader.timeline):
             return False
         self.instance.stop(fast=True)
         yield Wait("", self.instance.start_takes())

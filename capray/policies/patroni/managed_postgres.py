@@ -152,24 +152,29 @@ class Instance(Server):
         super()._promoted()
         self.threads.tell("server")
 
-    def diverged(self, timeline: int, forks: tuple[Fork, ...]) -> bool:
+    def diverged(self, forks: tuple[Fork, ...], timeline: int | None = None) -> bool:
         """Return whether this server needs a rewind before it can follow a primary.
 
         `timeline` and `forks` are the primary's timeline and its history. A rewind is needed if
         this server is on a newer timeline, or has records past the point where the primary's
         history left this server's timeline (Patroni, rewind.py, _check_timeline_and_lsn)."""
-        return self.log.timeline > timeline or any(
+        is_newer = timeline is not None and self.log.timeline > timeline
+        return is_newer or any(
             later > self.log.timeline and fork < self.log.lsn for later, fork in forks
         )
 
     def copy_branch(
-        self, timeline: int, forks: tuple[Fork, ...], records: tuple[Entry, ...]
+        self, timeline: int, forks: tuple[Fork, ...], records: tuple[Entry, ...] | None = None
     ) -> None:
         """Run pg_rewind against a primary with this timeline, history and WAL.
 
         The records after the last common ancestor are dropped. Patroni remarks that pg_rewind
-        cannot always go back to an older timeline, but here it always succeeds."""
-        keep = self.log.common_ancestor(forks, records)
+        cannot always go back to an older timeline, but here it always succeeds. Without `records`, the
+        primary must be on a later timeline, because only its forks are compared."""
+        if records is None:
+            keep = min(self.log.lsn, *(lsn for later, lsn in forks if later > self.log.timeline))
+        else:
+            keep = self.log.common_ancestor(forks, records)
         for key, value, order in self.log.cut(keep, self.log.lsn):
             self.owner.discarded(key, value, order)
         self.log.timeline, self.log.forks = timeline, forks
