@@ -172,9 +172,9 @@ def _server_product(name: str, image: str, build: str, command: str, variables: 
     image_name = image.rpartition("/")[2].partition(":")[0]
     if _CLIENT_PROGRAM.search(command) and not _STARTS_SERVER.search(command):
         return ""
-    if _NOT_A_SERVER.search(image_name):
-        return ""
     by_keys, by_image = product_by_keys(variables), product_by_name(image_name)
+    if _NOT_A_SERVER.search(image_name) and not by_keys:
+        return ""
     if _NOT_A_SERVER.search(name) and not by_keys and (command or not by_image):
         return ""
     if by_keys and (not by_image or by_image in PRODUCTS[by_keys].manages):
