@@ -1,8 +1,9 @@
-"""The manual's tables that take hundreds of trials, most of them beside real servers.
+"""Generate the manual's tables that need hundreds of trials, mostly comparisons with real servers.
 
-They take some twenty minutes, so no quick test makes them again. Each has a seal in its mark instead,
-of its text, of the real numbers, and of what its experiment's first trial gives. A table is
-measured anew where its seal is broken, or with `python tests/test_docs_tables.py --measure`.
+These trials take about twenty minutes, so the tests do not rerun them. Instead, the comment that
+marks such a table carries a seal. The seal is a hash of the table's text, of the real measurements
+and of the result of the experiment's first trial. `python tests/test_docs_tables.py` reruns a table
+whose seal no longer matches, and with `--measure` it reruns every table.
 """
 
 from collections.abc import Callable, Sequence
@@ -33,7 +34,7 @@ from support.doc_pages import ROOT, rows
 from support.etcd_membership import gaps, trial
 from support.postgres_replay import reads_after_commits
 
-# name -> the words of `capray experiment`, and the real numbers that it is held against
+# Each experiment's arguments for `capray experiment`, and the real values that it is compared with.
 EXPERIMENTS = {
     "failover": ("postgres_failover --cut 120s --real not --seeds 16", []),
     "five": ("real_servers", measured_servers()),
@@ -45,58 +46,93 @@ EXPERIMENTS = {
     "mysql-innodb": ("mysql --only innodb", mysql.REAL),
     "transactions": ("transactions", transactions.MEDIANS),
 }
-# shown beside all that are not met
+# These Cassandra metrics are shown even if they match, because the page discusses them.
 OF_CASSANDRA = {
     ("cassandra_rf5_quorum", one) for one in ("av_dur_maj_r", "rec_first_ok_w", "p50_w")
 }
-KAFKA_FAULTS = ("follower_60", "kill_10", "leader_30", "unplug_30", "links_60")
-# the settings that are shown, each with one measure
+KAFKA_FAULTS = {
+    "follower_60": "A follower is partitioned for 60 s",
+    "kill_10": "The leader is killed for 10 s",
+    "leader_30": "The leader is partitioned for 30 s",
+    "unplug_30": "The leader's host is down for 30 s",
+    "links_60": "The leader cannot reach its followers for 60 s",
+}
+KAFKA_SETTINGS = {"acks1": "`acks=1`", "all_mi2": "`acks=all` and `min.insync.replicas=2`"}
+# Each shown scenario of the transactions experiment: its metric, and the descriptions of both.
 TRANSACTIONS = {
-    "read, write; read committed": "lost_updates",
-    "read, write; repeatable read": "refused",
-    "on call; read committed": "nobody",
-    "cut 60 s": "others_go_on",
-    "cut halfway": "paid_twice",
-    "synchronous": "forks",
-    "failover, asynchronous; idle 2 s": "gone",
+    "read, write; read committed": (
+        "lost_updates",
+        "Transfers that read and then write, at read committed",
+        "Lost updates per 1,000 commits",
+    ),
+    "read, write; repeatable read": (
+        "refused",
+        "Transfers that read and then write, at repeatable read",
+        "Serialization failures (% of attempts)",
+    ),
+    "on call; read committed": (
+        "nobody",
+        "Two doctors go off call, at read committed",
+        "Write skew (% of rounds)",
+    ),
+    "cut 60 s": (
+        "others_go_on",
+        "A client that holds row locks is partitioned for 60 s",
+        "Time until other clients get the locks (s)",
+    ),
+    "cut halfway": (
+        "paid_twice",
+        "A client is partitioned during its COMMIT and retries",
+        "Payments made twice (%)",
+    ),
+    "synchronous": (
+        "forks",
+        "Clients read on the primary and on a synchronous standby",
+        "Long forks per 1,000 commits",
+    ),
+    "failover, asynchronous; idle 2 s": (
+        "gone",
+        "An asynchronous standby is promoted during a partition",
+        "Acknowledged transfers lost",
+    ),
 }
 CUT = {"shape": "leader-minority", "for": "10s"}
 UNPLUGGED = {"shape": "unplug", "for": "30s"}
-# the store, what happens, the clients' side, what real clients met
+# Each case has the policy, a description, the fault, the clients' side and the real result.
 CLIENTS = (
-    ("etcd", "leader and another cut off for 10 s", CUT, None, "54–60"),
-    ("etcd", "the same, clients on their side", CUT, "minority", "0"),
-    ("etcd", "two followers cut off for 10 s", {**CUT, "shape": "majority"}, None, "60"),
-    ("etcd", "leader unplugged for 30 s", UNPLUGGED, None, "77–80"),
-    ("zookeeper", "leader and another cut off for 10 s", CUT, None, "10.8–12"),
-    ("zookeeper", "for 30 s, clients on their side", {**CUT, "for": "30s"}, "minority", "30.7"),
-    ("zookeeper", "leader unplugged for 30 s", UNPLUGGED, None, "18.5–20.1"),
-    ("zookeeper", "leader killed", {"kind": "crash-process", "for": "10s"}, None, "0.7–0.9"),
-)
-# the level, what it waits for, the percent of reads that a real standby answered stale
+    ("etcd", "The leader and a follower are partitioned for 10 s", CUT, None, "54–60"),
+    ("etcd", "The leader, a follower and the clients are partitioned for 10 s", CUT, "minority", "0"),
+    ("etcd", "Two followers are partitioned for 10 s", {**CUT, "shape": "majority"}, None, "60"),
+    ("etcd", "The leader is unplugged for 30 s", UNPLUGGED, None, "77–80"),
+    ("zookeeper", "The leader and a follower are partitioned for 10 s", CUT, None, "10.8–12"),
+    ("zookeeper", "The leader, a follower and the clients are partitioned for 30 s", {**CUT, "for": "30s"}, "minority", "30.7"),
+    ("zookeeper", "The leader is unplugged for 30 s", UNPLUGGED, None, "18.5–20.1"),
+    ("zookeeper", "The leader is killed", {"kind": "crash-process", "for": "10s"}, None, "0.7–0.9"),
+)  # fmt: skip
+# Each case has the level, what a commit waits for, and the real percentage of stale reads.
 COMMITS = (
-    ("off", "nothing: a crash takes up to 0.6 s of writes", None),
-    ("local", "the primary's disk", 64),
-    ("remote_write", "the standby's memory", 43),
-    ("on", "its disk", 6),
-    ("remote_apply", "its replay", 0),
+    ("off", "Nothing, so a crash loses up to 0.6 s of writes", None),
+    ("local", "The primary's disk", 64),
+    ("remote_write", "The standby's memory", 43),
+    ("on", "The standby's disk", 6),
+    ("remote_apply", "The standby's replay of the commit", 0),
 )
 D_STARTS = 15
 ONE_DEAD = f"1s crash D; 6s crash C; 9s add D; {D_STARTS}s restart D"
 NOT_STARTED = f"1s crash D; 6s add D; 9s crash C; {D_STARTS}s restart D"
 REMOVED = f"1s crash D; 6s crash C; 9s remove C; 10s add D; {D_STARTS}s restart D"
-# what is done, its steps and settings, real seconds without a write after the newcomer's start
+# Each case has a description, the steps, the settings and the real write outage in seconds.
 MEMBERS = (
-    ('one dead, `member add`: "unhealthy cluster"', ONE_DEAD, {}, "0"),
-    ("the same, unchecked", ONE_DEAD, {"strict_reconfig_check": False}, "0.8–3.6"),
-    ("one dead, removed, one added", REMOVED, {}, "0"),
-    ("one added and not started, one dies", NOT_STARTED, {}, "1.1–1.5"),
-    ("the same as a learner", NOT_STARTED, {"new_members": "learner"}, "0"),
-)
+    ('One member is down, and `member add` is rejected with "unhealthy cluster"', ONE_DEAD, {}, "0"),
+    ("One member is down, and a member is added with the health check turned off", ONE_DEAD, {"strict_reconfig_check": False}, "0.8–3.6"),
+    ("One member is down and is removed before a member is added", REMOVED, {}, "0"),
+    ("A member is added, and another member fails before the new member starts", NOT_STARTED, {}, "1.1–1.5"),
+    ("A learner is added, and another member fails before the learner starts", NOT_STARTED, {"new_members": "learner"}, "0"),
+)  # fmt: skip
 
 
 def asked(name: str) -> tuple[Study, Sweep]:
-    """An experiment, and its sweep."""
+    """Return the study and the sweep of an experiment."""
     experiment, *words = EXPERIMENTS[name][0].split()
     study, sweep, _ = parse_request(experiment, words)
     return study, sweep
@@ -104,7 +140,7 @@ def asked(name: str) -> tuple[Study, Sweep]:
 
 @cache
 def results(name: str) -> Path:
-    """Where an experiment's trials are; those of an earlier run serve while capray repeats them."""
+    """Run an experiment and return its directory. Stored trials are reused if they still hold."""
     sweep, place = asked(name)[1], ROOT / "results" / f"docs-{name}"
     try:
         run_sweep(sweep, place, engine="local")
@@ -114,94 +150,112 @@ def results(name: str) -> Path:
 
 
 def answers(name: str) -> Sequence[Answer]:
-    """What an experiment answers."""
+    """Run an experiment and return its answers."""
     return read_study_results(results(name)).answers
 
 
 def span(*numbers: float) -> str:
-    """From the least to the most, in tenths; once where they are alike."""
+    """Format the range of `numbers` with one decimal, or as one number if both ends are equal."""
     ends = (f"{round(one, 1):g}" for one in (min(numbers), max(numbers)))
     return "–".join(dict.fromkeys(ends))
 
 
-def cell(answer: Answer | None) -> str:
-    """The real median, if any, and the range of the trials; once where they are alike."""
+def simulated_cell(answer: Answer | None) -> str:
+    """Format the range of the simulated trials. The cell is empty if nothing was measured."""
     if answer is None or answer["least"] is None:
         return ""
-    trials = span(answer["least"], answer["most"])
-    if answer.published is None or span(answer.published) == trials:
-        return trials
-    return f"{span(answer.published)}; {trials}"
+    return span(answer["least"], answer["most"])
+
+
+def real_cell(answer: Answer | None) -> str:
+    """Format the median of the real runs. The cell is empty if nothing was measured."""
+    return "" if answer is None or answer.published is None else span(answer.published)
 
 
 def by_place(
     found: Sequence[Answer], place: Callable[[Answer], str], first: str, heads: dict[str, str]
 ) -> str:
-    """A row for each place, and a column for each measure that has a head."""
+    """Return a table with a row for each scenario, which `place` names under the heading `first`.
+
+    Each metric in `heads` gets a column of simulated values. If there are real values, each metric
+    also gets a column for those.
+    """
+    cells = {"": simulated_cell}
+    if any(one.published is not None for one in found):
+        cells = {", real": real_cell, ", simulated": simulated_cell}
     body = []
     for name, group in sorted(group_by(found, place).items()):
         known = {one.measure: one for one in group}
-        body.append((name, *(cell(known.get(measure)) for measure in heads)))
-    return rows((first, *heads.values()), body)
+        body.append((name, *(cell(known.get(key)) for key in heads for cell in cells.values())))
+    return rows((first, *(head + suffix for head in heads.values() for suffix in cells)), body)
+
+
+def fault_of(answer: Answer) -> str:
+    """Return the description of an answer's fault, without the name of the database."""
+    fault = answer.place.partition(": ")[2]
+    return (
+        fault[:1].upper() + fault[1:] if not fault.startswith(("etcd", "synchronous_")) else fault
+    )
 
 
 def failover() -> str:
-    """What each set-up of PostgreSQL gives up."""
-    heads = {"gap_majority": "seconds without a write", "lost": "acknowledged writes lost"}
-    return by_place(answers("failover"), lambda one: one["system"], "set-up", heads)
+    """Tabulate the write outage and the lost writes of each PostgreSQL configuration."""
+    heads = {"gap_majority": "Write outage (s)", "lost": "Acknowledged writes lost"}
+    return by_place(answers("failover"), lambda one: one["system"], "Configuration", heads)
 
 
 def beside_five() -> str:
-    """How many medians of the five stores are met, and those that are not."""
+    """Count the real medians of the five databases that match, and tabulate the other medians."""
     found = answers("five")
     body = [
         (
-            one["system"],
-            one["variant"],
-            f"`{one.measure}`",
-            f"{one.published:.3g}; {one.simulated:.3g}",
+            *(f"`{name}`" for name in (one["system"], one["variant"], one.measure)),
+            f"{one.published:.3g}",
+            f"{one.simulated:.3g}",
         )
         for one in found
         if one.within is False or (one["system"], one.measure) in OF_CASSANDRA
     ]
     judged = [one.within for one in found if one.within is not None]
     count = (
-        f"Of {len(judged)} real medians, {sum(judged)} are met. The others, and three of Cassandra:"
+        f"The simulation matches {sum(judged)} of the {len(judged)} real medians. The table lists "
+        "the medians that do not match,\nand three metrics of `cassandra_rf5_quorum` that are "
+        "[discussed below](#cassandra)."
     )
-    return f"{count}\n\n{rows(('store', 'cut', 'measure', 'real; simulated'), body)}"
+    heading = ("Configuration", "Partition", "Metric", "Real median", "Simulated median")
+    return f"{count}\n\n{rows(heading, body)}"
 
 
 def beside_patroni() -> str:
-    """Each measured setting of Patroni."""
-    heads = {"promoted": "new primary", "gap_majority": "without a write", "lost": "writes lost"}
-    return by_place(answers("patroni"), lambda one: one.place.partition(": ")[2], "fault", heads)
+    """Compare each fault that was measured on real Patroni hosts with the simulation."""
+    heads = {"promoted": "Promotion (s)", "gap_majority": "Write outage (s)", "lost": "Lost writes"}
+    return by_place(answers("patroni"), fault_of, "Fault", heads)
 
 
 def beside_kafka() -> str:
-    """Five faults, each under two settings."""
+    """Compare five faults of real Kafka brokers with the simulation, for two producer settings."""
 
     def place(one: Answer) -> str:
-        return f"{kafka.EVENTS[one['event']].says}; {kafka.SETTINGS[one['setting']].says}"
+        return f"{KAFKA_FAULTS[one['event']]}, with {KAFKA_SETTINGS[one['setting']]}"
 
     shown = [
         one
         for one in answers("kafka")
-        if one["event"] in KAFKA_FAULTS and one["setting"] in ("acks1", "all_mi2")
+        if one["event"] in KAFKA_FAULTS and one["setting"] in KAFKA_SETTINGS
     ]
-    heads = {"new_leader": "new leader", "gap_out": "no lasting write", "lost": "writes lost"}
-    return by_place(shown, place, "fault", heads)
+    heads = {"new_leader": "New leader (s)", "gap_out": "Write outage (s)", "lost": "Lost writes"}
+    return by_place(shown, place, "Fault", heads)
 
 
 def beside_mongodb() -> str:
-    """Our own runs of MongoDB."""
-    heads = {"elected": "new primary", "writable": "it takes writes", "lost": "writes lost"}
+    """Compare the MongoDB runs that were made for capray with the simulation."""
+    heads = {"elected": "Election (s)", "writable": "Accepts writes (s)", "lost": "Lost writes"}
     own = [one for one in answers("mongodb") if one.about.get("source") == "ours"]
-    shown = [one for one in own if one.measure in heads]
-    return by_place(shown, lambda one: one.place.partition(": ")[2], "fault", heads)
+    return by_place([one for one in own if one.measure in heads], fault_of, "Fault", heads)
 
 
 def mongodb_settings() -> str:
-    """What each setting of MongoDB gives up."""
+    """Tabulate the effect of a partition on each combination of write and read concern."""
     return rows(*tabulate_concerns(Results(results("mongodb")).rows()))
 
 
@@ -219,44 +273,56 @@ def beside_mysql(name: str) -> str:
 
 
 def beside_transactions() -> str:
-    """One measure each of a few settings."""
-    shown = [one for one in answers("transactions") if TRANSACTIONS.get(one.place) == one.measure]
-    body = [(one.place, transactions.MEASURES[one.measure], cell(one)) for one in shown]
+    """Compare one metric of each selected transaction scenario with the simulation."""
+    found = answers("transactions")
+    body = [
+        (*TRANSACTIONS[one.place][1:], real_cell(one), simulated_cell(one))
+        for one in found
+        if one.place in TRANSACTIONS and TRANSACTIONS[one.place][0] == one.measure
+    ]
     yes_or_no = ("others_refused", "is_done")
-    figures = (one for one in answers("transactions") if one.measure not in yes_or_no)
-    plain = [one.within for one in figures if one.published]
-    count = f"Of the {len(plain)} that are neither 0 nor a yes or no, {sum(map(bool, plain))} do.\n"
-    return (
-        counted(lambda: rows(("setting", "measure", "real; trials"), body), "transactions") + count
+    plain = [one.within for one in found if one.measure not in yes_or_no and one.published]
+    count = (
+        f"Without the values that are zero or only yes or no, {sum(map(bool, plain))} of "
+        f"{len(plain)} real values lie within that range.\n"
     )
+    table = rows(("Scenario", "Metric", "Real median", "Simulated range"), body)
+    return counted(lambda: table, "transactions") + count
 
 
 def commits() -> str:
-    """What each level of `synchronous_commit` waits for, and what that buys."""
+    """Tabulate the stale reads and the commit latency of each level of `synchronous_commit`."""
     body = []
     for level, waits, real in COMMITS:
         stale, took = reads_after_commits(level, 1200)
-        shown = "" if level == "off" else f"{real}; {100 * stale:.0f}"
-        body.append((f"`{level}`", waits, shown, f"{span(took / 1000)} ms"))
-    return rows(("`synchronous_commit`", "waits for", "% stale: real; here", "median"), body)
+        shown = ("", "") if level == "off" else (str(real), f"{100 * stale:.0f}")
+        body.append((f"`{level}`", waits, *shown, span(took / 1000)))
+    heading = (
+        "`synchronous_commit`",
+        "What a commit waits for",
+        "Stale reads, real (%)",
+        "Stale reads, simulated (%)",
+        "Median commit latency, simulated (ms)",
+    )
+    return rows(heading, body)
 
 
 def silent(steps: str, settings: dict[str, Any], seed: int) -> float:
-    """For how long after D's start nobody's write is answered; 0 where service had gone on."""
+    """Return the seconds from the start of member D until a write succeeds, or 0 without an outage."""
     record = trial(*steps.split("; "), seed=seed, **settings)
     return max([0.0, *(end - D_STARTS for begin, end in gaps(record) if begin < D_STARTS < end)])
 
 
 def beside_members() -> str:
-    """etcd's members, as they come and go."""
+    """Compare membership changes of a real etcd cluster with the simulation."""
     body = []
     for what, steps, settings, real in MEMBERS:
         body.append((what, real, span(*(silent(steps, settings, seed) for seed in range(16)))))
-    return rows(("steps", "real", "trials"), body)
+    return rows(("Scenario", "Write outage, real (s)", "Write outage, simulated (s)"), body)
 
 
 def met(policy: str, fault: dict[str, Any], side: str | None, seed: int) -> float:
-    """What five clients meet: etcd's percent answered, ZooKeeper's seconds without a write."""
+    """Simulate five clients. Return etcd's availability (%) or ZooKeeper's write outage (s)."""
     waits = {"arrivals": "blocking", "deadline": "60s"} if policy == "zookeeper" else {"rate": 5}
     clients = [{"name": "them", "count": 5, "beside": side}]
     raw = {"policy": policy, "clients": clients, "faults": [{**fault, "at": "5s"}]}
@@ -267,23 +333,26 @@ def met(policy: str, fault: dict[str, Any], side: str | None, seed: int) -> floa
 
 
 def beside_clients() -> str:
-    """Clients that know all servers."""
+    """Compare real client libraries that know all servers with the simulation."""
     body = []
     for policy, what, fault, side, real in CLIENTS:
         trials = span(*(met(policy, fault, side, seed) for seed in range(16)))
-        unit = "ZooKeeper, seconds without service" if policy == "zookeeper" else "etcd, % answered"
+        unit = "ZooKeeper, write outage (s)" if policy == "zookeeper" else "etcd, availability (%)"
         body.append((unit, what, real, trials))
-    return rows(("store", "what happens", "real", "trials"), body)
+    return rows(("Database and metric", "Fault", "Real range", "Simulated range"), body)
 
 
 def counted(table: Callable[[], str], name: str) -> str:
-    """A table, and how many of all its experiment's real numbers lie among the trials."""
+    """Return a table, followed by how many real values of its experiment the simulation covers."""
     judged = [one.within for one in answers(name) if one.within is not None]
-    count = f"Of the experiment's {len(judged)} real numbers, {sum(judged)} lie among the trials."
+    count = (
+        f"In the whole experiment, {sum(judged)} of {len(judged)} real values lie within the range "
+        "of the simulated trials."
+    )
     return f"{table()}\n{count}\n"
 
 
-# tables of no experiment -> their real numbers, and their first trial
+# For each table without an experiment, a function that returns its real values and its first trial.
 NO_EXPERIMENT: dict[str, Callable[[], object]] = {
     "clients": lambda: f"{CLIENTS}{met('etcd', CUT, None, 0)}",
     "commits": lambda: (COMMITS, reads_after_commits("on", 20)),
@@ -293,7 +362,7 @@ NO_EXPERIMENT: dict[str, Callable[[], object]] = {
 
 @cache
 def witness(name: str) -> str:
-    """An experiment's real numbers, and what its first trial measures but for counts of work."""
+    """Return an experiment's real values and the metrics of its first trial, as text to hash."""
     if name in NO_EXPERIMENT:
         return str(NO_EXPERIMENT[name]())
     study, sweep = asked(name)
@@ -304,7 +373,7 @@ def witness(name: str) -> str:
 
 
 class Measured(NamedTuple):
-    """A table, and the experiment that it is made of."""
+    """The name of an experiment, and the function that makes a table from its results."""
 
     experiment: str
     table: Callable[[], str]
@@ -329,5 +398,5 @@ MEASURED = {
 
 
 def seal(mark: str, table: str) -> str:
-    """What changes with a table, with the real numbers, and with its experiment's first trial."""
+    """Hash a table's text together with the real values and the first trial of its experiment."""
     return sha256(f"{table}{witness(MEASURED[mark].experiment)}".encode()).hexdigest()[:8]

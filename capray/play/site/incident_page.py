@@ -179,7 +179,9 @@ def _helps(table: MitigationTable) -> str:
 
 
 def _row(tried: Mitigation, heads: Sequence[str], cells: Sequence[MitigationCell]) -> str:
-    lines = "".join(f"<code>{escape(line)}</code>" for own in tried.lines.values() for line in own)
+    # A mitigation is often named by its only configuration line, which is then not repeated.
+    config = [line for own in tried.lines.values() for line in own if line != tried.name]
+    lines = "".join(f"<code>{escape(line)}</code>" for line in config)
     said = "".join(
         f'<td data-is="{escape(head)}" class="{cell.kind}">'
         f"<span>{escape(cell.said)}<small>{escape(cell.small)}</small></span></td>"
