@@ -318,7 +318,7 @@ def test_policies_lists_claims_and_settings_with_their_meaning(monkeypatch, caps
         (["check"], "Missing argument 'histories'; "),
         (
             ["run", "--policy", "support.connection_policy:Caller", "--set", "x=1"],
-            "it takes nothing: caller has no settings",
+            "it takes no value, because caller has no settings",
         ),
         (["run", "--policy", "abd", "--address", "auto"], "address"),
         (["run", "--seed", str(1 << 63)], "seed"),

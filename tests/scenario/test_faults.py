@@ -166,7 +166,9 @@ def test_every_shape_is_accepted_from_its_least_number_of_nodes_on(shape: str) -
     least = NAMED[shape].least
     assert Fault(shape=shape).problems(least) == [] and Fault(shape="none").problems(1) == []
     if least > 2:
-        complaint = f"partition: '{shape}' is not accepted; it takes {least} or more nodes"
+        complaint = (
+            f"partition: '{shape}' is not accepted; it takes a cluster of {least} or more nodes"
+        )
         assert Fault(shape=shape).problems(least - 1) == [complaint]
 
 

@@ -154,7 +154,7 @@ def test_tcp_is_what_a_policy_speaks_unless_the_link_says_otherwise() -> None:
         ("workload = 3", "scenario.workload: 3 is not accepted; it takes a table"),
         (
             'duration = "100000d"',
-            "duration: '8640000000s' is not accepted; it takes at most 200000s (366 days, or 20,000,000 operations: 5 nodes x 20 a second)",
+            "duration: '8640000000s' is not accepted; it takes at most 200000s (366 days, or 20,000,000 operations: 5 nodes x 20 per second)",
         ),
         (
             'duration = "400d"\n[workload]\nrate = 0',
@@ -249,7 +249,7 @@ def test_tcp_is_what_a_policy_speaks_unless_the_link_says_otherwise() -> None:
         ),
         (
             "settings = { courage = 1 }",
-            "setting: 'courage' is not accepted; it takes one of knobby's: patience, level",
+            "setting: 'courage' is not accepted; it takes one of knobby's settings: patience, level",
         ),
         ('settings = { patience = "soon" }', "setting patience: 'soon' is not accepted"),
         ('settings = { copies = "many" }', "setting copies: 'many' is not accepted"),

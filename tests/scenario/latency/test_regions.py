@@ -133,7 +133,7 @@ def test_a_pair_has_a_distribution_of_its_own() -> None:
         ),
         ({"names": ("a",)}, "link.names"),
         ({"between": {"0-1": Constant(-1)}}, "link.between.0-1: value_us -1"),
-        ({"regions": (), "between": {"0-1": Constant(1)}}, "it takes regions beside it"),
+        ({"regions": (), "between": {"0-1": Constant(1)}}, "only if link.regions is set"),
     ],
 )
 def test_pairs_that_cannot_be_are_named(changes: dict[str, Any], says: str) -> None:
