@@ -59,18 +59,9 @@ def sweep(
     from capray.sweep.grid import apply_until_interval, extend_sweep
 
     wanted = _load_sweep(spec, config, scale, seeds)
+    of_actors = nodes_per_actor, fleets, placement, on_actors, ray_calls
     where = engine_config_from_options(
-        engine,
-        address,
-        in_flight,
-        nodes_per_actor,
-        fleets,
-        placement,
-        on_actors,
-        ray_calls,
-        dashboard,
-        database,
-        server_path,
+        engine, address, in_flight, *of_actors, dashboard, database, server_path
     )
     wanted = extend_sweep(wanted, measure, parse_over(grid))
     plain = seeds is None and until_interval is None and not (measure or grid or config)

@@ -8,6 +8,7 @@ one machine and read the same monotonic clock, so the times in the history are c
 from __future__ import annotations
 
 import gc
+import os
 import sched
 import time
 from collections import Counter
@@ -15,6 +16,7 @@ from collections.abc import Callable, Iterable, Sequence
 from functools import partial
 from itertools import count
 from operator import attrgetter, itemgetter
+from pathlib import Path
 from typing import Any
 
 import msgspec
@@ -36,6 +38,15 @@ from capray.scenario.workload import LEADER, ScheduledRequest
 LAG_LIMIT_DIVISOR, MAX_LAG_LIMIT_US = 5, 200_000
 
 
+def read_cpu_ticks() -> tuple[int, int]:
+    """Return the idle time and the total time of the usable CPU cores, in clock ticks since boot."""
+    usable = {f"cpu{core}" for core in os.sched_getaffinity(0)}
+    lines = [line.split() for line in Path("/proc/stat").read_text().splitlines()]
+    # The columns are user, nice, system, idle, iowait, irq, softirq and steal. See proc_stat(5).
+    cores = [[int(ticks) for ticks in line[1:9]] for line in lines if line[0] in usable]
+    return sum(core[3] + core[4] for core in cores), sum(map(sum, cores))
+
+
 class NetworkActor:
     """The links between the nodes of one cluster, and the schedule of one trial."""
 
@@ -55,6 +66,7 @@ class NetworkActor:
         self.isolating_rules: dict[int, int] = {}  # The rule that silences each lost host.
         self.origin_s = 0.0
         self.max_lag_us = 0
+        self.cpu_usage = 0.0
 
     def boot(self) -> None:
         """Connect the nodes, start their servers, and wait until the cluster is healthy."""
@@ -74,7 +86,14 @@ class NetworkActor:
         for request in self.scenario.requests:
             self.schedule(request.at_us, REQUEST, partial(self._send, request))
         self.schedule(self.scenario.end_us, REQUEST, lambda: None)
+        idle_before, total_before = read_cpu_ticks()
         self.agenda.run()
+        idle, total = read_cpu_ticks()
+        self.cpu_usage = (
+            round(1 - (idle - idle_before) / (total - total_before), 3)
+            if total > total_before
+            else 0.0
+        )
         results: list[NodeResult] = self._call("finish")
         self._call("shut_down")
         for started in self.faults:
@@ -189,6 +208,7 @@ class NetworkActor:
             real=RealRun(
                 server=f"{plan.database.name} {plan.version}",
                 network=plan.network,
+                cpu_usage=self.cpu_usage,
                 max_lag_us=max(self.max_lag_us, *(result.max_lag_us for result in results)),
                 lag_limit_us=min(
                     scenario.workload.deadline_us // LAG_LIMIT_DIVISOR, MAX_LAG_LIMIT_US

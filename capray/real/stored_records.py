@@ -18,7 +18,7 @@ from capray.errors import invalid_value
 from capray.record.record import Record
 
 RECORDS = "records"
-REAL_COLUMNS = ("real_server", "max_lag_us", "machine_busy")
+REAL_COLUMNS = ("real_server", "max_lag_us", "machine_cpu_usage", "machine_busy")
 
 
 def is_real(manifest: Mapping[str, Any]) -> bool:
@@ -60,18 +60,7 @@ def real_columns(record: Record) -> dict[str, Any]:
     real = record.real
     if real is None:
         return {}
-    return dict(zip(REAL_COLUMNS, (real.server, real.max_lag_us, real.was_busy)))
-
-
-def describe_busy_machine(record: Record) -> str:
-    """Return a warning if the machine was too busy during a real trial, and otherwise nothing."""
-    real = record.real
-    if real is None or not real.was_busy:
-        return ""
-    return (
-        f"The machine was too busy: capray's timers fired up to {real.max_lag_us // 1000} ms late, "
-        f"and the limit is {real.lag_limit_us / 1000:g} ms. Repeat the trial on an idle machine."
-    )
+    return dict(zip(REAL_COLUMNS, (real.server, real.max_lag_us, real.cpu_usage, real.was_busy)))
 
 
 def _path_of(directory: Path, digest: str) -> Path:

@@ -16,6 +16,7 @@ from typing import Any, Literal
 import msgspec
 
 Outcome = Literal["ok", "fail", "info"]
+MAX_CPU_USAGE = 0.9  # Above this fraction, real servers often wait for a free core.
 
 
 class Operation(
@@ -156,17 +157,19 @@ class RealRun(msgspec.Struct, frozen=True, kw_only=True):
         network: `bridge` if the kernel carried the packets, or `relay` if capray delayed them.
         max_lag_us: The longest time by which one of capray's own timers fired late.
         lag_limit_us: The lag above which the trial's measurements cannot be trusted.
+        cpu_usage: The fraction of the trial in which the machine's CPU cores were not idle.
     """
 
     server: str
     network: str
     max_lag_us: int
     lag_limit_us: int
+    cpu_usage: float = 0.0
 
     @property
     def was_busy(self) -> bool:
-        """Whether the machine was too busy to keep the trial's schedule."""
-        return self.max_lag_us > self.lag_limit_us
+        """Whether the machine was too busy, so that the client or the servers had to wait."""
+        return self.max_lag_us > self.lag_limit_us or self.cpu_usage > MAX_CPU_USAGE
 
 
 class Record(msgspec.Struct, kw_only=True):

@@ -82,6 +82,11 @@ def test_a_value_is_outside_only_if_both_sides_know_it():
     ]
 
 
+def test_saturated_cores_flag_a_trial_even_if_its_timers_were_punctual():
+    punctual = {"server": "Mock 1.2", "network": "relay", "max_lag_us": 9, "lag_limit_us": 10}
+    assert [RealRun(**punctual, cpu_usage=usage).was_busy for usage in (0.6, 0.97)] == [False, True]
+
+
 def test_a_stored_record_comes_back_equal_and_a_damaged_one_is_refused(tmp_path):
     scenario = {"policy": "rdbms", "nodes": 2, "duration": "1s"}
     record = as_real(scenario, 5)
@@ -102,6 +107,7 @@ def test_run_prints_the_comparison_and_flags_a_busy_machine(servers, capray_comm
     command = "run short.toml --policy rdbms --nodes 2 --rate 3 --engine real"
     code, out, _ = capray_command(f"{command} --out trial")
     assert code == 0 and "Mock 1.2" in out and "Simulated, 16 seeds" in out
+    assert "2 real nodes" in out and "simulated node" not in out
     assert "too busy: capray's timers fired up to 450 ms late" in out
     assert "real Mock 1.2 servers, on a machine that" in Path("trial/report.html").read_text()
     assert "a new directory or --fresh" in capray_command(f"{command} --out trial")[2]

@@ -30,7 +30,7 @@ from capray.real.comparison import (
 )
 from capray.real.engine import RealTrial, run_plan
 from capray.real.plan import plan_trial
-from capray.real.stored_records import describe_busy_machine, store_record
+from capray.real.stored_records import store_record
 from capray.record.record import Record
 from capray.scenario.scenario import Scenario
 from capray.scenario.stories.story import Story
@@ -129,9 +129,14 @@ def _describe_conditions(record: Record, table: Sequence[ComparedMetric]) -> Ite
             "Even if the model is exact, about 1 value in 8 lies outside the simulated range. "
             "Latency also depends on this machine."
         )
-    yield describe_busy_machine(record) or (
-        f"The machine kept the schedule to within {math.ceil(real.max_lag_us / 1000)} ms."
+    load = (
+        f"capray's timers fired up to {math.ceil(real.max_lag_us / 1000)} ms late, and the CPU "
+        f"cores were {real.cpu_usage:.0%} busy."
     )
+    if real.was_busy:
+        yield f"The machine was too busy: {load} Repeat the trial on an idle machine."
+    else:
+        yield f"The machine kept up: {load}"
 
 
 def _cells(metric: ComparedMetric) -> list[str]:

@@ -41,7 +41,8 @@ def _details(record: Record, scenario: Scenario | None) -> FaultDetails:
 def list_setup(record: Record, scenario: Scenario | None) -> list[Pair]:
     """Return the lines that describe the cluster, the faults and the workload."""
     settings = [] if scenario is None else _list_settings(scenario)
-    cluster = [format_count(record.nodes, "simulated node"), *settings, f"seed {record.seed}"]
+    kind = "simulated node" if record.real is None else "real node"
+    cluster = [format_count(record.nodes, kind), *settings, f"seed {record.seed}"]
     pairs = [("Cluster", ", ".join(cluster))]
     for fault in record.faults[:MOST_FAULTS]:
         label = "Partition" if fault.kind == "partition" else "Fault"

@@ -34,7 +34,8 @@ REPLAY = """
 that replays it.</p>"""
 REAL = """
 <p>{servers} Real trials are not deterministic, so the command gives similar but not identical
-results. The command of each trial in the table runs the same scenario in the simulation.</p>"""
+results.{table}</p>"""
+SIMULATED_REPLAY = " The command of each trial in the table runs its scenario in the simulation."
 
 MEANINGS = """
 <p>A column name begins with the name of a metric. It can go on with a phase of the fault
@@ -115,7 +116,8 @@ def run_section(rows: Sequence[Row], manifest: Mapping[str, Any]) -> str:
 def _describe_repetition(rows: Sequence[Row], manifest: Mapping[str, Any]) -> str:
     """Return a paragraph that says whether running the command again gives the same results."""
     if manifest.get("engine") == "real":
-        return REAL.format(servers=html.escape(describe_real_servers(rows)))
+        table = SIMULATED_REPLAY if len(rows) > 1 else ""
+        return REAL.format(servers=html.escape(describe_real_servers(rows)), table=table)
     return REPLAY if len(rows) > 1 else ""
 
 
