@@ -1,8 +1,8 @@
-"""What a scenario asks that cannot all be meant.
+"""Find the parts of a valid scenario that contradict each other or have no effect.
 
-Decides: which fields contradict one another, or are not looked at. They are said and not refused:
-the trial is one that can be run.
-May not know: how it is run.
+Such a scenario can still run, so `Scenario.resolved` prints a note for each finding instead of
+raising an error. `unused_settings.py` has the rules for the settings of policies and client
+libraries.
 """
 
 from __future__ import annotations
@@ -26,7 +26,7 @@ MEANS = tuple(name for name in Fault.__struct_fields__ if name not in WHEN)
 
 
 def find_contradictions(scenario: Scenario) -> Iterator[str]:
-    """Each contradiction in a sentence; of a scenario that is valid."""
+    """Yield a note for each contradiction or unused field in a valid scenario."""
     regions, settings = len(scenario.link_used.regions), scenario.policy_settings
     centres = getattr(settings, "datacenters", 1)
     if regions and centres % regions and regions % centres:
@@ -63,9 +63,10 @@ def find_contradictions(scenario: Scenario) -> Iterator[str]:
 
 
 def _idle_in_tables(scenario: Scenario) -> Iterator[str]:
-    """What is written of the link and the workload, and decides nothing."""
+    """Yield a note for each field of the link or the workload that has no effect."""
     link, load = scenario.link_used, scenario.workload
-    # a link that leaves the transport to the policy may be meant for several policies
+    # A link without an explicit transport gets no note, because it may be meant for several
+    # policies.
     if link.transport == "tcp" and link.duplication:
         yield f"link.duplication {link.duplication:g} has no effect, because TCP removes duplicates"
     if link.transport == "datagram" and scenario.transport == "tcp":
@@ -81,9 +82,10 @@ def _idle_in_tables(scenario: Scenario) -> Iterator[str]:
 
 
 def _written_twice(scenario: Scenario) -> Iterator[str]:
-    """Requests that write what the load writes as well."""
+    """Yield a note for each scheduled write whose value the workload might also write."""
     load = scenario.workload
-    most = 2 * scenario.hosts * load.rate * scenario.load_us / 1_000_000  # twice as many as it asks
+    # Twice the expected requests.
+    most = 2 * scenario.hosts * load.rate * scenario.load_us / 1_000_000
     for ask in scenario.requests:
         of_load = ask.key[:1] == "k" and ask.key[1:].isdigit() and int(ask.key[1:]) < load.keys
         if of_load and ask.f == "write" and type(ask.value) is int and 0 < ask.value <= most:
@@ -94,7 +96,7 @@ def _written_twice(scenario: Scenario) -> Iterator[str]:
 
 
 def fields_used_by(fault: Fault) -> tuple[str, ...]:
-    """The fields that say what this fault does."""
+    """Return the names of the fields that determine what `fault` does, apart from its timing."""
     found = fault.what.takes
     if fault.kind == "partition":
         return (*found, "nodes") if fault.shape in ("isolate", "unplug") else found
@@ -102,7 +104,7 @@ def fields_used_by(fault: Fault) -> tuple[str, ...]:
 
 
 def _idle(fault: Fault) -> Iterator[tuple[str, Any]]:
-    """What is written of a fault and decides nothing."""
+    """Yield (name, value) for each field of `fault` that is set but has no effect."""
     plain = Fault()
     for name in MEANS:
         value = getattr(fault, name)

@@ -1,10 +1,11 @@
-"""What each kind of fault does when it begins. All that it did is undone when it ends.
+"""The kinds of faults, each of which is a class that says what happens when the fault begins.
 
-Decides: by which means a fault acts, which fields of the schedule it looks at, and whom it strikes.
-May not know: how the network and the nodes carry it out (simulation/net/active_fault.py).
+A kind calls actions such as `cut` and `crash` on a `World`. `simulation/net/active_fault.py`
+carries out the actions, and undoes them when the fault ends.
 
-A new kind is a class here and a line in KINDS. One of the user's own is such a class anywhere:
-`kind = "module:Class"`, its fields being the schedule's `settings`.
+To add a built-in kind, write a class here and list it in KINDS. A user's own kind is a subclass of
+`FaultKind` in any module, selected with `kind = "module:Class"`. The fault's `settings` set its
+fields.
 """
 
 from __future__ import annotations
@@ -25,8 +26,9 @@ Regions = tuple[str, ...]
 
 
 class World(Protocol):
-    """What a fault sees of a trial, and its means. Each is told at `ActiveFault`, which is one
-    (simulation/net/active_fault.py)."""
+    """The state and the actions that a fault can use. `ActiveFault` implements and documents
+    them.
+    """
 
     fault: Fault
     nodes: int
@@ -55,23 +57,26 @@ class World(Protocol):
 
 
 class FaultKind(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
-    """One kind of fault. Subclass it; its fields are its settings, each with a default.
+    """The base class of fault kinds. A subclass's fields are its settings and need defaults.
 
-    What docs/faults.md says of a kind is the first paragraph of its docstring."""
+    For a built-in kind, the first paragraph of the docstring is its description in docs/faults.md.
+    """
 
-    takes: ClassVar[tuple[str, ...]] = ("nodes",)  # the schedule's fields that it looks at
-    at_leader: ClassVar[bool] = False  # without nodes it strikes whoever leads then
+    takes: ClassVar[tuple[str, ...]] = ("nodes",)  # The fields of `Fault` that this kind uses.
+    at_leader: ClassVar[bool] = False  # Whether a fault without `nodes` targets the leader.
 
     def problems(self, fault: Fault, count: int, regions: Regions) -> list[str]:
-        """Complaints about an entry of the schedule, in a cluster of `count` nodes."""
+        """Return an error message for each invalid field of `fault` in a cluster of `count`
+        nodes.
+        """
         return []
 
     def begin(self, world: World) -> None:
-        """Act.  With a `period`, this is called at the beginning of each."""
+        """Apply the fault through `world`. A periodic fault calls this each time it switches on."""
         raise NotImplementedError
 
     def end(self, world: World) -> None:
-        """Act once more, before what was done is undone."""
+        """Do any final work when the fault ends, before its actions are undone."""
 
 
 class Partition(FaultKind, frozen=True):
@@ -81,7 +86,7 @@ class Partition(FaultKind, frozen=True):
     takes = ("shape",)
 
     def problems(self, fault: Fault, count: int, regions: Regions) -> list[str]:
-        if fault.shape == "unplug" and fault.nodes:  # also the client of a single server
+        if fault.shape == "unplug" and fault.nodes:  # This is valid even with a single server.
             return []
         return shape_problems(fault.shape, count, regions)
 
@@ -120,7 +125,7 @@ class Pause(FaultKind, frozen=True):
 
 
 class _OfNodes(FaultKind, frozen=True):
-    """One that needs to be told which nodes it touches."""
+    """The base class of fault kinds that require the field `nodes`."""
 
     def problems(self, fault: Fault, count: int, regions: Regions) -> list[str]:
         if fault.nodes:
@@ -192,7 +197,7 @@ class WorseLinks(FaultKind, frozen=True):
         if not (fault.loss or fault.delay_us or fault.duplication or fault.bandwidth):
             accepts = "one or more of loss, delay, duplication, bandwidth"
             found.append(str(invalid_value("fault", "link", accepts)))
-        if fault.shape == "majority":  # not said: all links, or those of `nodes`
+        if fault.shape == "majority":  # The default shape means all links, or those of `nodes`.
             return found
         if fault.shape in SHAPES:
             accepts = "links such as 0-3 and 1>2, or groups such as 0|1,2"

@@ -1,13 +1,14 @@
-"""Events that set a fault off: a message is sent, a disk has what was written, a node takes a role.
+"""Validate the events that can trigger a fault.
 
-Decides: what such an event is called, and which names are refused.
-May not know: how it is noticed (simulation/net/network.py), what the fault then does.
+A fault's field `on` has one of these forms:
 
-    message:NAME  a node sends a message of this class to another: NAME is one of the policy's
-                  MESSAGES. Sent, not received: the fault begins while that very message is on its
-                  way; what a node does about one that it received shows in what it sends then
-    persisted     a node's disk has what a handler persisted with `sync`, and its answer leaves
-    role:NAME     a node announces this role
+- `message:NAME` occurs when a node sends a message of that class to another node. It occurs on
+  sending, so the fault can still affect that message.
+- `persisted` occurs when a node's disk completes a sync, which is also when the effects that waited
+  for the sync are carried out.
+- `role:NAME` occurs when a node announces that role.
+
+`simulation/net/network.py` detects the events.
 """
 
 from __future__ import annotations
@@ -27,7 +28,7 @@ FORMS = "persisted, message:NAME or role:NAME"
 
 
 def trigger_problems(fault: Fault, machines: int) -> list[str]:
-    """Complaints about the event that a fault waits for, in a cluster of so many machines."""
+    """Return an error message for each invalid trigger field of a fault among `machines` hosts."""
     on, where, waits = fault.on, fault.on_node, bool(fault.event)
     known = (
         not on
@@ -54,7 +55,7 @@ def trigger_problems(fault: Fault, machines: int) -> list[str]:
 def unknown_message_problems(
     faults: Iterable[Fault], policy: str, messages: Iterable[type[Message]]
 ) -> list[str]:
-    """Complaints about events that never come, since the policy has no such message."""
+    """Return an error message for each trigger that names a message the policy does not have."""
     names = [message.__name__ for message in messages]
     known = f"a message of {policy}: {', '.join(names) or 'the policy has none'}"
     checks = [

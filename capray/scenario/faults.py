@@ -1,8 +1,8 @@
-"""What goes wrong, and when: the fault schedule, and the field's durations.
+"""`Fault`, an entry of the fault schedule, and published distributions of partition durations.
 
-Decides: what a fault's fields are, and which go together.
-May not know: which links a partition's text means (partition_shapes.py), messages, policies.
-Sources of the durations: Turner et al., SIGCOMM 2010 (CENIC), and public incident reports.
+This module defines and validates a fault's fields. `fault_kinds.py` says what each kind of fault
+does, `partition_shapes.py` parses partitions, and `fault_triggers.py` lists the events that can
+start a fault.
 """
 
 from __future__ import annotations
@@ -31,20 +31,29 @@ from capray.scenario.parse_settings import parse_settings_struct
 from capray.scenario.partition_shapes import NAMED, SHAPES, WHO_LEADS, resolve_nodes
 from capray.scenario.workload import FOLLOWER, LEADER
 
-FLAPPING_US = 2_000_000  # the shape's own period
+FLAPPING_US = 2_000_000  # The default period of the shape `flapping`.
 
 
 class Fault(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
-    """One entry of the schedule: from `at_us` for `for_us` (0: never healed).
+    """One entry of a scenario's fault schedule.
 
-    `kind`: one of KINDS (fault_kinds.py, which says what each does), or `module:Class` of the
-    user's own, with its `settings`. A partition and a `link` take `shape`: a shape's name, groups
-    written out (`0,1|2,3,4`) or links (`0-3, 1>2`; in TOML also `links = ["0-3", "1>2"]`).
-    `nodes`: numbers, regions (`dc:virginia`), `leader` or `follower`.
-    `period_us`: it is there and gone by
-    turns, so long each. `on`: not at `at_us` but one lookahead after an event (fault_triggers.py),
-    the `nth` from `at_us` on, at whichever node or at `on_node`. `on_role = "leader"` is `on =
-    "role:leader"`.
+    Attributes:
+        kind: A key of KINDS in fault_kinds.py, or `module:Class` for a custom fault.
+        at_us: The time at which the fault begins, or begins to wait for its trigger.
+        for_us: The duration. With 0, the fault never ends.
+        shape: The affected links, as a topology's name, groups (`0,1|2,3,4`) or links (`0-3, 1>2`).
+            TOML also accepts `links = ["0-3", "1>2"]`.
+        nodes: The affected nodes, as numbers, regions (`dc:virginia`), `leader` or `follower`.
+        period_us: If set, the fault alternates between on and off, for this long each.
+        factor: How many times longer a `slow` node takes.
+        service_us: The minimum time that a `slow` node takes for each message.
+        offset_us: The clock offset of a `skew` fault.
+        on_role: A role as the trigger. `on_role = "leader"` means `on = "role:leader"`.
+        on: A trigger event (fault_triggers.py). The fault begins one lookahead after the event.
+        nth: Which occurrence of the event, counted from `at_us`, triggers the fault.
+        on_node: The node at which the event must occur, or None for any node.
+        by: The replacement node of a `replace` fault.
+        settings: The settings of a custom fault.
     """
 
     kind: str = "partition"
@@ -61,34 +70,38 @@ class Fault(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=Tru
     nth: int = 1
     on_node: int | None = None
     by: int = NOBODY
-    loss: float = 0.0  # of a link: the share of messages lost
-    delay_us: int = 0  # added to each message, or only to the share `reordering`
+    loss: float = 0.0  # The fraction of messages that a `link` fault loses.
+    # Added to every message, or only to the fraction `reordering` if that is set.
+    delay_us: int = 0
     reordering: float = 0.0
     duplication: float = 0.0
-    bandwidth: int = 0  # bytes a second, each way; 0: no limit
+    bandwidth: int = 0  # Bytes per second in each direction. 0 means unlimited.
     settings: dict[str, Any] = {}
 
     @property
     def what(self) -> FaultKind:
-        """What it does.  Raises InputError for a kind that is none."""
+        """The `FaultKind` that implements this fault. Raises InputError for an unknown kind."""
         own = KINDS.get(self.kind) or load_user_fault_kind(self.kind)
         return cast(FaultKind, parse_settings_struct(own, f"fault {self.kind}", self.settings))
 
     @property
     def event(self) -> str:
-        """What sets it off; "": the clock."""
+        """The event that triggers the fault, or "" if the fault begins at a fixed time."""
         return self.on or (ROLE + self.on_role if self.on_role else "")
 
     @property
     def cycle_us(self) -> int:
-        """How long it is there, and then gone, by turns; 0: all the time."""
+        """The length of each on and off phase of a periodic fault, or 0 if it is not periodic."""
         flapping = self.kind == "partition" and self.shape == "flapping"
         return self.period_us or (FLAPPING_US if flapping else 0)
 
     @property
     def seeks_leader(self) -> bool:
-        """Whether it strikes whoever leads when it comes, as its window in the record notes where
-        nobody does. Of cuts only the named shapes: `placed_by_leader` knows those written out."""
+        """Whether the fault targets the current leader, so that the record notes a missing leader.
+
+        For partitions this covers only named shapes. `placed_by_leader` also covers groups and
+        links.
+        """
         if self.nodes:
             return LEADER in self.nodes
         if self.kind == "partition":
@@ -96,16 +109,17 @@ class Fault(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=Tru
         return self.what.at_leader
 
     def numbered(self, count: int, regions: tuple[str, ...]) -> Fault:
-        """The same with numbers for nodes: a region's, or LEADER. Raises InputError."""
+        """Return a copy in which regions and roles in `nodes` are numbers. Raises InputError."""
         nodes = [node for one in self.nodes for node in _numbers(one, count, regions)]
-        plain = self.shape == "flapping" and self.period_us == FLAPPING_US  # as it always was
+        # This keeps digests stable.
+        plain = self.shape == "flapping" and self.period_us == FLAPPING_US
         return msgspec.structs.replace(
             self, nodes=tuple(nodes), period_us=None if plain else self.period_us
         )
 
     @property
     def numbers(self) -> tuple[int, ...]:
-        """The nodes that it names, once they are `numbered`."""
+        """The fault's `nodes` as integers, which is only valid after `numbered`."""
         return cast(tuple[int, ...], self.nodes)
 
     def targets(self, leader: int, roles: Mapping[int, str]) -> tuple[int, ...]:
@@ -118,8 +132,11 @@ class Fault(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=Tru
         return tuple(by_role.get(node, node) for node in self.numbers or (LEADER,))
 
     def problems(self, count: int, regions: tuple[str, ...] = (), machines: int = 0) -> list[str]:
-        """Complaints about this fault in a cluster of `count` nodes, which stand in `regions`;
-        `machines`: with those of clients, which can be unplugged and stand still too."""
+        """Return an error message for each invalid field of the fault.
+
+        `count` is the number of nodes. `machines` also counts the remote clients, which can be
+        unplugged or paused.
+        """
         of_clients = self.shape == "unplug" or self.kind == "pause"
         most = machines or count if of_clients else count
         nodes, period = list(self.nodes), self.period_us
@@ -160,11 +177,11 @@ def _numbers(node: int | str, count: int, regions: tuple[str, ...]) -> tuple[int
     return found
 
 
-RECEIVED: dict[str, type] = {}  # classes of the user's own that came with a scenario
+RECEIVED: dict[str, type] = {}  # Custom fault classes that were sent along with a scenario.
 
 
 def load_user_fault_kind(name: str) -> type[FaultKind]:
-    """A class of the user's own, by `module:Class`.  Raises InputError."""
+    """Import the custom fault class named `module:Class`. Raises InputError."""
     if name in RECEIVED:
         return RECEIVED[name]
     module, _, attribute = name.partition(":")
@@ -181,8 +198,7 @@ def load_user_fault_kind(name: str) -> type[FaultKind]:
 
 
 def placed_by_leader(shape: str) -> bool:
-    """Whether a cut's place follows from who leads: a shape's name says so, or `leader` stands in
-    its groups or links, for a node or for its region.
+    """Return whether a partition's description is defined in terms of the current leader.
 
     >>> placed_by_leader("dc:leader|rest"), placed_by_leader("leader>2"), placed_by_leader("0|rest")
     (True, True, False)
@@ -193,7 +209,7 @@ def placed_by_leader(shape: str) -> bool:
     return WHO_LEADS in (member.strip().rpartition(":")[2] for member in members)
 
 
-# ---- durations from the field (CENIC: Turner et al. 2010, isolating partitions; incidents: public
+# ---- Durations from CENIC (Turner et al., SIGCOMM 2010) and public incident reports --------------
 MINUTE = 60_000_000
 FIELD_DURATIONS: dict[str, AnyDistribution] = {
     "cenic-software": Lognormal(2.7 * MINUTE, 1.21),  # median 2.7 min, p95 19.9 min
@@ -207,18 +223,20 @@ FIELD_DURATIONS: dict[str, AnyDistribution] = {
 
 
 def draw_duration(name: str, seed: int) -> int:
-    """One partition's duration in microseconds, from a named distribution of the field. Raises
-    InputError for an unknown name."""
+    """Sample a partition's duration in microseconds from one of the FIELD_DURATIONS.
+
+    Raises InputError for an unknown name.
+    """
     if name not in FIELD_DURATIONS:
         raise invalid_value("for", name, "a duration, or one of " + ", ".join(FIELD_DURATIONS))
-    if name == "incidents":  # a list, each as likely
+    if name == "incidents":  # Each incident is equally likely.
         parts = FIELD_DURATIONS[name].parts  # type: ignore[union-attr]
         return int(parts[Stream(seed, "duration").below(len(parts))].of.value_us)  # type: ignore[union-attr]
     return inverse_cdf_table(FIELD_DURATIONS[name]).draw(Stream(seed, "duration").bits())
 
 
 def describe(fault: Fault) -> str:
-    """A fault in a few words, for titles."""
+    """Describe a fault in a few words for a title, such as `majority for 20s`."""
     whom = ",".join(map(str, fault.nodes)) or "leader"
     what = fault.shape if fault.kind == "partition" else f"{fault.kind} {whom}"
     return f"{what} for {show_us(fault.for_us)}" if fault.for_us else what

@@ -1,21 +1,19 @@
-"""What a link and a disk are: floor, distribution for each message class, loss, duplication,
-transport; and presets with their sources.
+"""The latency model of network links and disks, with presets from published measurements.
 
-Decides: the numbers of the simulated hardware.
-May not know: messages, faults.
-Sources:
-- `lan`: one availability zone of EC2, mean round trip 0.55 ms (Bailis et al., "Highly Available
-  Transactions", VLDB 2014, table 1a);
-  the split into a floor of 200 us and an exponential part of mean 75 us a direction is ours.
-- `wan-3dc`: Virginia, Oregon, Ireland: mean round trips 82.9, 107.9 and 170.6 ms (the same, table
-  1c), half of it a direction, `lan` inside and on top.
-- `lnkd-ssd`, `lnkd-disk`, `ymmr`, `wan`: production fits of Bailis et al., "Probabilistically
-  Bounded Staleness", VLDB 2012, table 3; YMMR's write tail
-  index is 3.5 as in the authors' code (the table prints 3.35, which does not give their results).
-  `wan` puts every node in a data centre of its own: 75 ms on each message.
-- disks: `ssd` and `disk` after etcd's hardware guide (a spinning disk syncs in about 10 ms, an SSD
-  often below 1 ms); `fsync-2ms` is the machine of
-  measured runs: median 2 ms, p99 20 ms. Their lognormal shapes are assumptions.
+Sources of the presets:
+
+- `lan` is one EC2 availability zone with a mean round trip of 0.55 ms (Bailis et al., "Highly
+  Available Transactions", VLDB 2014, table 1a). The split into a constant 200 us and an exponential
+  part with a mean of 75 us in each direction was chosen for capray.
+- `wan-3dc` is Virginia, Oregon and Ireland, with mean round trips of 82.9, 107.9 and 170.6 ms
+  (table 1c of that paper). Each direction takes half of the round trip plus the latency of `lan`.
+- `lnkd-ssd`, `lnkd-disk`, `ymmr` and `wan` are the production fits in Bailis et al.,
+  "Probabilistically Bounded Staleness", VLDB 2012, table 3. The tail index of YMMR's writes is 3.5
+  as in the authors' code, because the printed 3.35 does not reproduce their results. `wan` puts
+  each node in its own data centre and adds 75 ms to every message.
+- The disks `ssd` and `disk` follow etcd's hardware guide, in which a spinning disk syncs in about
+  10 ms and an SSD often in less than 1 ms. `fsync-2ms` is the machine on which real servers were
+  measured, with a median of 2 ms and a p99 of 20 ms. The lognormal shapes are assumptions.
 """
 
 from __future__ import annotations
@@ -48,13 +46,21 @@ KIND_NAMES = KINDS
 
 
 class Link(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
-    """One direction between two nodes; every link of a scenario is alike but for `regions`.
+    """The latency, packet loss and transport of the links between the nodes.
 
-    A message takes `floor_us` + a draw from `latency` (or from `by_class`: `write ack read response
-    control`) + the region's distance. `regions`: one-way microseconds between regions, node i
-    standing in region i mod the number of regions. `names`: what they are called. `between`: what
-    is drawn in place of `latency` from one region to another (`oslo>lima`, or `0>1`) or both ways
-    (`oslo-lima`).
+    A message's latency is `floor_us`, plus the distance between the two regions, plus a random
+    sample.
+
+    Attributes:
+        floor_us: A constant that is added to every latency.
+        latency: The distribution of the random part.
+        by_class: Distributions that replace `latency` for the message kinds `write`, `ack`, `read`,
+            `response` and `control`.
+        regions: The matrix of one-way distances in microseconds. Node `i` is in region `i %
+            len(regions)`.
+        names: The names of the regions.
+        between: Distributions that replace `latency` between two regions, either in one direction
+            (`oslo>lima` or `0>1`) or in both (`oslo-lima`).
     """
 
     floor_us: int = 0
@@ -63,22 +69,22 @@ class Link(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True
     regions: tuple[tuple[int, ...], ...] = ()
     names: tuple[str, ...] = ()
     between: dict[str, AnyDistribution] = {}
-    loss: float = 0.0  # share of messages (TCP: segments) lost
-    duplication: float = 0.0  # share of datagrams delivered twice
-    # policy: what its real system speaks
+    loss: float = 0.0  # The fraction of datagrams or TCP segments that are lost.
+    duplication: float = 0.0  # The fraction of datagrams that are delivered twice.
+    # `policy` selects the transport that the real system uses.
     transport: Literal["policy", "tcp", "datagram"] = "policy"
-    # TCP's first retransmission time-out: Linux's least, TCP_RTO_MIN, which it adds to the smoothed
-    # round trip
+    # TCP's initial retransmission timeout. The default is Linux's TCP_RTO_MIN, which the kernel
+    # adds to the smoothed round-trip time.
     rto_us: int = 200_000
-    # the nodes are containers or network namespaces of one machine: their kernels' timers are one
+    # Whether the nodes are containers on one machine, so that their kernel timers tick together.
     one_kernel: bool = False
 
     def of_kind(self, kind: int) -> AnyDistribution:
-        """The distribution for message class number `kind`."""
+        """Return the latency distribution for a kind of message, given as an index into KINDS."""
         return self.by_class.get(KIND_NAMES[kind], self.latency)
 
     def pairs(self) -> dict[tuple[int, int], AnyDistribution]:
-        """`between` by the regions' numbers; one way wins over both."""
+        """Return `between` keyed by region numbers. A one-way entry overrides a two-way entry."""
         found = {}
         for key, distribution in sorted(self.between.items(), key=lambda item: ">" in item[0]):
             one, sign, other = _ends(key, region_names(self)) or (0, ">", 0)
@@ -88,16 +94,16 @@ class Link(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True
         return found
 
     def distance_us(self, src: int, dst: int) -> int:
-        """The constant part between two nodes: floor and distance of their regions."""
+        """Return the constant part of the latency between two nodes, in microseconds."""
         if not self.regions:
             return self.floor_us
         count = len(self.regions)
         return self.floor_us + self.regions[src % count][dst % count]
 
     def lookahead_us(self, nodes: int) -> int:
-        """The smallest one-way latency any link can give, at least 1 us."""
+        """Return the smallest possible one-way latency among `nodes` nodes, but at least 1 us."""
         least = min(inverse_cdf_table(self.of_kind(kind)).least for kind in range(len(KIND_NAMES)))
-        # two nodes of each region, where there are so many, are every kind of pair
+        # Two nodes from each region are enough to cover every pair of regions.
         count, size = min(nodes, 2 * max(1, len(self.regions))), max(1, len(self.regions))
         own = {pair: inverse_cdf_table(one).least for pair, one in self.pairs().items()}
         soonest = min(
@@ -112,7 +118,7 @@ class Link(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True
         return max(1, soonest)
 
     def problems(self) -> list[str]:
-        """Complaints, each naming field, value and what it takes."""
+        """Return an error message for each invalid field of the link."""
         size, names, share = len(self.regions), region_names(self), "a fraction from 0 to below 1"
         square = all(len(row) == size and min(row) >= 0 for row in self.regions)
         ends = f"two regions as a-b, or a>b for one direction, chosen from {', '.join(names)}"
@@ -137,7 +143,7 @@ class Link(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True
 
 
 def _ends(key: str, names: Sequence[str]) -> tuple[int, str, int] | None:
-    """`oslo>lima` or `0-1` as numbers of regions; a name may hold a hyphen itself."""
+    """Parse `oslo>lima` or `0-1` into (region, sign, region). Names can contain hyphens."""
     known = {
         **{str(at): at for at in range(len(names))},
         **{name: at for at, name in enumerate(names)},
@@ -169,7 +175,7 @@ YMMR_FIT = Mixture(
 )
 LAN_TAIL = Exponential(75)
 
-# name -> the link, and whose it is, as docs/scenarios.md shows it
+# Each preset's link and its source, which docs/scenarios.md shows.
 PRESETS: dict[str, tuple[Link, str]] = {
     "lan": (Link(floor_us=200, latency=LAN_TAIL), "One EC2 zone (Bailis et al., VLDB 2014)"),
     "wan-3dc": (
@@ -210,7 +216,7 @@ DISKS: dict[str, AnyDistribution] = {
 
 
 def link_preset(name: str) -> Link:
-    """A named link.  Raises InputError for an unknown name."""
+    """Return the link preset called `name`. Raises InputError for an unknown name."""
     if name not in LINKS:
         raise invalid_value(
             "link", name, "one of " + ", ".join(LINKS) + ", or a table that defines a link"
@@ -219,12 +225,12 @@ def link_preset(name: str) -> Link:
 
 
 def region_names(link: Link) -> tuple[str, ...]:
-    """What a link's regions are called: by their own names or a preset's, else by their numbers."""
+    """Return the names of a link's regions, which default to a preset's names or to numbers."""
     return link.names or REGIONS.get(link.regions) or tuple(map(str, range(len(link.regions))))
 
 
 def disk_preset(name: str) -> AnyDistribution:
-    """A named disk: the time of one synced write.  Raises InputError for an unknown name."""
+    """Return the sync time distribution of a disk preset. Raises InputError for an unknown name."""
     if name not in DISKS:
         raise invalid_value(
             "disk", name, "one of " + ", ".join(DISKS) + ", or a table that defines a distribution"
@@ -233,8 +239,7 @@ def disk_preset(name: str) -> AnyDistribution:
 
 
 def load_files(distribution: AnyDistribution, field: str) -> AnyDistribution:
-    """The same distribution with what was measured read in. Raises InputError naming file and
-    line."""
+    """Return a distribution with its measured data loaded. Raises InputError for a bad file."""
     if isinstance(distribution, Empirical) and distribution.file:
         return read_quantiles(distribution.file, field, distribution.unit, distribution.round_trip)
     if isinstance(distribution, Empirical):
@@ -252,8 +257,10 @@ def load_files(distribution: AnyDistribution, field: str) -> AnyDistribution:
 
 
 def inline_sample_files(raw: Any, field: str = "") -> Any:
-    """Plain data of a scenario with every file of measured times read in, so that what is stored of
-    it stands alone. Raises InputError naming file and line."""
+    """Replace each latency file in a scenario's plain data by the file's contents.
+
+    A stored scenario then no longer depends on the files. Raises InputError for a bad file.
+    """
     if isinstance(raw, (list, tuple)):
         return [inline_sample_files(item, field) for item in raw]
     if not isinstance(raw, dict):

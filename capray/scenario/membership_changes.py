@@ -1,14 +1,12 @@
-"""Members that come, go, and return with an empty disk: what a schedule may ask.
+"""Validate the faults that change a cluster's membership, and find the initial members.
 
-    add              a node that was no member starts with an empty disk, and an administrator has
-                     the members take it in
-    remove           an administrator has the members go on without a node
-    replace          both at once, in the order of the store's own procedure
-    wipe             a node's disk is emptied, and it comes back under its old name
-    force-new-cluster  a node is told to go on alone, with what it has
+- `add` starts a new node with an empty disk, and asks the cluster to accept it.
+- `remove` asks the cluster to remove a node.
+- `replace` does both, in the order that the database's own procedure prescribes.
+- `wipe` erases a node's disk, and the node restarts under its old identity.
+- `force-new-cluster` tells a node to continue alone with the data that it has.
 
-Decides: which fields such a fault takes, and which nodes are no members at first.
-May not know: what the store makes of it. That is the policy's (`on_change`, `on_join`).
+The policy carries out a change in `Replica.on_change` and `Replica.on_join`.
 """
 
 from __future__ import annotations
@@ -26,12 +24,14 @@ NOBODY = -1
 
 
 def initial_non_members(faults: Iterable[Fault], members: int, nodes: int) -> tuple[int, ...]:
-    """The nodes that are no members at first: all beyond the first `members`. Where that is 0,
-    those of whom a schedule first says that they are added, unless a cluster was forced to forget
-    them.
+    """Return the nodes that are not members at the start of a trial.
+
+    If `members` is not 0, these are the nodes from number `members` on. Otherwise they are the
+    nodes whose first membership fault adds them, unless a `force-new-cluster` comes earlier.
 
     >>> from capray.scenario.faults import Fault
-    >>> initial_non_members([Fault(kind="remove", nodes=(1,)), Fault(kind="add", nodes=(3,), at_us=1)], 0, 4)
+    >>> faults = [Fault(kind="remove", nodes=(1,)), Fault(kind="add", nodes=(3,), at_us=1)]
+    >>> initial_non_members(faults, 0, 4)
     (3,)
     """
     if members:
@@ -48,7 +48,7 @@ def initial_non_members(faults: Iterable[Fault], members: int, nodes: int) -> tu
 
 
 def change_problems(fault: Fault, count: int) -> list[str]:
-    """Complaints about a change of members in a cluster of `count` nodes."""
+    """Return an error message for each invalid field of a membership fault."""
     whom = len(fault.nodes) == 1 or not (fault.nodes or fault.kind == "add")
     newcomer = 0 <= fault.by < count and fault.by not in fault.nodes
     another = f"the replacement, which is a different node from 0 to {count - 1}"
@@ -64,7 +64,7 @@ def change_problems(fault: Fault, count: int) -> list[str]:
 def unsupported_change_problems(
     faults: Sequence[Fault], policy: str, changes: tuple[str, ...]
 ) -> list[str]:
-    """Complaints about changes that the policy has not."""
+    """Return an error message for each membership fault that the policy does not support."""
     known = f"a membership change that {policy} supports: {', '.join(changes) or 'none'}"
     unknown = {*CHANGES} - {*changes}
     checks = [("kind", fault.kind, fault.kind not in unknown, known) for fault in faults]

@@ -1,7 +1,7 @@
-"""Settings from what a user wrote: `read_timeout = "5s"`, `--set replicas=1,2`.
+"""Parse the settings that a user wrote into a typed struct.
 
-Decides: how a value is read for a field's type, and what is refused.
-May not know: whose settings they are.
+The values come from TOML, as in `read_timeout = "5s"`, or from the command line, as in `--set
+replicas=1,2`. Policies, client libraries and custom faults all use this module.
 """
 
 from __future__ import annotations
@@ -25,8 +25,7 @@ from capray.replica.validation import describe_accepted_values
 
 @lru_cache(maxsize=256)
 def fields_of(struct: type[msgspec.Struct]) -> dict[str, Any]:
-    """A struct's fields by name; msgspec evaluates every annotation anew at each call, which costs
-    milliseconds."""
+    """Return a struct's fields by name. The result is cached because msgspec needs milliseconds."""
     return {field.name: field for field in msgspec.structs.fields(struct)}
 
 
@@ -36,15 +35,14 @@ def field_name(struct: type[msgspec.Struct], name: str) -> str:
 
 
 def settings_of(policy: type[Replica], given: dict[str, Any]) -> Settings:
-    """A policy's settings from what a user wrote. Raises InputError naming an unknown setting or a
-    value that does not fit."""
+    """Parse a policy's settings. Raises InputError for an unknown name or an invalid value."""
     return cast(Settings, parse_settings_struct(policy.Settings, policy.name, given))
 
 
 def parse_settings_struct(
     struct: type[msgspec.Struct], owner: str, given: dict[str, Any]
 ) -> msgspec.Struct:
-    """`settings_of` for any struct of settings; `owner`: whose they are, for the complaint."""
+    """Parse the user's values into `struct`. Raises InputError, which calls the struct `owner`."""
     fields = fields_of(struct)
     out: dict[str, Any] = {}
     for name, value in given.items():
@@ -82,7 +80,7 @@ def parse_settings_struct(
 
 
 def _typed(value: Any, kind: Any) -> Any:
-    """What `--set NAME=VALUE` cannot write as it is: none, and several numbers as `1,2,3`."""
+    """Convert the command line's `none` to None or (), and split a list such as `1,2,3`."""
     many = get_origin(kind) is tuple
     if value == "none" and (many or type(None) in get_args(kind)):
         return () if many else None

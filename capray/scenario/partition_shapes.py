@@ -1,23 +1,26 @@
-"""Which links a cut blocks: shapes by name, groups and single links written out.
+"""Turn the description of a network partition into the directed links that it blocks.
 
-Decides: what a partition's text means for so many nodes, and whom the cut leaves on which side.
-May not know: when a fault begins (faults.py), messages.
+`resolve` does this when a fault begins, because the result can depend on the current leader. A
+description has one of these forms:
 
-    majority            a shape's name: one of SHAPES
-    0,1|2,3,4           groups that do not reach each other; nodes left out are one more
-    dc:0|rest           a region or data centre by number or name, and all others
-    0-3, 1>2            single links: both ways, one way; `dc:0-dc:1`: all between two regions
-    leader>3            in groups and links, whoever leads when the cut comes
-    dc:leader|rest      the region or data centre in which that node stands
+    majority          The name of a topology in SHAPES.
+    0,1|2,3,4         Groups that cannot reach each other. Any other nodes form one more group.
+    dc:0|rest         A region or data centre, by number or name, and all other nodes.
+    0-3, 1>2          Single links, blocked in both directions or in one direction.
+    dc:0-dc:1         All links between two regions.
+    leader>3          `leader` is the node that leads when the partition begins.
+    dc:leader|rest    The leader's region or data centre, and all other nodes.
 
-Where a cut is no matter of groups, a side is of nodes that reach the same others.
-Sources: Jepsen's nemesis (partition-halves, majorities-ring, bridge); Alquraan et al., OSDI 2018
-(complete, partial, simplex partitions); and for four shapes in which some servers reach each other
-and others do not:
-- Ng, Haridi and Carbone, "Omni-Paxos", EuroSys 2023: quorum-loss, constrained-election, chain, as
-  its artifact cuts them (client.rs, create_partition);
-- Howard and Abraham, "Raft does not Guarantee Liveness in the face of Network Faults", 2020:
-  hanging-leader, its second example, and hanging-followers, its first.
+If single links are blocked, the nodes with the same connectivity count as one side.
+
+Sources:
+
+- Jepsen's nemesis (partition-halves, majorities-ring and bridge).
+- Alquraan et al., OSDI 2018 (complete, partial and simplex partitions).
+- Ng, Haridi and Carbone, "Omni-Paxos", EuroSys 2023 (quorum-loss, constrained-election and chain,
+  as create_partition in the artifact's client.rs builds them).
+- Howard and Abraham, "Raft does not Guarantee Liveness in the face of Network Faults", 2020
+  (hanging-followers is the first example, and hanging-leader is the second).
 """
 
 from __future__ import annotations
@@ -34,16 +37,21 @@ Pairs = tuple[tuple[int, int], ...]
 Groups = tuple[tuple[int, ...], ...]
 REST = "rest"
 WHO_LEADS = "leader"
-NOBODY_LED = "no leader announced: node 0 taken"  # what a fault that looked for one notes
-LAG_US = 500_000  # as in the artifact, half an election time-out: the least of etcd's
+NOBODY_LED = "no leader announced: node 0 taken"  # A fault's note in the record.
+LAG_US = 500_000  # Half of etcd's shortest election timeout, as in the Omni-Paxos artifact.
 REGION = ("dc:", "region:")
 
 
 class ResolvedPartition(msgspec.Struct, frozen=True):
-    """A resolved shape: the sides (for measures), and the directed links that are blocked.
+    """A network partition in terms of node numbers.
 
-    `first`: the links that are blocked at once, where the others follow after LAG_US.
-    `unplugged`: machines that no client reaches either; clients' own are numbered after the nodes."""
+    Attributes:
+        groups: The sides of the partition, which the metrics use.
+        blocked: The directed links that are blocked.
+        first: If not empty, only these links are blocked at first, and the others after LAG_US.
+        unplugged: The hosts that also lose their links between clients and servers. Remote clients
+            are numbered after the nodes.
+    """
 
     groups: Groups
     blocked: Pairs
@@ -52,22 +60,25 @@ class ResolvedPartition(msgspec.Struct, frozen=True):
 
 
 class Shape(NamedTuple):
-    """A named shape: its cut for so many nodes, a leader, and the nodes that the fault names. What
-    docs/faults.md says of it is the docstring of `cut`."""
+    """A named partition topology.
+
+    `cut` builds the partition from the number of nodes, the leader and the nodes that the fault
+    names. Its docstring is the description in docs/faults.md.
+    """
 
     cut: Callable[[int, int, tuple[int, ...]], ResolvedPartition]
-    least: int = 2  # nodes
-    by_leader: bool = False  # it is placed by who leads when it comes
+    least: int = 2  # The smallest number of nodes that the topology needs.
+    by_leader: bool = False  # Whether the topology is defined in terms of the leader.
 
 
-# ---- shapes that split the nodes -----------------------------------------------------------------
+# ---- Topologies that split the nodes into sides --------------------------------------------------
 def _sides(count: int, one: Iterable[int]) -> Groups:
     chosen = set(one)
     return tuple(sorted(chosen)), tuple(node for node in range(count) if node not in chosen)
 
 
 def complete_partition(groups: Groups) -> ResolvedPartition:
-    """Nothing passes between the groups."""
+    """Build the partition that blocks all links between different groups."""
     return ResolvedPartition(
         groups,
         tuple(
@@ -144,7 +155,7 @@ def _none(count: int, leader: int, nodes: tuple[int, ...]) -> ResolvedPartition:
     return ResolvedPartition((), ())
 
 
-# ---- shapes in which some reach each other and others do not -------------------------------------
+# ---- Partial partitions --------------------------------------------------------------------------
 def _bridge(count: int, leader: int, nodes: tuple[int, ...]) -> ResolvedPartition:
     """Two halves of the cluster cannot reach each other, but one node in the middle reaches both
     halves (as in Jepsen)."""
@@ -222,7 +233,7 @@ def _hanging_followers(count: int, leader: int, nodes: tuple[int, ...]) -> Resol
 
 
 def _but(count: int, kept: Iterable[tuple[int, int]]) -> ResolvedPartition:
-    """Every link is cut but these, which stay both ways."""
+    """Build the partition that blocks every link except those in `kept`, which work both ways."""
     stay = {pair for a, b in kept for pair in ((a, b), (b, a))}
     return partition_from_links(
         count,
@@ -231,8 +242,7 @@ def _but(count: int, kept: Iterable[tuple[int, int]]) -> ResolvedPartition:
 
 
 def partition_from_links(count: int, blocked: Iterable[tuple[int, int]]) -> ResolvedPartition:
-    """A cut of single links.  Nodes that reach the same others, and are reached by them, stand on
-    one side."""
+    """Build a partition from blocked links. Nodes with the same connectivity form one side."""
     gone = frozenset(blocked)
     sides: dict[tuple[frozenset[int], ...], list[int]] = {}
     for node in range(count):
@@ -265,9 +275,9 @@ NAMED: dict[str, Shape] = {
 SHAPES = tuple(NAMED)
 
 
-# ---- what a user writes out ----------------------------------------------------------------------
+# ---- Parsing groups and links --------------------------------------------------------------------
 def parse_groups(text: str) -> Groups | None:
-    """`0,1|2,3,4` -> ((0, 1), (2, 3, 4)); None where the text is not of that form."""
+    """Parse `0,1|2,3,4` into ((0, 1), (2, 3, 4)), or return None if the text has another form."""
     try:
         return tuple(tuple(int(node) for node in group.split(",")) for group in text.split("|"))
     except ValueError:
@@ -277,7 +287,7 @@ def parse_groups(text: str) -> Groups | None:
 def resolve_nodes(
     text: str, count: int, regions: tuple[str, ...], leader: int
 ) -> tuple[int, ...] | None:
-    """The nodes that a number, a region or `leader` stands for; None where it is none of them."""
+    """Return the nodes that a number, a region or `leader` denotes, or None for other text."""
     text = text.strip()
     if text.isdigit():
         return (int(text),)
@@ -295,9 +305,10 @@ def resolve_nodes(
 
 
 def _groups(text: str, count: int, regions: tuple[str, ...], leader: int = 0) -> Groups | None:
-    """The groups of a text with `|`; None where a member is neither node nor region.
+    """Parse groups separated by `|`, or return None if a member is neither a node nor a region.
 
-    Where one group names `leader`, that node stands there and in no other group."""
+    If exactly one group names `leader`, the leader is removed from the other groups.
+    """
     written = [[word.strip() for word in group.split(",")] for group in text.split("|")]
     placed = sum(WHO_LEADS in words for words in written) == 1
     groups: list[tuple[int, ...]] = []
@@ -323,14 +334,14 @@ def _groups(text: str, count: int, regions: tuple[str, ...], leader: int = 0) ->
 
 
 def _links(text: str, count: int, regions: tuple[str, ...], leader: int = 0) -> Pairs | None:
-    """The directed links of a text such as `0-3, 1>2`; None where a part is no link."""
+    """Parse a text such as `0-3, 1>2` into directed links, or return None if it is invalid."""
     found: list[tuple[int, int]] = []
     for link in text.split(","):
         one, arrow, other = link.partition(">") if ">" in link else link.partition("-")
         ends = [resolve_nodes(end, count, regions, leader) for end in (one, other)]
         if not arrow or ends[0] is None or ends[1] is None:
             return None
-        itself = WHO_LEADS in (one.strip(), other.strip())  # a leader has no link to itself
+        itself = WHO_LEADS in (one.strip(), other.strip())  # Skip the leader's link to itself.
         pairs = [(a, b) for a in ends[0] for b in ends[1] if a != b or not itself]
         found += pairs
         if arrow == "-":
@@ -345,10 +356,11 @@ def resolve(
     nodes: tuple[int, ...] = (),
     regions: tuple[str, ...] = (),
 ) -> ResolvedPartition:
-    """The cut that a text means now.
+    """Turn the description `shape` into a partition of `count` nodes.
 
-    `leader` leads at this instant (0 for a policy without one); `nodes` are those that the fault
-    names; `regions`: the names of the regions, node i standing in region i mod their number."""
+    `leader` is the current leader, or 0 if the policy has none. `nodes` are the nodes that the
+    fault names. `regions` has the regions' names, and node `i` is in `regions[i % len(regions)]`.
+    """
     if shape in SHAPES:
         return NAMED[shape].cut(count, leader, nodes)
     groups = _groups(shape, count, regions, leader) if "|" in shape else None
@@ -358,7 +370,7 @@ def resolve(
 
 
 def links_to_shape(links: object, shape: object) -> str:
-    """The text of a fault's `links`, a list of such as `0-3`; `shape` is what stands beside it."""
+    """Join a fault's `links` into a shape. Raises InputError if the fault also has a `shape`."""
     if shape is not None:
         raise invalid_value("faults.shape", shape, "no value if the fault has links")
     if not isinstance(links, list) or not links or not all(isinstance(one, str) for one in links):
@@ -367,13 +379,13 @@ def links_to_shape(links: object, shape: object) -> str:
 
 
 def shape_problems(shape: str, count: int, regions: tuple[str, ...] = ()) -> list[str]:
-    """Complaints about a partition's text for `count` nodes."""
+    """Return an error message if a partition's description is invalid for `count` nodes."""
     accepts = _accepted(shape, count, regions)
     return [str(invalid_value("partition", shape, accepts))] if accepts else []
 
 
 def _accepted(shape: str, count: int, regions: tuple[str, ...]) -> str:
-    """What a partition takes in place of this text; empty where it takes that."""
+    """Describe what is accepted instead of an invalid partition, or return "" if it is valid."""
     if shape in SHAPES:
         least = NAMED[shape].least
         if count < 2 and least == 2:

@@ -1,4 +1,4 @@
-"""Stores that several studies try, by the names that their tables have, and their settings."""
+"""Named database configurations that several studies share."""
 
 from __future__ import annotations
 
@@ -12,9 +12,10 @@ ETCD_3_5: Settings = {"version": "3.5"}
 ETCD_SERIALIZABLE: Settings = {**ETCD_3_5, "read_consistency": "serializable"}
 ETCD_LEASE_READS: Settings = {**ETCD_3_5, "read_only_option": "lease"}
 SENTINEL: Settings = {"down_after": "2s", "failover_timeout": "10s"}
-PROMOTED: Settings = {"promotion": "automatic", "failover_timeout": "4s"}  # PostgreSQL's standby
-SYNCHRONOUS: Settings = {"synchronous": True, "after_promotion": "alone"}  # as pg_auto_failover
-# name -> policy, settings
+# For a PostgreSQL standby.
+PROMOTED: Settings = {"promotion": "automatic", "failover_timeout": "4s"}
+SYNCHRONOUS: Settings = {"synchronous": True, "after_promotion": "alone"}  # Like pg_auto_failover.
+# The policy and the settings for each name that the studies' tables show.
 STORES: dict[str, tuple[str, Settings]] = {
     "one server": ("rdbms", {}),
     "zookeeper": ("zookeeper", {}),

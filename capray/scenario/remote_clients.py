@@ -1,8 +1,8 @@
-"""Clients on machines of their own, which know several servers.
+"""Remote clients, which run on their own hosts and can use several servers.
 
-Decides: who they are, where they stand, which servers they know, which library they use; and what a
-cut between servers does to them.
-May not know: how a library chooses (capray.clients), messages, when a fault begins.
+A scenario's `[[clients]]` tables are `ClientGroup`s. This module expands them into one `ClientHost`
+for each client, and works out how a network partition between servers affects the clients. The
+client libraries, which choose among the servers, are in `capray.clients`.
 """
 
 from __future__ import annotations
@@ -32,15 +32,18 @@ NOT_INHERITED = frozenset({"tcp_user_timeout_us", "ttl_us", "retry_us", "version
 
 
 class ClientGroup(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
-    """`count` clients alike, each on a machine of its own with the workload's requests.
+    """A group of identical remote clients, each of which runs the workload on its own host.
 
-    `beside`: on which side of a cut they stand: that of a node, by its number, or the `minority`'s
-    or the `majority`'s; left out, they stand outside of every cut and reach all servers.
-    `knows`: the servers that they are told of (none named: all that are members at first).
-    `library`: how they choose among them; left out, the one that the store's users have.
-    `settings`: the library's settings. They override the scenario's settings of the same name.
-    `rate`: operations a second of each, `read_share`: how many of them are reads (left out: the
-    workload's).
+    Attributes:
+        name: The group's name in metrics and stories.
+        beside: The clients' side in a network partition, given as a node's number, `minority` or
+            `majority`. With None, the clients are outside all partitions and reach every server.
+        knows: The servers that the clients are configured with. The default is all initial members.
+        library: The client library. The default is the usual library of the database.
+        settings: The library's settings, which override the scenario's settings of the same name.
+        count: The number of clients.
+        rate: The operations per second of each client, or None for the workload's rate.
+        read_share: The fraction of requests that are reads, or None for the workload's fraction.
     """
 
     name: str = "client"
@@ -53,7 +56,7 @@ class ClientGroup(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_on
     read_share: float | None = None
 
     def problems(self, nodes: int) -> list[str]:
-        """Complaints, each naming field, value and what it takes."""
+        """Return an error message for each invalid field of the client group."""
         stands = self.beside in (None, *SIDES) or self.beside in range(nodes)
         places = f"a node from 0 to {nodes - 1}, {', '.join(SIDES)}, or no value to stay outside"
         known = all(0 <= node < nodes for node in self.knows)
@@ -68,15 +71,15 @@ class ClientGroup(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_on
 
 
 class ClientHost(NamedTuple):
-    """One client's machine."""
+    """One remote client, with its placement, its library and the library's settings."""
 
     group: str
-    beside: int  # the node on whose side of a cut it stands; OUTSIDE, or one of SIDES
+    beside: int  # The node whose side it takes in a partition, OUTSIDE, or a value of SIDES.
     servers: tuple[int, ...]
     library: type[Library]
     settings: Settings
-    rate: float | None = None  # operations a second; None: the workload's
-    read_share: float | None = None  # the same
+    rate: float | None = None  # Operations per second, or None for the workload's rate.
+    read_share: float | None = None  # None means the workload's fraction.
 
 
 def library_of(group: ClientGroup, policy: str) -> type[Library]:
@@ -130,9 +133,10 @@ def build_client_hosts(
 def blocked_links_with_clients(
     cut: ResolvedPartition, beside: tuple[int, ...], nodes: int
 ) -> Pairs:
-    """The links that a cut between servers blocks, and those of clients that stand on its sides.
+    """Return a partition's blocked links, extended by those between remote clients and servers.
 
-    A client on node a's side reaches a, and those that a reaches. Who is unplugged reaches nobody.
+    A client beside node `a` reaches `a` and every node that `a` reaches. An unplugged client
+    reaches no server, and an unplugged server reaches no client.
     """
     by_size = sorted(cut.groups, key=len) or [(0,)]
     side = {SIDES["minority"]: by_size[0][0], SIDES["majority"]: by_size[-1][0]}

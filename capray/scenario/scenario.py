@@ -1,9 +1,8 @@
-"""What to run: everything that decides a trial but its seed; frozen, validated, from TOML or
-Python.
+"""`Scenario`, which describes everything about a trial except its seed.
 
-Decides: names, units and defaults of a scenario's fields, and what is refused.
-May not know: how it is run. In TOML and on the command line a duration is written with its unit and
-without the suffix: `at = "10s"` sets `at_us`.
+A scenario comes from Python or from parsed TOML (`from_dict`). `Scenario.resolved` loads its
+presets and files and validates it, and the simulator then reads its derived properties. In TOML and
+on the command line, a duration has a unit and its name has no suffix, so `at = "10s"` sets `at_us`.
 """
 
 from __future__ import annotations
@@ -59,11 +58,11 @@ DEFAULT_AFTER_US = 20_000_000
 DEFAULT_LOAD_US = 30_000_000
 MAX_NODES = 1000
 AT_LEAST_0 = "0 or more microseconds"
-# of one trial, which holds its history while it runs: some 200 bytes each, and more once it is
-# measured
+# The limit for one trial, which keeps its history in memory. An operation needs about 200 bytes,
+# and more while metrics are computed.
 MAX_OPERATIONS = 20_000_000
-MAX_COPIES = 50_000_000  # of written values, likewise
-MAX_US = 366 * 86_400_000_000  # of one trial, whatever its clients ask: heartbeats and timers go on
+MAX_COPIES = 50_000_000  # The limit for writes times replicas, for the same reason.
+MAX_US = 366 * 86_400_000_000  # Even an idle trial has to simulate heartbeats and timers.
 CUT_MODES = ("policy", "drop", "deliver", "hold", "tcp")
 
 
@@ -75,47 +74,68 @@ class Scenario(
     omit_defaults=True,
     dict=True,
 ):
-    """One policy on one cluster under one workload and one fault schedule.
+    """The description of a trial: a policy, a cluster, a workload and a fault schedule.
 
-    Time runs: clients ask from 0 to `duration_us` (0: until 20 s after the last fault ends, 30 s
-    where there is none); then `quiet_us` without requests; then every node reads every key
-    (`final`), and the trial ends one deadline later.
+    Clients send requests until `duration_us`. After a quiet period, every node reads every key, and
+    the trial ends one client timeout later. Call `resolved` to validate a scenario.
 
-    >>> scenario = Scenario(policy="etcd", nodes=3, duration_us=5_000_000).resolved()
-    >>> simulate(scenario, seed=1).end  # microseconds
-    11000000
+    Attributes:
+        policy: The name of a built-in policy, or `module:Class` for your own.
+        settings: The policy's settings by name.
+        nodes: The number of nodes.
+        members: How many nodes, counted from node 0, are members at the start. With 0, all nodes
+            are members except those that a fault adds later.
+        link: The network latency, as the name of a preset or a `Link`.
+        disk: The duration of a disk sync, as the name of a preset or a distribution.
+        workload: The requests that the clients generate.
+        faults: The fault schedule.
+        requests: Additional requests at fixed times.
+        duration_us: How long clients send requests. With 0, they stop 20 s after the last fault has
+            ended, or after 30 s if there are no faults.
+        quiet_us: The time between the end of the workload and the final reads.
+        cut_mode: What a network partition does to messages, which is `drop`, `deliver`, `hold` or
+            `tcp`. The default, `policy`, means `tcp` on TCP and `drop` on datagrams.
+        service_us: The time that a node needs to process each message and request.
+        clock_offset_us: The offset of each node's clock from true time.
+        clock_drift_ppm: The drift of each node's clock in parts per million.
+        trace_us: The start and end of the interval whose messages the space-time diagram shows.
+        clients: Groups of remote clients, which generate the load instead of the nodes' clients.
+        transactions: Settings that make the remote clients run transactions.
+
+    Example:
+        >>> scenario = Scenario(policy="etcd", nodes=3, duration_us=5_000_000).resolved()
+        >>> simulate(scenario, seed=1).end  # microseconds
+        11000000
     """
 
     policy: str = "zookeeper"
     settings: dict[str, Any] = {}
     nodes: int = 5
-    # the first so many nodes are members at first (0: all but those that a schedule adds)
     members: int = 0
-    link: str | Link = "lan"  # a preset's name, or the link itself
-    disk: str | AnyDistribution = "ssd"  # the time of one synced write
+    link: str | Link = "lan"
+    disk: str | AnyDistribution = "ssd"
     workload: Workload = Workload()
     faults: tuple[Fault, ...] = ()
-    requests: tuple[
-        ScheduledRequest, ...
-    ] = ()  # what is asked beside the workload, each at its time
+    requests: tuple[ScheduledRequest, ...] = ()
     duration_us: int = 0
     quiet_us: int = 5_000_000
-    # what a cut does to messages: drop, deliver, hold, tcp; policy: tcp where the real system
-    # speaks it
     cut_mode: str = "policy"
-    service_us: int = 0  # time a node takes for each message and request
-    clock_offset_us: tuple[int, ...] = ()  # each node's clock minus true time
+    service_us: int = 0
+    clock_offset_us: tuple[int, ...] = ()
     clock_drift_ppm: tuple[int, ...] = ()
-    # (from, to): messages sent then are kept for the space-time diagram
     trace_us: tuple[int, ...] = ()
-    # who asks in place of a client beside each node: clients that know several servers
     clients: tuple[ClientGroup, ...] = ()
-    # what these do in place of single reads and writes (capray/clients/transactions/settings.py)
+    # capray/clients/transactions/settings.py defines these settings.
     transactions: dict[str, Any] = {}
 
     def resolved(self) -> Scenario:
-        """The same scenario with presets, files and settings resolved and everything validated.
-        Raises InputError."""
+        """Return a validated copy of the scenario, with its presets, files and settings loaded.
+
+        A setting that is accepted but has no effect causes an `InputWarning`.
+
+        Raises:
+            InputError: A field is invalid.
+        """
         used = self.link_used
         link = msgspec.structs.replace(
             used,
@@ -156,7 +176,7 @@ class Scenario(
         return {name: getattr(parsed, name) for name in names}
 
     def _problems(self) -> Iterator[str]:
-        """Complaints, each naming field, value and what it takes."""
+        """Yield an error message for each invalid field of the scenario."""
         nodes, some = self.nodes, f"a whole number from 1 to {MAX_NODES}"
         yield from describe_failed_checks([("nodes", nodes, 1 <= nodes <= MAX_NODES, some)])
         yield from self._timing_problems()
@@ -181,14 +201,15 @@ class Scenario(
         )
         yield from describe_failed_checks([members])
         found = self.policy_settings.problems(nodes)
-        yield from [found] if isinstance(found, str) else found  # a list, but who has one forgets
+        # A user's policy may return a string.
+        yield from [found] if isinstance(found, str) else found
         yield from transaction_problems(self)
         yield from self._request_problems()
         yield from self._load_problems()
         yield from self._too_many_copies()
 
     def _timing_problems(self) -> list[str]:
-        """Complaints about how messages travel, how long the trial lasts, and the clocks."""
+        """Return error messages about the transport, the durations and the clocks."""
         nodes, mode, stream = self.nodes, self.cut_mode, self.transport == "tcp"
         bytes_only = f"tcp, because {self.policy} needs reliable, ordered delivery"
         whole = "drop, deliver or hold if the transport is datagram"
@@ -219,7 +240,9 @@ class Scenario(
         )
 
     def _load_problems(self) -> list[str]:
-        """Complaints about what the workload asks of this store."""
+        """Return an error message for each part of the workload that the policy does not
+        support.
+        """
         load, policy, settings = self.workload, self.policy_class, self.policy_settings
         known, clients = policy.levels(settings), bool(self.clients)
         at = (
@@ -245,7 +268,7 @@ class Scenario(
         return describe_failed_checks(checks, "workload.")
 
     def _outlasts(self, fault: Fault) -> list[str]:
-        """A complaint where a fault does not end within the trial."""
+        """Return an error message if `fault` does not end before the workload does."""
         ends = fault.at_us + fault.for_us <= self.load_us and fault.at_us < self.load_us
         lasts = f"at {show_us(fault.at_us)} + for {show_us(fault.for_us)}"
         accepts = (
@@ -254,7 +277,7 @@ class Scenario(
         return describe_failed_checks([("for", show_us(fault.for_us), ends, accepts)])
 
     def _request_problems(self) -> Iterator[str]:
-        """Complaints about what is asked beside the workload."""
+        """Yield an error message for each mistake in the scheduled requests."""
         policy, settings = self.policy_class, self.policy_settings
         deletes = policy.deletes(settings)
         known = (*self.answers, *([deletes] if deletes in ("delete", "remove") else ()))
@@ -270,7 +293,9 @@ class Scenario(
             yield from describe_failed_checks(checks, "request.")
 
     def _too_long(self) -> list[str]:
-        """A trial that no machine would end."""
+        """Return an error message if the trial exceeds the limit on its duration or its
+        operations.
+        """
         rate = sum(self.rates)
         most = min(MAX_US, int(MAX_OPERATIONS * 1_000_000 / rate)) if rate else MAX_US
         load = f"{self.nodes} nodes x {self.workload.rate:g} per second"
@@ -279,7 +304,7 @@ class Scenario(
         return describe_failed_checks([("duration", show_us(self.load_us), ends, accepts)])
 
     def _too_many_copies(self) -> list[str]:
-        """A trial whose nodes hold more than a machine does."""
+        """Return an error message if the trial's replicated writes would use too much memory."""
         copies = len(self.policy_class.placement("k0", self.nodes, self.policy_settings))
         written = copies * sum(self.rates) * (1 - self.workload.read_share)
         most = int(MAX_COPIES * 1_000_000 / written) if written else MAX_US
@@ -289,26 +314,25 @@ class Scenario(
             [("duration", show_us(self.load_us), self.load_us <= most, accepts)]
         )
 
-    # ---- what follows from the fields (of a resolved scenario) -----------------------------------
+    # ---- Derived properties of a resolved scenario -----------------------------------------------
     @cached_property
     def policy_class(self) -> type[Replica]:
         return (load_uncached if self.policy.startswith("__main__:") else load)(self.policy)
 
     @cached_property
     def policy_settings(self) -> Settings:
-        """The policy's settings, defaults and what follows from the link's regions filled in."""
+        """The policy's complete settings, including defaults and the link's regions."""
         regions = min(self.nodes, len(self.link_used.regions))
         return settings_of(self.policy_class, self.settings).in_regions(regions)
 
     @cached_property
     def keeps_logs(self) -> bool:
-        """Whether clients append and poll, in place of writing and reading."""
+        """Whether keys are logs, so that clients append and poll instead of writing and reading."""
         return self.policy_class.keeps_logs(self.policy_settings)
 
     @cached_property
     def answers(self) -> tuple[str, ...]:
-        """What clients can ask beside reads, writes and deletes: of the store, or by their
-        library."""
+        """The operations that clients can send besides reads, writes and deletes."""
         answers = self.policy_class.answers(self.policy_settings)
         if self.keeps_logs:
             return (*OF_LOGS.values(), *answers)
@@ -319,39 +343,43 @@ class Scenario(
 
     @cached_property
     def visitors(self) -> tuple[ClientHost, ...]:
-        """The machines of clients that know several servers."""
+        """The remote clients, each of which runs on its own host."""
         groups = resolve_client_groups(self)
         given = self.given_settings if groups else {}
         return build_client_hosts(groups, self.first_members, self.policy, given)
 
     @cached_property
     def hosts(self) -> int:
-        """How many machines there are: the nodes, then the visitors'."""
+        """The number of hosts, which is the number of nodes plus the number of remote clients."""
         return self.nodes + len(self.visitors)
 
     @cached_property
     def messages(self) -> tuple[type[Message], ...]:
-        """All that travels."""
+        """All message classes of the trial, including those of remote clients and transactions."""
         sessions = SESSIONS if application_settings_by_host(self) else ()
         return self.policy_class.MESSAGES + (CALLS if self.clients else ()) + sessions
 
     @cached_property
     def rates(self) -> tuple[float, ...]:
-        """How many operations a second the client on each machine asks: those beside a node none,
-        where visitors do."""
+        """The requests per second of each host's client.
+
+        The nodes' own clients have the rate 0 if any remote client generates load.
+        """
         load = self.workload.rate
         theirs = [load if one.rate is None else one.rate for one in self.visitors]
         return (*[0.0 if any(theirs) else load] * self.nodes, *theirs)
 
     def workload_of(self, host: int) -> Workload:
-        """What the client on a machine asks."""
+        """Return the workload of the client on `host`, with its own rate and fraction of reads."""
         load = self.workload
         own = self.visitors[host - self.nodes].read_share if host >= self.nodes else None
         share = load.read_share if own is None else own
         return msgspec.structs.replace(load, rate=self.rates[host], read_share=share)
 
     def replica_on(self, host: int, stream: Stream) -> Replica:
-        """A fresh state machine for a machine: of the policy, or a visitor's library."""
+        """Create the state machine for `host`: a replica on a node, or a remote client's
+        library.
+        """
         if host >= self.nodes:
             visitor = self.visitors[host - self.nodes]
             library = visitor.library(host, self.nodes, visitor.settings, stream, visitor.servers)
@@ -366,37 +394,38 @@ class Scenario(
         return RemoteCallAdapter(replica) if self.clients else replica
 
     def places(self, src: int, dst: int) -> tuple[int, int]:
-        """The nodes in whose regions two machines are: a visitor's is that of the node that it
-        stands beside, or outside every cut that of the first."""
+        """Return the two nodes whose regions determine the latency between two hosts.
+
+        A remote client is in the region of its `beside` node, or else in the region of node 0.
+        """
         if not self.clients:
             return src, dst
         seats = [*range(self.nodes), *(max(visitor.beside, 0) for visitor in self.visitors)]
         return seats[src], seats[dst]
 
     def placement(self, key: str) -> tuple[int, ...]:
-        """The nodes that hold a replica of a key."""
+        """Return the nodes that store `key`."""
         return self.policy_class.placement(key, self.nodes, self.policy_settings)
 
     def distance_us(self, src: int, dst: int) -> int:
-        """The constant part of the latency between two machines."""
+        """Return the constant part of the one-way latency between two hosts, in microseconds."""
         return self.link_used.distance_us(*self.places(src, dst))
 
     @cached_property
     def link_used(self) -> Link:
-        """The link itself, also where a preset was named."""
+        """The scenario's `Link`, which is looked up if `link` names a preset."""
         return link_preset(self.link) if isinstance(self.link, str) else self.link
 
-    wire = property(lambda self: self.link_used)  # as earlier versions called it
+    wire = property(lambda self: self.link_used)  # A released alias of `link_used`.
 
     @cached_property
     def storage(self) -> AnyDistribution:
-        """The time of one synced write, also where a preset was named."""
+        """The distribution of disk sync times, which is looked up if `disk` names a preset."""
         return disk_preset(self.disk) if isinstance(self.disk, str) else self.disk
 
     @cached_property
     def regions(self) -> tuple[str, ...]:
-        """The regions or data centres, by name: node i stands in number i mod as many as they
-        are."""
+        """The names of the regions or data centres. Node `i` is in `regions[i % len(regions)]`."""
         if self.link_used.regions:
             return region_names(self.link_used)
         centres = getattr(self.policy_settings, "datacenters", 1)
@@ -412,7 +441,7 @@ class Scenario(
 
     @cached_property
     def transport(self) -> str:
-        """`tcp` or `datagram`."""
+        """The transport that the trial uses, `tcp` or `datagram`."""
         own, policy = self.link_used.transport, self.policy_class
         if own == "datagram" and policy.datagrams is None:
             return "tcp"
@@ -420,21 +449,21 @@ class Scenario(
 
     @cached_property
     def effective_cut_mode(self) -> str:
-        """What a cut does to messages: drop, deliver, hold or tcp."""
+        """The value of `cut_mode`, with `policy` replaced by `tcp` or `drop`."""
         if self.cut_mode != "policy":
             return self.cut_mode
         return "tcp" if self.transport == "tcp" else "drop"
 
     @cached_property
     def lookahead_us(self) -> int:
-        """The smallest one-way latency any link can give."""
-        # a visitor may stand in the same region as its server
+        """The smallest possible one-way latency between two hosts, in microseconds."""
+        # A remote client can be in the same region as its server.
         near = 2 * max(1, len(self.link_used.regions)) if self.clients else 0
         return self.link_used.lookahead_us(max(self.nodes, near))
 
     @cached_property
     def load_us(self) -> int:
-        """When clients stop asking."""
+        """The time at which the clients stop generating requests."""
         if self.duration_us:
             return self.duration_us
         ends = [fault.at_us + fault.for_us for fault in self.faults]
@@ -442,17 +471,20 @@ class Scenario(
 
     @cached_property
     def final_us(self) -> int:
-        """When every node reads every key."""
+        """The time of the final reads, in which every node reads every key."""
         return self.load_us + self.quiet_us
 
     @cached_property
     def end_us(self) -> int:
-        """The last instant of the trial."""
+        """The time at which the trial ends."""
         return self.final_us + self.workload.deadline_us
 
     def digest(self) -> str:
-        """BLAKE2b-128, in hex, of the fields that differ from their defaults: a new field changes
-        no old digest. What is traced decides nothing."""
+        """Return a hash that identifies the scenario, as 32 hexadecimal digits of BLAKE2b.
+
+        The hash covers only fields that differ from their defaults, so a new field does not change
+        existing digests. `trace_us` is left out because it does not affect the trial.
+        """
         return self._digest
 
     @cached_property
@@ -464,7 +496,7 @@ class Scenario(
 
 
 def _set_fields(struct: msgspec.Struct) -> dict[str, Any]:
-    """The fields of a struct that are not what they are by default."""
+    """Return the fields of a struct that differ from their defaults."""
     found = {}
     for name, field in fields_of(type(struct)).items():
         made = field.default_factory
@@ -475,7 +507,7 @@ def _set_fields(struct: msgspec.Struct) -> dict[str, Any]:
 
 
 def _without_defaults(value: Any) -> Any:
-    """A struct as nested dicts of its non-default fields, recursively."""
+    """Convert a struct recursively into dicts of the fields that differ from their defaults."""
     if isinstance(value, msgspec.Struct):
         tag = value.__struct_config__.tag
         return _without_defaults(_set_fields(value)) | ({"tag": tag} if tag else {})
@@ -483,13 +515,13 @@ def _without_defaults(value: Any) -> Any:
         return [_without_defaults(item) for item in value]
     if isinstance(value, dict):
         return {name: _without_defaults(item) for name, item in value.items()}
-    # 75 and 75.0 are one scenario
+    # 75 and 75.0 must give the same digest.
     return int(value) if isinstance(value, float) and value.is_integer() else value
 
 
 # ---- from TOML -----------------------------------------------------------------------------------
 def from_dict(raw: dict[str, Any]) -> Scenario:
-    """A scenario from plain data, validated.  Raises InputError."""
+    """Build and validate a scenario from parsed TOML or an equivalent dict. Raises InputError."""
     for name, each in (
         ("clock_offset", 'duration for each node, such as ["0s", "5ms", ...]'),
         ("clock_drift_ppm", "number for each node, such as [0, 50, ...]"),
@@ -503,7 +535,7 @@ def from_dict(raw: dict[str, Any]) -> Scenario:
                 f"[{name}]", "one table", f"[[{name}]], with two brackets, above each entry"
             )
     try:
-        plain = convert_units({**raw, "transactions": {}})  # those are settings, and names of rows
+        plain = convert_units({**raw, "transactions": {}})  # These are parsed later, as settings.
         plain["transactions"] = raw.get("transactions", {})
         return msgspec.convert(plain, Scenario).resolved()
     except msgspec.ValidationError as error:

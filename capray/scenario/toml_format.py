@@ -1,7 +1,8 @@
-"""A scenario as people write it: TOML with durations such as `10s`, and files beside it.
+"""Read a scenario file, and convert the units that users write into the fields of `Scenario`.
 
-Decides: which words are durations, and where files and policies of the user's own are looked for.
-May not know: what a scenario's fields mean.
+For example, `at = "10s"` becomes `at_us = 10000000`. Latency files and the user's own policies are
+also found next to the scenario file. If a file is not valid TOML, the error names the likely
+mistake.
 """
 
 from __future__ import annotations
@@ -22,7 +23,7 @@ _DURATION = re.compile(
     "rto|duration|quiet|service|at|for|period|delay|deadline|ttl|floor|value|low|high|mean|median"
     "|scale|plus|offset|clock_offset|trace"
 )
-# `duration = 10s`, `policy = etcd`: text without its quotes
+# Matches a string without quotes, as in `duration = 10s` or `policy = etcd`.
 _BARE_WORD = re.compile(
     r"([\w.-]+)\s*=\s*(?!(?:true|false|inf|nan)\b)([0-9.]*[A-Za-z][\w:-]*)\s*(?:$|[,}\]])"
 )
@@ -32,8 +33,10 @@ _RATE = re.compile(r"([0-9]+(?:\.[0-9]+)?) *([kMG]?)(bit|B)(?:/s)?")
 
 
 def convert_units(raw: Any, field: str = "") -> Any:
-    """Raw TOML with every duration (`at = "10s"`) turned into its field in microseconds (`at_us =
-    10000000`), and a fault's `links` into its shape."""
+    """Convert the durations, bandwidths and shorthands in parsed TOML to their internal fields.
+
+    For example, `at = "10s"` becomes `at_us = 10000000`, and a fault's `links` becomes its `shape`.
+    """
     if isinstance(raw, list):
         return [convert_units(item, field) for item in raw]
     if not isinstance(raw, dict):
@@ -69,7 +72,7 @@ def convert_units(raw: Any, field: str = "") -> Any:
 
 
 def parse_bandwidth(value: object, field: str) -> int:
-    """`10Mbit`, `1MB`, or a whole number of bytes.  Raises InputError."""
+    """Convert `10Mbit`, `1MB` or a number of bytes to bytes per second. Raises InputError."""
     found = _RATE.fullmatch(value) if isinstance(value, str) else None
     if found:
         scale = {"": 1, "k": 1_000, "M": 1_000_000, "G": 1_000_000_000}[found[2]]
@@ -82,29 +85,34 @@ def parse_bandwidth(value: object, field: str) -> int:
 
 
 def _timed(point: Any, field: str) -> Any:
-    """A quantile whose time may have a unit: `[0.5, "4ms"]`."""
+    """Convert the time of a quantile such as `[0.5, "4ms"]` to microseconds."""
     if isinstance(point, (list, tuple)) and len(point) == 2 and isinstance(point[1], str):
         return [point[0], duration_us(point[1], field)]
     return point
 
 
 def _microseconds(value: object, field: str, say_bare: bool = False) -> Any:
-    """A duration that may be below 0, or each of a list; `say_bare`: say how one without a unit is
-    read."""
+    """Convert a possibly negative duration, or a list of durations, to microseconds.
+
+    With `say_bare`, warn about a duration that has no unit.
+    """
     if isinstance(value, (list, tuple)):
         return [_microseconds(item, field, say_bare) for item in value]
     if isinstance(value, int) and not isinstance(value, bool):
         if say_bare:
             warn_unitless_duration(field, value)
-        return value  # whether it may be negative, its field says
+        return value  # The field's own check rejects negative values.
     if isinstance(value, str) and value.startswith("-"):
         return -duration_us(value[1:], field)
     return duration_us(value, field)
 
 
 def read_toml(path: str | Path) -> dict[str, Any]:
-    """A TOML file as plain data; files that it names (`file = "rtt.txt"`) stand beside it, or where
-    the command is given. Raises InputError naming the file and, where TOML gives it, the line."""
+    """Parse a TOML file, and add its folder to `sys.path` so that policies there can be imported.
+
+    A data file that it names is looked for next to the TOML file first, and then in the working
+    directory. Raises InputError, which names the file and, if possible, the line.
+    """
     try:
         text = read_text(path)
     except UnreadableFile as error:
@@ -112,14 +120,13 @@ def read_toml(path: str | Path) -> dict[str, Any]:
     raw = _parsed(text, path)
     _note_matrices(raw)
     if (folder := str(Path(path).resolve().parent)) not in sys.path:
-        sys.path.append(folder)  # a policy of the user's own may stand beside it
+        sys.path.append(folder)
     found: dict[str, Any] = _beside(raw, Path(path).parent)
     return found
 
 
 def _parsed(text: str, path: str | Path) -> dict[str, Any]:
-    """TOML as data; what was copied from a page may have other quotes and blanks. Raises
-    InputError."""
+    """Parse TOML, and retry with plain quotes and spaces if that fails. Raises InputError."""
     with suppress(tomllib.TOMLDecodeError):
         return tomllib.loads(text)
     try:
@@ -130,7 +137,7 @@ def _parsed(text: str, path: str | Path) -> dict[str, Any]:
 
 
 def _no_toml(text: str, kind: str) -> str:
-    """The mistake that people make most where a file is no TOML; "" where it is none of those."""
+    """Return a hint about why a text is not valid TOML, or "" if no common mistake matches."""
     if kind in (".edn", ".jsonl", ".csv") or _HISTORY.match(text):
         return "this looks like a history, which `capray check` reads"
     if kind in (".yml", ".yaml") or _YAML.match(text):
@@ -145,7 +152,9 @@ def _no_toml(text: str, kind: str) -> str:
 
 
 def _beside(raw: Any, folder: Path) -> Any:
-    """Plain data with the path of each measured file that stands in `folder`."""
+    """Return `raw` with the name of each latency file that exists in `folder` replaced by its
+    path.
+    """
     if isinstance(raw, list):
         return [_beside(item, folder) for item in raw]
     if not isinstance(raw, dict):
@@ -164,7 +173,7 @@ def _beside(raw: Any, folder: Path) -> Any:
 
 
 def _note_matrices(raw: Any, field: str = "") -> None:
-    """Say how times are read that stand in a table of numbers without a unit."""
+    """Warn if a `points` or `regions` table has times without a unit."""
     if isinstance(raw, list):
         for item in raw:
             _note_matrices(item, field)

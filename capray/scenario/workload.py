@@ -1,20 +1,17 @@
-"""What clients ask: how often, which keys, reads or writes.  client.py asks it.
+"""The workload of a scenario, and single requests that are scheduled for a fixed time.
 
-Decides: the form of a workload.
-May not know: policies, the network.
+This module defines and validates the fields. `capray/simulation/nodes/client.py` generates the
+requests as follows:
 
-- Arrivals are a Poisson process (exponential gaps, by an integer table), evenly spaced, or wait for
-  the last answer.
-- Keys are uniform or Zipfian.
-- Written values are distinct within a trial: 1 + node + nodes * (number of the node's write), so
-  that value mod nodes tells who wrote it.
-- A delete leaves its key without a value (null). What a policy's clients delete, and whether they
-  can, its class says (`deletes`): a set's clients remove an element that they have read, a
-  counter's, where it can go down, write an amount below 0.
-
-Sources: open loop after Schroeder, Wierman and Harchol-Balter, NSDI 2006 (latency counts from the
-intended time); Zipfian keys after YCSB (exponent 0.99), by its plain definition: key i of K has
-weight (i + 1) ** -exponent.
+- Arrivals are a Poisson process, are evenly spaced, or wait for the previous response. The first
+  two are open-loop, so latency counts from the intended time (Schroeder, Wierman and
+  Harchol-Balter, NSDI 2006).
+- Keys are uniform or Zipfian. Zipfian key i has the weight (i + 1) ** -exponent, and the default
+  exponent of 0.99 is YCSB's.
+- Written values are unique within a trial. A node's write number k has the value 1 + node + nodes *
+  k, so a value identifies its writer.
+- `Replica.deletes` says what a delete means for a policy. It clears a key, removes a set element
+  that the client has read, or writes a negative amount to a counter.
 """
 
 from __future__ import annotations
@@ -30,42 +27,44 @@ RATES = "0.001 to 100000 operations per second per node, or 0 for no load"
 LEVELS = "fractions that add up to at most 1 (other requests use the policy's default level)"
 ALONE = "only false if the workload also has deletes, updates or writes with a TTL"
 ABOVE_0 = "a number above 0 and at most 100"
-LEADER = -1  # among the nodes' numbers: whoever leads
+LEADER = -1  # As a node number, this stands for the current leader.
 FOLLOWER = -2  # In the nodes of a fault, this stands for a node that follows the leader.
-OF_LOGS = {"write": "append", "read": "poll"}  # what a read and a write are where keys are logs
-# asked by clients on machines of their own
+OF_LOGS = {"write": "append", "read": "poll"}  # The operations used if keys are logs.
+# Only remote clients can send these operations.
 FOR_THE_NAMED = ("cas", "acquire", "release", "increment", "write-for")
-# transactions (capray/clients/transactions/programs.py) -> how many rows each is about; 0: any number
+# The number of rows that each transaction (capray/clients/transactions/programs.py) names, where 0
+# means any number.
 TRANSACTS = {"pay": 2, "leave": 2, "count": 1, "check": 0}
 
 
 class Workload(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
-    """The clients' requests; every node has one client."""
+    """The requests that the clients generate. By default, each node has one client."""
 
-    rate: float = 20.0  # operations a second and node; 0: none but the final reads
+    rate: float = 20.0  # Operations per second per node. With 0, only the final reads remain.
     read_share: float = 0.5
-    delete_share: float = 0.0  # of what is not a read
-    # of what is neither a read nor a delete: read first, then written if nobody has written since
-    # (where the store can tell, and `updates` is not blind); of clients that know several servers
+    delete_share: float = 0.0  # The fraction of non-reads that are deletes.
+    # The fraction of the remaining writes that are read-modify-write updates by remote clients. An
+    # update uses compare-and-set if the policy has it and `updates` is `checked`.
     update_share: float = 0.0
     updates: Literal["checked", "blind"] = "checked"
-    # all that is not a read adds 1 to its key; or writes what is gone after so long. Of the same clients
+    # With `increments`, each write adds 1 to its key. With `ttl_us`, each write expires after that
+    # time. Both need remote clients.
     increments: bool = False
     ttl_us: int = 0
     levels: tuple[
         tuple[str, float], ...
-    ] = ()  # consistency levels that requests ask for, each with its share
+    ] = ()  # (consistency level, fraction of requests) for per-request levels.
     keys: int = 5
     key_distribution: Literal["uniform", "zipfian"] = "uniform"
     zipf_exponent: float = 0.99
-    # blocking: evenly spaced, but nothing is asked while the last request waits for its answer
+    # `blocking` is like `even`, but skips a request while the previous request is pending.
     arrivals: Literal["poisson", "even", "blocking"] = "poisson"
-    deadline_us: int = 1_000_000  # counted from the intended time
-    # on the node's host, or outside every cut between nodes
+    deadline_us: int = 1_000_000  # The client's timeout, counted from the intended start.
+    # Whether a node's client runs on the node's host or outside all network partitions.
     client_placement: Literal["beside", "outside"] = "beside"
 
     def problems(self) -> list[str]:
-        """Complaints, each naming field, value and what it takes."""
+        """Return an error message for each invalid field of the workload."""
         rate, updates = self.rate, self.update_share
         levels = [share for _, share in self.levels]
         part, rest = (
@@ -89,10 +88,10 @@ class Workload(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=
 
 
 class ScheduledRequest(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
-    """One request at a time of its own: the client beside `node` asks `f` of `key`.
+    """A single request, in which the client on `node` sends the operation `f` at time `at_us`.
 
-    A `node` of LEADER is whoever leads at that moment. Clients on machines of their own are
-    numbered after the nodes; `to` is the server that they go to (none: as their library chooses).
+    `node` can be LEADER, which means the leader at that time. Remote clients are numbered after the
+    nodes. `to` is the server that a remote client uses, or None if its library chooses.
     """
 
     at_us: int
@@ -114,18 +113,19 @@ class ScheduledRequest(msgspec.Struct, frozen=True, forbid_unknown_fields=True, 
         "count",
         "check",
     ] = "read"
-    key: str = "x"  # of a transaction its rows, with commas between them: payer,payee
-    # what is written or added; of a set, the element that is removed; of a cas, what is expected, what
-    # is set; of a write-for, what is written, for how many microseconds; of a poll, from where on
+    key: str = "x"  # A transaction lists its rows, as in "payer,payee".
+    # The value to write, add or remove. It is (expected, new) for `cas`, (value, TTL in
+    # microseconds) for `write-for`, and the first offset for `poll`.
     value: int | str | tuple[int | str | None, int | str] | None = None
-    level: str = ""  # the consistency that it asks for; "": the policy's setting
+    level: str = ""  # The consistency level, or "" for the policy's setting.
     to: int | None = None
 
     def problems(
         self, nodes: int, operations: tuple[str, ...], levels: tuple[str, ...] = ()
     ) -> list[str]:
-        """Complaints about this request in a cluster of `nodes`, whose clients can ask these, at
-        these levels."""
+        """Return an error message for each invalid field, given the supported operations and
+        levels.
+        """
         at = (
             ", ".join(levels)
             or "no value, because this policy has no per-request consistency levels"
@@ -159,8 +159,10 @@ class ScheduledRequest(msgspec.Struct, frozen=True, forbid_unknown_fields=True, 
 
 @lru_cache(maxsize=16)
 def zipf_thresholds(keys: int, exponent: str) -> tuple[int, ...]:
-    """Cumulative Zipf weights as integers of 2**32; computed in 30-digit decimals, the same on
-    every machine."""
+    """Return the cumulative Zipf distribution over `keys` keys, scaled to 2**32.
+
+    The weights are computed with 30 decimal digits, so that they are the same on every computer.
+    """
     from decimal import Context, Decimal, localcontext
 
     with localcontext(Context(prec=30)):

@@ -1,11 +1,9 @@
-"""What tools that measure times print, as columns.
+"""Parse the output of ping and of benchmark tools into a table of times or percentiles.
 
-Decides: which tool's words a text is, which of its numbers are times, and what they are: single
-measurements, percentiles, or a summary from which nothing can be drawn.
-May not know: distributions, files.
-Sources: ping of iputils, BSD and Windows; fping; HdrHistogram's outputPercentileDistribution, and
-wrk2 and vegeta, which print the same; the percentiles of wrk, hey, ab and redis-benchmark; k6's
-JSON output.
+The supported formats are ping (iputils, BSD and Windows), fping, k6's JSON output, the percentiles
+of wrk, hey, ab and redis-benchmark, and HdrHistogram's outputPercentileDistribution, which wrk2 and
+vegeta also print. Output that has only a summary is recognised, so that the error message can say
+how to get the measurements.
 """
 
 from __future__ import annotations
@@ -14,13 +12,13 @@ import re
 from collections.abc import Iterator
 from typing import NamedTuple
 
-Cells = list[tuple[int, list[str]]]  # of each line, by its number
-ROUND_TRIP = "round trip (ms)"  # the column of what ping prints
+Cells = list[tuple[int, list[str]]]  # (line number, cells) for each row.
+ROUND_TRIP = "round trip (ms)"  # The column name for ping's output.
 
 _NUMBER = r"[0-9]+(?:\.[0-9]+)?"
 _HISTOGRAM = re.compile(r"(?m)^ *Value ?(\(\w+\))?\s+Percentile\s+TotalCount.*$")
 _OF_HISTOGRAM = re.compile(rf"\s*({_NUMBER})\s+({_NUMBER})\s+[0-9]+\b")
-_ECHO = re.compile(r"(?i)icmp_seq|\bttl=")  # a line of ping's about one answer, in any language
+_ECHO = re.compile(r"(?i)icmp_seq|\bttl=")  # Matches a ping reply in any language.
 _PING = re.compile(r"(?i)[=<] ?([0-9]+(?:[.,][0-9]+)?) ?(?:ms|\u043c\u0441)\b")
 _FPING = re.compile(rf"(?m)^.* : \[[0-9]+\], [0-9]+ bytes, ({_NUMBER}) ms")
 _K6 = re.compile(rf'(?m)^(?=.*"metric": ?"http_req_duration")(?=.*"Point").*"value": ?({_NUMBER})')
@@ -29,7 +27,7 @@ _PERCENTILE = re.compile(
     r"([num\u00b5]?s|secs|milliseconds)?(?: +\(.*)?$"
 )
 _AB = "served within a certain time (ms)"
-# What sums up, and how to get what was measured.
+# Patterns of output that cannot be used, each with a description and advice.
 _SUMMARIES = (
     (
         r"(?m)^traceroute to |^HOST: .*Loss%",
@@ -50,14 +48,14 @@ _SUMMARIES = (
 
 
 class SampleTable(NamedTuple):
-    """A file's first line of names (empty: it has none), and its other lines by their number."""
+    """A table of measurements, with its column names, if any, and its numbered rows."""
 
     names: list[str]
     cells: Cells
 
 
 def parse_tool_output(text: str) -> SampleTable | None:
-    """What a tool printed, as columns; None where it is a table already, or has no times."""
+    """Parse a known tool's output into a table, or return None if the text is not recognised."""
     if head := _HISTOGRAM.search(text):
         return _histogram(text, head)
     if _ECHO.search(text):
@@ -71,14 +69,14 @@ def parse_tool_output(text: str) -> SampleTable | None:
     shares = list(_found(_PERCENTILE, text)) if "%" in text else []
     if len(shares) < 2:
         return None
-    # redis-benchmark prints two tables
+    # redis-benchmark prints two tables, and only the first is used.
     count = next((i for i in range(1, len(shares)) if _falls(shares[i - 1], shares[i])), None)
     rows = [(number, [f"{share}%", f"{time}{unit}"]) for number, (share, time, unit) in shares]
     return SampleTable(["percentile", "time (ms)" if _AB in text else "time"], rows[:count])
 
 
 def identify_summary_output(text: str) -> str:
-    """What a text is that holds no single times; "" where nobody knows."""
+    """Describe a tool's output that has no usable measurements, or return "" if it is unknown."""
     return next((what for sign, what in _SUMMARIES if re.search(sign, text[:20_000])), "")
 
 
@@ -87,7 +85,7 @@ def _falls(one: tuple[int, list[str]], other: tuple[int, list[str]]) -> bool:
 
 
 def _found(pattern: re.Pattern[str], text: str) -> Iterator[tuple[int, list[str]]]:
-    """The groups of each match, with the number of its line."""
+    """Yield the line number and the groups of each match of `pattern`."""
     counted, line = 0, 1
     for match in pattern.finditer(text):
         line += text.count("\n", counted, match.start())

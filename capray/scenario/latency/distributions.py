@@ -1,10 +1,9 @@
-"""Distributions of times, drawn as integer microseconds through inverse-CDF tables.
+"""Probability distributions for latencies, disk sync times and gaps between requests.
 
-Decides: how long a message, a disk sync, a service, a pause between requests takes.
-May not know: who asks. A table entry is the smallest integer t with F(t) >= q. Floating point only
-proposes t; where it comes as near to the boundary as its own error could reach (`precision`),
-40-digit arithmetic decides, so that no ulp of any processor's logarithm or power reaches a result.
-Sources of the presets are beside them.
+`inverse_cdf_table` turns a distribution into a table of integer microseconds, from which the
+simulator samples. The entry for quantile q is the smallest integer t with F(t) >= q. Floating point
+finds a candidate for t. If the candidate is within rounding error of the boundary, 40-digit
+arithmetic decides, so the tables are identical on every CPU.
 """
 
 from __future__ import annotations
@@ -37,39 +36,37 @@ from capray.scenario.latency.sample_files import (
 )
 from capray.text_files import unit_in
 
-CEILING_US = 1 << 50  # about 36 years: no draw is longer
-# The import of scipy's takes as long as hundreds of tables.
+CEILING_US = 1 << 50  # The longest possible sample, about 36 years.
+# Importing scipy's erfc would take as long as building hundreds of tables.
 _erfc = np.frompyfunc(math.erfc, 1, 1)
-MOST_TIMES = 2000  # that a scenario, and so each trial and each results directory, carries
+MOST_TIMES = 2000  # The largest number of distinct samples that a scenario stores.
 
 
 class Distribution(msgspec.Struct, frozen=True, tag_field="shape", forbid_unknown_fields=True):
-    """A distribution over non-negative times. Subclasses say which parameters they take; times are
-    microseconds."""
+    """The base class of distributions over non-negative times in microseconds."""
 
     def survival(self, t: np.ndarray) -> np.ndarray:
-        """P(T > t), vectorised, in floating point."""
+        """Return P(T > t) for an array of times, in floating point."""
         raise TypeError("a distribution names its survival function")
 
     def survival_exact(self, t: int) -> Any:
-        """P(T > t) as an mpmath number of 40 digits."""
+        """Return P(T > t) with 40 decimal digits."""
         raise TypeError("a distribution names its exact survival function")
 
     def least(self) -> int:
-        """The smallest time it can give, rounded up to a microsecond."""
+        """Return the smallest possible time, rounded up to a whole microsecond."""
         return 0
 
     def precision(self) -> float:
-        """A relative error that floating point stays far below in `survival`."""
+        """Return a safe upper bound for the relative floating-point error of `survival`."""
         return 1e-10
 
     def rounding(self) -> float:
-        """The absolute error that floating point may leave in `survival` beside the relative one;
-        above 0 where it subtracts."""
+        """Return a bound for the absolute error that subtraction adds to `survival`."""
         return 0.0
 
     def problems(self) -> list[str]:
-        """Complaints about parameters, each `name: what it takes`."""
+        """Return an error message for each invalid parameter of the distribution."""
         return [
             f"{name} {value!r} is not accepted; it takes a number above 0 and at most {CEILING_US}"
             for name in self.__struct_fields__
@@ -79,7 +76,7 @@ class Distribution(msgspec.Struct, frozen=True, tag_field="shape", forbid_unknow
 
 
 class Constant(Distribution, frozen=True, tag="constant"):
-    """Always `value_us`."""
+    """A distribution that always gives `value_us`."""
 
     value_us: float = 0
 
@@ -100,7 +97,7 @@ class Constant(Distribution, frozen=True, tag="constant"):
 
 
 class Uniform(Distribution, frozen=True, tag="uniform"):
-    """Uniform on [low_us, high_us]."""
+    """The uniform distribution between `low_us` and `high_us`."""
 
     low_us: float
     high_us: float
@@ -124,7 +121,7 @@ class Uniform(Distribution, frozen=True, tag="uniform"):
 
 
 class Exponential(Distribution, frozen=True, tag="exponential"):
-    """Exponential with mean `mean_us`."""
+    """The exponential distribution with mean `mean_us`."""
 
     mean_us: float
 
@@ -137,8 +134,7 @@ class Exponential(Distribution, frozen=True, tag="exponential"):
 
 
 class Lognormal(Distribution, frozen=True, tag="lognormal"):
-    """Lognormal: median `median_us`, and `sigma` the standard deviation of its natural
-    logarithm."""
+    """The lognormal distribution. `sigma` is the standard deviation of the natural logarithm."""
 
     median_us: float
     sigma: float
@@ -156,15 +152,17 @@ class Lognormal(Distribution, frozen=True, tag="lognormal"):
         return mp.erfc(mp.log(mp.mpf(t) / mp.mpf(self.median_us)) / deviation) / 2
 
     def precision(self) -> float:
-        """At z < 9 an error of the logarithm's argument is multiplied by z / sigma: (9 / sigma +
-        81) ulps, under 1e-14 / sigma + 1e-13 with erfc's own. Hours that are told to the
-        microsecond lie nearer to each other than 1e-10: were that the bound, most of their table
-        would be decided in 40 digits."""
+        """Return an error bound that is tighter than the default, so that tables build quickly.
+
+        For z < 9, the error is at most 9 / sigma + 81 ulps, which is below 1e-14 / sigma + 1e-13
+        including erfc's own error. For times of hours, adjacent microseconds differ by less than
+        1e-10, so the default bound would send most entries to 40-digit arithmetic.
+        """
         return min(1e-10, 1e-12 + 1e-13 / self.sigma)
 
 
 class Pareto(Distribution, frozen=True, tag="pareto"):
-    """Pareto: scale `scale_us` (its minimum), tail index `alpha`."""
+    """The Pareto distribution with the minimum `scale_us` and the tail index `alpha`."""
 
     scale_us: float
     alpha: float
@@ -183,10 +181,12 @@ class Pareto(Distribution, frozen=True, tag="pareto"):
 
 
 class Empirical(Distribution, frozen=True, tag="empirical"):
-    """Measured quantiles: `points` are (probability, microseconds), both rising, from probability 0
-    to 1; linear in between. Or `file`: lines `probability,time` (CSV), read once when the scenario
-    is. Its times are microseconds, or as `unit` or the first line (`probability,time_ms`) says; of
-    `round_trip` times half is taken."""
+    """A distribution that interpolates linearly between measured quantiles.
+
+    `points` are (probability, microseconds), and both must rise, with probabilities from 0 to 1.
+    Alternatively, `file` names a CSV file of `probability,time` rows. Its times are microseconds
+    unless `unit` or the header gives a unit, and `round_trip` halves them.
+    """
 
     points: tuple[tuple[float, float], ...] = ()
     file: str = ""
@@ -225,12 +225,12 @@ class Empirical(Distribution, frozen=True, tag="empirical"):
 
 
 class Samples(Distribution, frozen=True, tag="samples"):
-    """Measured times, raw: each draw is one of them, all alike.
+    """A distribution that picks one of the measured times at random.
 
-    They stand in `file` (one number a line, or `column` of a CSV file) or in `values`, in `unit`:
-    ns, us, ms, s, ...; of `round_trip` times half is taken. Reading makes `times_us` of them, and
-    `counts`, how often each was measured. Of more than MOST_TIMES different times the longest are
-    kept one by one and the others in groups of equal size.
+    The times come from `values`, or from `file` and its optional `column`. `unit` is their unit,
+    and `round_trip` halves them. Loading converts them into the distinct `times_us` and their
+    `counts`. If there are more than MOST_TIMES distinct times, the longest are kept exactly and the
+    others are merged into groups of equal size.
     """
 
     file: str = ""
@@ -250,8 +250,9 @@ class Samples(Distribution, frozen=True, tag="samples"):
         return _mp().mpf(above) / sum(self.counts)
 
     def quantiles(self, remains: list[tuple[int, int]]) -> list[int]:
-        """For each tail probability a/b: the smallest time that at most so many are longer than."""
-        longer = [0, *accumulate(self.counts[:0:-1])]  # than the last time, the one before, ...
+        """Return, for each tail probability (a, b), the smallest time t with P(T > t) <= a / b."""
+        # Samples above each time, from the largest down.
+        longer = [0, *accumulate(self.counts[:0:-1])]
         total = sum(self.counts)
         return [self.times_us[-bisect_right(longer, a * total // b)] for a, b in remains]
 
@@ -267,7 +268,7 @@ class Samples(Distribution, frozen=True, tag="samples"):
 
 
 class MixtureComponent(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """One component of a mixture: its weight, its distribution, and a constant added to it."""
+    """One component of a mixture, with its weight, its distribution and a constant to add."""
 
     weight: float
     of: AnyDistribution
@@ -275,7 +276,7 @@ class MixtureComponent(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
 
 class Mixture(Distribution, frozen=True, tag="mixture"):
-    """A mixture; weights are relative (they need not sum to 1)."""
+    """A weighted mixture of distributions. The weights do not need to add up to 1."""
 
     parts: tuple[MixtureComponent, ...]
 
@@ -319,7 +320,9 @@ AnyDistribution = (
 
 @lru_cache(maxsize=256)
 def inverse_cdf_table(distribution: AnyDistribution) -> InverseCdf:
-    """The table of a distribution; made once a process (some milliseconds a level)."""
+    """Return a distribution's sampling table, which is cached because a level takes
+    milliseconds.
+    """
     least = distribution.least()
     if isinstance(distribution, Constant):
         return InverseCdf(lambda _: [least] * (BINS + 1), least, True)
@@ -327,9 +330,9 @@ def inverse_cdf_table(distribution: AnyDistribution) -> InverseCdf:
 
 
 def _level(distribution: AnyDistribution, level: int) -> list[int]:
-    """The entries of one level of a distribution's table."""
+    """Compute the entries of one level of a distribution's inverse CDF table."""
     remains = [(BINS - i, BINS * 64**level) for i in range(BINS)]
-    # a finite end of an infinite tail; only the last level uses it
+    # The last entry gives an infinite tail a finite end. Only the deepest level uses that entry.
     remains.append((1, 2 * BINS * 64**level))
     if level == 0:
         return [distribution.least(), *_quantiles(distribution, remains[1:])]
@@ -337,14 +340,14 @@ def _level(distribution: AnyDistribution, level: int) -> list[int]:
 
 
 def _quantiles(distribution: AnyDistribution, remains: list[tuple[int, int]]) -> list[int]:
-    """For each tail probability a/b: the smallest integer t with P(T > t) <= a/b."""
+    """Return, for each tail probability (a, b), the smallest integer t with P(T > t) <= a / b."""
     if isinstance(distribution, Samples):
         return distribution.quantiles(remains)
     tail = np.array([a / b for a, b in remains])
-    top = 1  # beyond all of them
+    top = 1  # An upper bound for all the quantiles.
     while top < CEILING_US and distribution.survival(np.array([float(top)]))[0] > tail.min():
         top *= 2
-    low = np.full(len(tail), -1, dtype=np.int64)  # P(T > low) > tail, as far as floats can tell
+    low = np.full(len(tail), -1, dtype=np.int64)  # Invariant in floating point: P(T > low) > tail.
     high = np.full(len(tail), top, dtype=np.int64)
     while bool(np.any(high - low > 1)):
         middle = (low + high) // 2
@@ -364,13 +367,15 @@ def _quantiles(distribution: AnyDistribution, remains: list[tuple[int, int]]) ->
 
 
 def _decide(distribution: AnyDistribution, t: int, a: int, b: int) -> int:
-    """The exact answer, by 40-digit arithmetic, looked for from `t` outward in doubling steps (a
-    flat stretch may be long)."""
+    """Find the exact quantile for the tail probability a / b near `t`, with 40-digit arithmetic.
+
+    The search widens in doubling steps, because the CDF can be flat over a long range.
+    """
     if isinstance(distribution, Lognormal) and 2 * a == b:
-        return math.ceil(distribution.median_us)  # without mpmath, which takes time to load
+        return math.ceil(distribution.median_us)  # This avoids the slow import of mpmath.
     mp = _mp()
     tail = mp.mpf(a) / b
-    low, high, step = t - 1, t, 1  # to be: P(T > low) > tail >= P(T > high)
+    low, high, step = t - 1, t, 1  # The goal is P(T > low) > tail >= P(T > high).
     while low >= 0 and distribution.survival_exact(low) <= tail:
         high, low, step = low, max(-1, low - step), 2 * step
     while high < CEILING_US and distribution.survival_exact(high) > tail:
@@ -392,9 +397,10 @@ def _mp() -> Any:
 
 
 def read_quantiles(path: str, field: str, unit: str = "", round_trip: bool = False) -> Empirical:
-    """Empirical quantiles from a CSV file of `probability,time` lines, or as HdrHistogram prints
-    them; times are microseconds unless `unit` or the first line says otherwise. Raises InputError
-    naming the line that is wrong."""
+    """Read quantiles from a CSV file of `probability,time` rows or from a benchmark's output.
+
+    Times are microseconds unless `unit` or the header gives a unit. Raises InputError.
+    """
     lines = read_lines(path, field, lambda cells: all(map(is_number, cells[:2])))
     return _quantiles_of(
         parse_percentile_rows(lines) or parse_percentile_columns(lines) or lines,
@@ -445,9 +451,11 @@ def _quantiles_of(
 
 
 def without_ties(points: Sequence[tuple[float, float]]) -> tuple[tuple[float, float], ...]:
-    """Points that rise in both columns. Where two have one time (half and 90 % of all messages took
-    31 ms) the earlier moves down by a millionth of a microsecond; where two have one probability,
-    by a millionth of that. Points that fall are left to be complained of."""
+    """Nudge tied quantiles apart, so that probabilities and times both rise strictly.
+
+    Of two equal times, the first is lowered by 1e-6 us, and of two equal probabilities by 1e-12.
+    Decreasing points are returned unchanged, so that validation rejects them.
+    """
     if any(low[0] > high[0] or low[1] > high[1] for low, high in pairwise(points)):
         return tuple(points)
     found: list[tuple[float, float]] = []
@@ -465,8 +473,10 @@ def without_ties(points: Sequence[tuple[float, float]]) -> tuple[tuple[float, fl
 
 
 def read_samples(given: Samples, field: str) -> Samples | Empirical:
-    """The same samples, counted in microseconds; of a file of percentiles, those. Raises InputError
-    naming what is wrong, and the line where it is a file's."""
+    """Load measured samples and count them in microseconds. Raises InputError.
+
+    If the file turns out to contain percentiles, the result is an `Empirical` distribution.
+    """
     if bool(given.file) == bool(given.values):
         raise invalid_value(
             field, given.file, "either a file of measured times or values, but not both"
@@ -491,11 +501,11 @@ def read_samples(given: Samples, field: str) -> Samples | Empirical:
 
 
 def _in_place_of_samples(lines: SampleTable, given: Samples, field: str) -> Empirical:
-    """Percentiles in a file that was named as one of samples. Raises InputError."""
+    """Read a file of percentiles that was declared as samples, and warn. Raises InputError."""
     names, time = lines.names, find_quantile_columns(lines.names)[1]
     if given.column and given.column not in names:
         raise invalid_value(f"{field}.column", given.column, "one of " + ", ".join(names))
-    unit_us(given.unit, given.column or names[time], field)  # which samples must have
+    unit_us(given.unit, given.column or names[time], field)  # Samples must have an explicit unit.
     warn_input(
         f"{field}: {given.file} has percentiles, not samples, so the shape empirical is used"
     )
@@ -503,7 +513,7 @@ def _in_place_of_samples(lines: SampleTable, given: Samples, field: str) -> Empi
 
 
 def _counted(ordered: np.ndarray) -> Samples:
-    """Rising times as their distinct values, each with its count."""
+    """Count the distinct values among sorted times, merging short times if there are too many."""
     weights = np.ones(len(ordered), dtype=np.int64)
     if len(np.unique(ordered)) > MOST_TIMES:
         half = MOST_TIMES // 2

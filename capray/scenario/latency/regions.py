@@ -1,16 +1,13 @@
-"""Distances between regions as they were measured: a square table of them, or a log of pings.
-
-Decides: which microseconds lie between two regions, and what varies about them.
-May not know: nodes, messages.
+"""Read measured latencies between regions from a matrix or from a log of pings.
 
     rtt_ms,oslo,lima          at,from,to,rtt_ms
     oslo,0.4,190              12:00,oslo,lima,190.4
     lima,190,0.5              12:01,oslo,lima,204.1
 
-Of pings the least is the distance of two regions, and what each took beyond it is their jitter.
-A direction that is missing is as far as the other one. Whether a number is a round trip is told by
-the file (`rtt`, `round trip`, `one way` in the name of a column) or by who names it: it is never
-guessed.
+In a log, the smallest time between two regions is their distance, and the remainders form the
+distribution of the jitter. A missing direction copies the opposite direction. Either a column's
+name (`rtt`, `round trip`, `one way`) or the option `round_trip` must say whether the times are
+round trips, because capray does not guess.
 """
 
 from __future__ import annotations
@@ -46,12 +43,14 @@ _NO_DISTANCE = frozenset(
     ("", "-", "--", "\u2013", "\u2014", "\u2212", "x", "n/a", "na", "nan", ".")
 )
 OPTIONS = frozenset(("file", "column", "unit", "round_trip"))
-Times = dict[tuple[str, str], list[float]]  # measured from one region to another
+Times = dict[tuple[str, str], list[float]]  # The measured times by (source, destination).
 
 
 def read_regions(given: str | Mapping[str, Any], field: str) -> dict[str, Any]:
-    """The fields of a link that a file tells: `regions`, `names`, `between`. `given`: the file's
-    name, or a table of `file`, `column`, `unit` and `round_trip`. Raises InputError."""
+    """Read a latency file into the `Link` fields `regions`, `names` and `between`.
+
+    `given` is a path, or a table with `file`, `column`, `unit` and `round_trip`. Raises InputError.
+    """
     table = {"file": given} if isinstance(given, str) else dict(given)
     path = table.get("file")
     if not isinstance(path, str) or not table.keys() <= OPTIONS:
@@ -99,8 +98,7 @@ def _is_round_trip(given: Any, column: str, path: str, field: str) -> bool:
 def _pings(
     lines: SampleTable, ends: Sequence[int], column: str, path: str, field: str
 ) -> tuple[str, list[str], Times]:
-    """The name of the measured column, the places in the order in which they come, and the
-    times."""
+    """Parse a log of pings into (name of the time column, regions in order, times by pair)."""
     names = lines.names
     others = [at for at in range(len(names)) if at not in ends]
     if column:
@@ -126,7 +124,7 @@ def _pings(
 
 
 def _square(lines: SampleTable, path: str, field: str) -> tuple[str, list[str], Times]:
-    """The corner of a table, which may say what its numbers are, its places, and the numbers."""
+    """Parse a latency matrix into (label of its corner with the unit, regions, times by pair)."""
     rows, own = [cells for _, cells in lines.cells], bool(lines.names)
     columns, unit = split_common_unit(lines.names[1:])
     columns = columns or [str(at) for at in range(len(rows))]
@@ -135,7 +133,7 @@ def _square(lines: SampleTable, path: str, field: str) -> tuple[str, list[str], 
     columns = [name if name in named else spelled.get(name.casefold(), name) for name in columns]
     if sorted(named) == sorted(columns) or named[1:] == columns[:-1]:
         names = list(dict.fromkeys([named[0], *columns]))
-    elif named[:-1] == columns[1:]:  # a lower triangle without its empty line and column
+    elif named[:-1] == columns[1:]:  # A lower triangle without its empty row and column.
         names = [columns[0], *named]
     else:
         sides = f"the rows are {', '.join(named)} and the columns are {', '.join(columns)}"

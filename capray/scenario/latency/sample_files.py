@@ -1,15 +1,12 @@
-"""Files of measured times, as people save them: their lines, their columns, their unit.
+"""Parse files of measured latencies into columns of numbers with a unit.
 
-Decides: what in a text file is a number, and how many microseconds it means.
-May not know: distributions.
+A file has one number per line, or columns separated by commas, semicolons, tabs or spaces. Empty
+lines, empty columns, comments and a spreadsheet's `sep=;` line are skipped. The header can give the
+unit, as in `rtt_ms`, `rtt (ms)`, `rttMillis` or `ms`. The header may be a comment, as numpy's
+savetxt writes it, and the units may be on a second line.
 
-A file is one number a line, or columns with a comma, semicolon, tab or blanks between them. Empty
-lines, empty columns and lines that begin with # are passed over, as is a spreadsheet's `sep=;`. A
-first line of names may tell the unit: `rtt_ms`, `rtt (ms)`, `rttMillis`, `ms`; also one that begins
-with #, as numpy's savetxt writes it, or that has the units in a line of their own.
-
-What tools print is read as it is (benchmark_output.py). A line of totals is no measurement, and
-neither is one of a message that was lost: both are passed over, and that is said.
+Rows of totals and rows for lost messages are skipped with a note. `benchmark_output.py` parses the
+output of tools such as ping, and `distributions.py` builds distributions from the result.
 """
 
 from __future__ import annotations
@@ -45,7 +42,7 @@ from capray.text_files import (
 )
 
 UNITS = {"ns": 0.001, **UNITS_US}
-# A spreadsheet's errors begin like a remark, and are none.
+# Matches a comment, but not a spreadsheet error such as #N/A.
 _REMARK = re.compile(r"\s*```|\s*#(?!N/A|REF!|VALUE!|DIV/0!|NUM!|NAME\?|NULL!)")
 _BLANKS_BETWEEN = re.compile(r"(?m)^ *[-+.0-9eE]+(?: +[-+.0-9eE]+)+ *$")
 _SHARE = re.compile(r"(?i)prob(?!e)|quantile|percent|pctl|cdf|share|cumul|fraction|^(?:[pq%]|pct)$")
@@ -53,8 +50,8 @@ _NAMED_SHARE = re.compile(r"(?i)p([0-9]+(?:\.[0-9]+)?)|([0-9]+(?:\.[0-9]+)?) ?(?
 _TIME = re.compile(r"(?i)time|latency|delay|duration|trip|rtt")
 _ROUND_TRIP = re.compile(r"(?i)rtt|round.?trip")
 _WORD_SHARES = {"min": "0", "median": "50", "max": "100"}
-_SINCE_1970 = 1_200_000_000  # seconds: 2008
-BYTES_A_CELL = 350  # measured
+_SINCE_1970 = 1_200_000_000  # A Unix timestamp in 2008.
+BYTES_A_CELL = 350  # The measured memory use of one parsed cell.
 _TOTAL = re.compile(
     r"(?i)(?:grand |sub)?total|sum(?:me|ma)?|average|avg|mean|median|min(?:imum)?|max(?:imum)?"
     r"|count|std ?dev|stdev|gesamt|mittelwert"
@@ -88,7 +85,10 @@ _LOST = frozenset(("", "nan", "null", "none", "n/a", "-", "*", "lost", "timeout"
 
 
 def read_lines(path: str, field: str, is_data: Callable[[Sequence[str]], bool]) -> SampleTable:
-    """The lines of a file. The first is its names unless `is_data`. Raises InputError."""
+    """Read a latency file as a table. The first row is the header unless `is_data` accepts it.
+
+    Raises InputError if the file is unreadable or contains only a summary.
+    """
     text = _text(path, field)
     if lines := parse_tool_output(text):
         return _in_one_unit(lines)
@@ -113,7 +113,7 @@ def read_lines(path: str, field: str, is_data: Callable[[Sequence[str]], bool]) 
 
 
 def _text(path: str, field: str) -> str:
-    """A file's text. Raises InputError, also where there is no room for its cells."""
+    """Return a file's text. Raises InputError if it is unreadable or too large to parse."""
     try:
         text = read_text(path)
     except UnreadableFile as error:
@@ -130,7 +130,7 @@ def _text(path: str, field: str) -> str:
 
 
 def _cells(text: str) -> tuple[Cells, list[str]]:
-    """The cells of each line by its number, and the names that the last remark before them has."""
+    """Split a text into numbered rows, and return them with the names in the comment above them."""
     lines = [(number, line) for number, line in enumerate(text.splitlines(), 1) if line.strip()]
     if lines and lines[0][1].startswith("sep="):
         del lines[0]
@@ -161,24 +161,26 @@ def _split(line: str, separator: str) -> list[str]:
 
 
 def _split_plain(line: str, separator: str) -> list[str]:
-    """The same, quicker, where nothing is quoted."""
+    """Split a line without quotes into cells, which is faster than using the csv module."""
     return [cell.strip() for cell in line.split(separator)]
 
 
 def _bare(cell: str) -> str:
-    """The number of a cell that has its unit beside it; another cell as it is."""
+    """Remove the unit from a cell such as `14ms`, and return other cells unchanged."""
     number, unit = split_unit(cell)
     return repr(number) if unit else cell
 
 
 def _in_one_unit(lines: SampleTable) -> SampleTable:
-    """The same lines, where cells have their units (`850us`, `1.2ms`) in that of the first of them,
-    which the column's name then has. A cell without one has that of its column."""
+    """Convert cells with units, such as `850us`, to their column's unit.
+
+    If the column's name has no unit, the first unit in the cells is added to the name.
+    """
     names, rows = list(lines.names), lines.cells
     width = max((len(cells) for _, cells in rows), default=0)
-    if not names and width > 1:  # 0,4 ms may be one number or two
+    if not names and width > 1:  # Without a header, `0,4 ms` could be one number or two.
         return lines
-    common = ""  # all columns come to one unit, as a square table needs them
+    common = ""  # A matrix of regions needs the same unit in all columns.
     for at in range(width):
         timed = [cells for _, cells in rows if at < len(cells) and cells[at].endswith(("s", "sec"))]
         times = [(cells, *split_unit(cells[at])) for cells in timed]
@@ -189,7 +191,7 @@ def _in_one_unit(lines: SampleTable) -> SampleTable:
         if not unit_in(names[at]):
             has_bare = any(is_number(cells[at]) for _, cells in rows if at < len(cells))
             if has_bare and len(units) > 1:
-                continue  # those with a unit are refused
+                continue  # The column is ambiguous, so its cells are rejected later.
             own = next(unit for _, _, unit in times if unit)
             common = common or own
             names[at] += f" ({own if has_bare else common})"
@@ -200,8 +202,10 @@ def _in_one_unit(lines: SampleTable) -> SampleTable:
 
 
 def _with_points(lines: Cells) -> Cells:
-    """The same lines, with a decimal point where the file writes a decimal comma: 0,5 is a half.
-    Where 1,234 is the only kind of comma it may be a thousand and more: such a file is refused."""
+    """Replace decimal commas by points if the file clearly uses decimal commas.
+
+    Cells such as `1,234` are ambiguous on their own, so they stay and are rejected later.
+    """
     cells = [cell for _, row in lines for cell in row]
     if not has_decimal_commas(cells) or any("." in one and is_number(one) for one in cells):
         return lines
@@ -209,8 +213,10 @@ def _with_points(lines: Cells) -> Cells:
 
 
 def split_common_unit(names: Sequence[str]) -> tuple[list[str], str]:
-    """The names of columns of which none has another unit (`oslo (ms)`), without it, and the
-    unit."""
+    """Return column names such as `oslo (ms)` without their shared unit, and that unit.
+
+    If the names have no unit or different units, they are returned unchanged with "".
+    """
     own = [unit_in(name) if name.endswith(")") else "" for name in names]
     units = set(own) - {""}
     if len(units) != 1:
@@ -220,7 +226,7 @@ def split_common_unit(names: Sequence[str]) -> tuple[list[str], str]:
 
 
 def is_number(cell: str) -> bool:
-    """Whether a cell is a finite number as files have them: `0.31`, `1.2e3`."""
+    """Return whether a cell is a finite number, such as `0.31` or `1.2e3`."""
     try:
         return "_" not in cell and math.isfinite(float(cell))
     except ValueError:
@@ -228,8 +234,10 @@ def is_number(cell: str) -> bool:
 
 
 def keep_measurement_rows(lines: SampleTable, columns: Sequence[int], path: str) -> Cells:
-    """The lines but those of totals and of lost messages, which are said. `columns`: which hold
-    numbers."""
+    """Return the rows with measurements, and warn about skipped totals and lost messages.
+
+    `columns` has the indexes of the columns that must contain a time.
+    """
     kept, totals, lost = [], list[str](), 0
     words = {cell for _, cells in lines.cells for cell in cells if not cell[:1].isdecimal()}
     sums = {word for word in words if _TOTAL.fullmatch(word.rstrip(":"))}
@@ -250,8 +258,10 @@ def keep_measurement_rows(lines: SampleTable, columns: Sequence[int], path: str)
 
 
 def unit_us(unit: str, name: str, field: str, default: str = "") -> float:
-    """Microseconds in the unit that is asked for, or that a column's name tells. Raises InputError
-    where there is none, or the two differ."""
+    """Return the microseconds per unit, from the `unit` option or from the column's `name`.
+
+    Raises InputError if the two disagree, or if there is neither a unit nor a default.
+    """
     named = unit_in(name)
     if unit and unit not in UNITS:
         raise invalid_value(f"{field}.unit", unit, "one of " + ", ".join(UNITS))
@@ -266,7 +276,7 @@ def unit_us(unit: str, name: str, field: str, default: str = "") -> float:
 
 
 def parse_time_cell(cells: Sequence[str], at: int, place: str) -> float:
-    """The number in a line's cell. Raises InputError, which begins with `place`."""
+    """Parse `cells[at]` as a non-negative number. Raises InputError that starts with `place`."""
     cell = cells[at] if at < len(cells) else ""
     if is_number(cell) and float(cell) >= 0:
         return float(cell)
@@ -275,18 +285,18 @@ def parse_time_cell(cells: Sequence[str], at: int, place: str) -> float:
 
 
 def read_samples_lines(path: str, field: str) -> SampleTable:
-    """The lines of a file whose first is its names unless it has a number. Raises InputError."""
+    """Read a file of samples, whose first row is a header unless it contains a number."""
     return read_lines(path, field, lambda cells: any(map(is_number, cells)))
 
 
 def column_of(lines: SampleTable, path: str, column: str, field: str) -> tuple[str, list[float]]:
-    """One column of numbers, 0 or more, with its name. Raises InputError naming file and line."""
+    """Return the name and the values of the column of measured times. Raises InputError."""
     at = _place(lines, column, field)
     values = parse_time_column(keep_measurement_rows(lines, [at], path), at, f"{field}: {path}")
     if not values:
         raise invalid_value(field, path, "a file with at least one number")
     counts = next((i for i, name in enumerate(lines.names) if name.lower() in _COUNTS), at)
-    if counts != at:  # so many took each time
+    if counts != at:  # The file is a histogram.
         raise invalid_value(
             f"{field}.file",
             path,
@@ -297,7 +307,7 @@ def column_of(lines: SampleTable, path: str, column: str, field: str) -> tuple[s
 
 
 def parse_time_column(rows: Cells, at: int, place: str) -> list[float]:
-    """The numbers of a column. Raises InputError, which begins with `place`."""
+    """Parse column `at` as non-negative numbers. Raises InputError that starts with `place`."""
     with suppress(ValueError, IndexError):
         times = [float(cells[at].replace("_", "?")) for _, cells in rows]
         if math.isfinite(sum(times)) and min(times, default=0) >= 0:
@@ -306,13 +316,16 @@ def parse_time_column(rows: Cells, at: int, place: str) -> list[float]:
 
 
 def find_probability_column(names: Sequence[str]) -> int | None:
-    """Which column is called after probabilities."""
+    """Return the index of the column whose name suggests probabilities, or None."""
     called = (at for at, name in enumerate(names) if _SHARE.search(name) and not unit_in(name))
     return next(called, None)
 
 
 def parse_percentile_rows(lines: SampleTable) -> SampleTable | None:
-    """The lines of a table of percentiles, `p99` and `99%` as numbers; None for another table."""
+    """Parse a table with one percentile per row, or return None for any other table.
+
+    Labels such as `p99` and `99%` are converted to fractions.
+    """
     names, rows = lines
     at = find_probability_column(names) or 0
     if len(rows) < 2 or any(len(cells) < max(2, at + 1) for _, cells in rows):
@@ -322,7 +335,8 @@ def parse_percentile_rows(lines: SampleTable) -> SampleTable | None:
         rows = [(n, [*cells[:at], share, *cells[at + 1 :]]) for n, cells, share in named if share]
         if len(rows) < 2 or 2 * len(rows) < len(named) or float(rows[-1][1][at]) < 50:
             return None
-        # as shares, since percentiles up to 1 % would be taken for those
+        # Convert to fractions now, because percentiles up to 1% would later be mistaken for
+        # fractions.
         rows = [(n, [*row[:at], repr(float(row[at]) / 100), *row[at + 1 :]]) for n, row in rows]
         names = [*names[:at], "percentile", *(names[at + 1 :] or [""])]
     elif find_probability_column(names) is None:
@@ -335,8 +349,11 @@ def parse_percentile_rows(lines: SampleTable) -> SampleTable | None:
 
 
 def parse_percentile_columns(lines: SampleTable) -> SampleTable | None:
-    """A table with a column for each percentile, as Locust and redis-benchmark write it: its only
-    line, or that of all requests, with a line for each. None for another table."""
+    """Convert a table with one percentile per column into rows, or return None for other tables.
+
+    Locust and redis-benchmark write such tables. The values come from the only row, or from the row
+    `Aggregated`.
+    """
     shares = [_percent(re.split(r"[\s_(]", name)[0]) for name in lines.names]
     rows = [row for row in lines.cells if len(lines.cells) == 1 or "Aggregated" in row[1]]
     if len({*shares} - {"", "0", "50", "100"}) < 2 or len(rows) != 1:
@@ -348,13 +365,15 @@ def parse_percentile_columns(lines: SampleTable) -> SampleTable | None:
 
 
 def _percent(cell: str) -> str:
-    """`p99`, `99%` and `max` as a number; "" for another cell."""
+    """Return the percentile that a label such as `p99`, `99%` or `max` means, or "" if none."""
     found = _NAMED_SHARE.fullmatch(cell)
     return found[1] or found[2] if found else _WORD_SHARES.get(cell.lower(), "")
 
 
 def _place(lines: SampleTable, column: str, field: str) -> int:
-    """Which column holds the times that were measured: `column`, or the only one that can."""
+    """Return the index of `column`, or of the only column that can hold times. Raises
+    InputError.
+    """
     names, width = lines.names, len(lines.cells[0][1]) if lines.cells else 1
     same = [name.lower() for name in names]
     if column and column.lower() in same:
@@ -363,7 +382,7 @@ def _place(lines: SampleTable, column: str, field: str) -> int:
     clocks = [name for at, name in enumerate(names) if len(named) > 1 and _is_clock(lines, at)]
     left = [name for name in named if name not in clocks]
     timed = [name for name in left if unit_in(name)]
-    for only in (timed, left):  # beside an index without a name
+    for only in (timed, left):  # An unnamed index column is ignored.
         if not column and len(only) == 1:
             if clocks:
                 warn_input(
@@ -379,21 +398,22 @@ def _place(lines: SampleTable, column: str, field: str) -> int:
 
 
 def _is_clock(lines: SampleTable, at: int) -> bool:
-    """Whether a column says when something was measured, and not how long it took: it is called
-    after a clock, and never goes back or has the seconds since 1970."""
+    """Return whether a column has timestamps rather than durations.
+
+    Its name must suggest a clock, and its values must be dates, rising numbers or Unix times.
+    """
     if bare_column_name(lines.names[at]) not in _CLOCKS:
         return False
     cells = [cells[at] for _, cells in lines.cells if at < len(cells) and cells[at]]
     if not all(map(is_number, cells)):
-        return True  # dates
+        return True  # The cells are dates.
     times = [float(cell) for cell in cells]
     is_rising = len(times) > 1 and all(one < after for one, after in pairwise(times))
     return is_rising or min(times, default=0) > _SINCE_1970
 
 
 def find_quantile_columns(names: Sequence[str]) -> tuple[int, int]:
-    """Which columns hold the probabilities and the times, by their names: a spreadsheet may have
-    them the other way round, or others before them. Without names the first two."""
+    """Return the indexes of the probability and time columns, or (0, 1) if there is no header."""
     columns = range(len(names))
     timed = [at for at in columns if unit_in(names[at])]
     share = find_probability_column(names)
@@ -405,15 +425,14 @@ def find_quantile_columns(names: Sequence[str]) -> tuple[int, int]:
 
 
 def times_rise(lines: SampleTable) -> bool:
-    """Whether the times of a table never fall, as those of percentiles do."""
+    """Return whether a table's times never decrease, as in a table of percentiles."""
     at = find_quantile_columns(lines.names)[1]
     times = [float(row[at]) for _, row in lines.cells if at < len(row) and is_number(row[at])]
     return times == sorted(times)
 
 
 def pad_percentiles(points: list[tuple[float, float]], place: str) -> list[tuple[float, float]]:
-    """Percentiles that begin late or end early: no time is shorter than the first, none longer than
-    the last, which is said."""
+    """Extend a percentile table to 0% and 100% by repeating its end values, and warn if needed."""
     if len(points) < 2 or not 0 <= points[0][0] < points[-1][0] <= 1:
         return points
     (first, least), (last, most) = points[0], points[-1]
@@ -426,7 +445,7 @@ def pad_percentiles(points: list[tuple[float, float]], place: str) -> list[tuple
 
 
 def warn_round_trip_column(name: str, round_trip: bool, field: str) -> None:
-    """Say how a column is read that is called after round trips, where nobody said what it has."""
+    """Warn if a column's name suggests round trips but its times are read as one-way latencies."""
     if _ROUND_TRIP.search(name) and not round_trip:
         warn_input(
             f"{field}: the times of {name!r} are read as one-way latencies; set round_trip = true"

@@ -1,4 +1,6 @@
-"""The steps of a story, one a line: what a client asks, what breaks and mends, what must be so.
+"""Parse and format the steps of a story.
+
+Each line has a time and then a request, a fault, a recovery or an expectation:
 
     1s    write x = 1 at London
     2s    read x at Paris, expect 1
@@ -8,9 +10,8 @@
     6s    ann pays 80 from joint to shop
     +10s  heal
 
-Who is named walks: `ann reads x at Paris`, then `at any`, by the rules of her store's library.
-
-Decides: which lines are steps, and how a step is written.  May not know: how it is carried out.
+A step that starts with a name is sent by a remote client. The client uses the server that follows
+`at`. With `at any`, or without `at`, its client library chooses the server.
 """
 
 from __future__ import annotations
@@ -24,13 +25,13 @@ import msgspec
 
 from capray.errors import UNITS_US, InputError, duration_us, invalid_value, show_us
 
-TRANSACTIONS = ("pay", "leave", "check")  # their `key` names their rows, with commas between
-NAMED = ("lock", "unlock", "increment", *TRANSACTIONS)  # by somebody with a name only
+TRANSACTIONS = ("pay", "leave", "check")  # Their `key` lists rows, separated by commas.
+NAMED = ("lock", "unlock", "increment", *TRANSACTIONS)  # These need a named client.
 ASKS = ("write", "read", "delete", "remove", "send", "poll", *NAMED)
-# what somebody with a name does
+# The verb forms that follow a client's name.
 VERBS = {"adds": "increment", **{f"{do}s": do for do in ASKS if do != "increment"}}
-ANY = "any"  # the server that a client's library chooses
-FAULTS = {  # what a step says -> the kind of fault
+ANY = "any"  # The client library chooses the server.
+FAULTS = {  # The kind of fault that each step starts.
     "cut": "partition",
     "unplug": "partition",
     "crash": "crash-process",
@@ -44,13 +45,13 @@ FAULTS = {  # what a step says -> the kind of fault
     "wipe": "wipe",
     "force-new-cluster": "force-new-cluster",
 }
-ENDS = {  # what a step says -> the steps that it ends
+ENDS = {  # The faults that each recovery step ends.
     "heal": ("cut",),
     "plug": ("unplug",),
     "restart": ("crash", "crash-host"),
     "resume": ("pause",),
 }
-FORMS = {  # for whom a step is misread
+FORMS = {  # The syntax of each step, for error messages.
     "write": "write KEY = VALUE at NODE, KEY = VALUE if OLD, or KEY = VALUE for 10s",
     "read": "read KEY at NODE",
     "delete": "delete KEY at NODE",
@@ -106,7 +107,7 @@ _PATTERNS = {
     "force-new-cluster": rf"at {_NODE}",
     "expect": r"(?P<expect>.+)",
 }
-# `x = 2 at A if 1`: what people write in place of `x = 2 if 1 at A`
+# Matches `x = 2 at A if 1`, which is accepted as another way to write `x = 2 if 1 at A`.
 _CONDITION_LAST = re.compile(
     rf'(\S+ *= *(?:{_TEXT}|[^"]+?))( at \S+(?: with [A-Za-z_]+)?)( if (?:{_TEXT}|[^\s,]+)| for [0-9.]+ *[a-z]+)(?=, expect |$)'
 )
@@ -118,16 +119,22 @@ _WORD = re.compile(r"[^\W\d][\w-]*")
 
 
 class Step(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
-    """One line of a story.
+    """One parsed line of a story.
 
-    `do` is a key of FORMS.  `on` is a node's name or number or `leader`, or a cut in the words of
-    `--partition`.  `for_us` is how long a fault lasts (0: until a later step ends it, or for ever),
-    or what is written.
-    `by` is a slow node's factor, or by how many microseconds a skewed clock jumps.
-    `newcomer` is the node that takes another's place.
-    `expect` is what must come: of a request its answer, else a sentence about that instant.
-    `who` asks, where somebody is named; `old` is the value that a write expects to find (`nothing`:
-    none), `level` the consistency that a request asks for.
+    Attributes:
+        at_us: The time of the step.
+        do: The action, which is a key of FORMS.
+        on: A node's name or number, `leader`, or a partition in the syntax of `--partition`.
+        key: The key of a request, or a transaction's rows separated by commas.
+        value: The value of a request.
+        for_us: The duration of a fault or the TTL of a write. With 0, a fault lasts until a later
+            step ends it.
+        by: The factor of a slowdown, or the clock skew in microseconds.
+        newcomer: The node that replaces the node `on`.
+        expect: The expected result of a request, or an assertion about this instant.
+        who: The name of the remote client that sends the request, if any.
+        old: The value that a conditional write expects, where `nothing` means no value.
+        level: The consistency level of the request.
     """
 
     at_us: int
@@ -145,7 +152,7 @@ class Step(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
 
 
 def read_steps(text: str | Iterable[str]) -> tuple[Step, ...]:
-    """The steps of a text, or of a list of lines.  Raises InputError that quotes the line."""
+    """Parse the steps in a text or a list of lines. Raises InputError, which quotes the line."""
     steps: list[Step] = []
     for line in text.splitlines() if isinstance(text, str) else text:
         said = _without_remark(line).strip()
@@ -160,7 +167,7 @@ def read_steps(text: str | Iterable[str]) -> tuple[Step, ...]:
 
 
 def _with_log(step: Step, earlier: Sequence[Step], said: str) -> Step:
-    """`bob polls`: the log that was sent to last."""
+    """Give a `poll` step without a key the log of the most recent `send` step."""
     if step.do != "poll" or step.key:
         return step
     logs = [one.key for one in earlier if one.do == "send"]
@@ -170,12 +177,12 @@ def _with_log(step: Step, earlier: Sequence[Step], said: str) -> Step:
 
 
 def _without_remark(line: str) -> str:
-    """The line up to a # that stands outside quotation marks."""
+    """Remove a comment, which starts at the first # outside quotation marks."""
     return re.match(r'(?:[^"#]|"(?:[^"\\]|\\.)*"|")*', line)[0]  # type: ignore[index]
 
 
 def read_step(line: str, now_us: int = 0) -> Step:
-    """One line as a step; a time such as `+1s` counts from `now_us`.  Raises InputError."""
+    """Parse one line into a step. A time such as `+1s` counts from `now_us`. Raises InputError."""
     found = _LINE.fullmatch(line)
     if found is None:
         units = ", ".join(UNITS_US)
@@ -224,14 +231,14 @@ def read_step(line: str, now_us: int = 0) -> Step:
 
 
 def _somewhere(words: str) -> str:
-    """What somebody does, with a place: where none is said, at the server that their library takes."""
+    """Add `at any` to a named client's action if the action names no server."""
     does, comma, expected = words.partition(", expect ")
     what, place, level = re.fullmatch(r"(.*?)( at \S+)?( with [A-Za-z_]+)?", does).groups("")  # type: ignore[union-attr]
     return f"{what}{place or f' at {ANY}'}{level}{comma}{expected}"
 
 
 def _amount(do: str, text: str) -> int:
-    """A slow node's factor, or a skewed clock's jump in microseconds."""
+    """Parse the `by` of a step, which is a slowdown factor or a clock skew in microseconds."""
     if do == "slow":
         if not text.isdecimal():
             raise invalid_value("by", text, "a whole number, which is the node's slowdown factor")
@@ -240,7 +247,7 @@ def _amount(do: str, text: str) -> int:
 
 
 def read_value(text: str) -> int | str:
-    """A whole number, a word, or any text in quotation marks.  Raises InputError."""
+    """Parse a step's value, which is an integer, a word or quoted text. Raises InputError."""
     text = text.strip()
     if re.fullmatch(r"-?\d+", text):
         return int(text)
@@ -258,14 +265,14 @@ def read_value(text: str) -> int | str:
 
 
 def show_value(value: object) -> str:
-    """A value as `read_value` reads it."""
+    """Format a value so that `read_value` can parse it."""
     if isinstance(value, str) and not _WORD.fullmatch(value):
         return json.dumps(value, ensure_ascii=False)
     return str(value)
 
 
 def show_time(us: int) -> str:
-    """A duration that `duration_us` reads back to the microsecond."""
+    """Format a duration so that `duration_us` parses it to the exact microsecond."""
     said = show_us(us)
     if duration_us(said) == us:
         return said
@@ -277,7 +284,7 @@ def _from(step: Step) -> str:
 
 
 def format_step_action(step: Step) -> str:
-    """What a step does, without its time and what is expected."""
+    """Format a step's action, without its time and a request's expected result."""
     lasts = f" for {show_time(step.for_us)}" if step.for_us else ""
     condition = lasts if step.old is None else f" if {show_value(step.old)}"
     rows = step.key.split(",")
@@ -308,13 +315,13 @@ def format_step_action(step: Step) -> str:
 
 
 def format_step_line(step: Step) -> str:
-    """A step as a line of its story: `read_step` gives it back."""
+    """Format a step as a line that `read_step` can parse."""
     expected = f", expect {step.expect}" if step.expect and step.do in ASKS else ""
     return f"{show_time(step.at_us):<6}  {format_step_action(step)}{expected}"
 
 
 def fault_end_time(steps: Sequence[Step], index: int) -> int | None:
-    """When the fault that a step begins is ended by a later step; None: by none."""
+    """Return the time of the step that ends the fault `steps[index]`, or None if no step does."""
     fault = steps[index]
     for later in steps[index + 1 :]:
         same = later.on == fault.on or (later.do == "heal" and not later.on)
@@ -324,7 +331,7 @@ def fault_end_time(steps: Sequence[Step], index: int) -> int | None:
 
 
 def validate_recovery_steps(steps: Sequence[Step]) -> None:
-    """Refuse a step that ends what no step before it began.  Raises InputError."""
+    """Raise InputError if a step such as `heal` has no earlier fault to end."""
     for index, step in enumerate(steps):
         begun = [one for one in steps[:index] if one.do in ENDS.get(step.do, ())]
         if step.do in ENDS and not any(step.on in ("", one.on) for one in begun):

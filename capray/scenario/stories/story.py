@@ -1,8 +1,8 @@
-"""A story: a scenario with steps, and what must come of them; from TOML and into TOML.
+"""Read, validate and write stories, which are scenarios with scripted steps and expectations.
 
-Decides: the form of a story, and which trial it is.
-May not know: whether what it expects comes true.
-A story is a trial like any other: the same story and seed leave the same bytes on every engine.
+`Story.scenario` turns the steps (steps.py) into scheduled requests and faults, so a story runs as
+an ordinary, deterministic trial on any engine. This module does not check whether the expectations
+hold.
 """
 
 from __future__ import annotations
@@ -34,39 +34,40 @@ from capray.scenario.toml_format import read_toml
 from capray.scenario.workload import LEADER
 
 OWN = ("story", "source", "names", "seed", "steps", "expect", "claim", "variants", "helps")
-AFTER_US = 1_000_000  # a story without load ends so long after its last step
-AFTER_LOAD_US = 20_000_000  # and one with load so long, as any scenario after its last fault
+AFTER_US = 1_000_000  # A story without load ends this long after its last step.
+AFTER_LOAD_US = 20_000_000  # A story with load continues this long, like any scenario.
 LETTERS = "ABCDEFGHIJKLMNOPQRSTUVWXYZ"
 NOTHING = "nothing"
-ASKED = {"lock": "acquire", "unlock": "release", "send": "append"}  # where a history says otherwise
+# The history's names for these steps.
+ASKED = {"lock": "acquire", "unlock": "release", "send": "append"}
 ANSWERS = ("ok", "refused", "no answer", "not ok", NOTHING)
 _NUMBER = re.compile(r"-?\d+")
 _NAME = re.compile(r"[^\W\d]\w*")
-_IN_CUT = re.compile(r"(?:dc|region):[^|,>]+|" + _NAME.pattern)  # a region's name is no node's
+_IN_CUT = re.compile(r"(?:dc|region):[^|,>]+|" + _NAME.pattern)  # Region names match as a whole.
 _TAKEN = {"leader", "rest", "dc", "region", *SHAPES}
 
 
 class Story(msgspec.Struct, frozen=True, kw_only=True):
-    """A story as its file has it.
+    """The contents of a story file.
 
-    `setup` is the scenario without the steps, as plain TOML data (policy, nodes, settings, ...).
-    `expect` are sentences about the whole of it; `variants` change some of its fields, by name.
-    `claim` must hold too: it is one of `capray search`, whose finds have it.
+    `setup` is the scenario as plain TOML data, without the steps. `expect` has assertions about the
+    whole trial, and `variants` has named sets of changes to the story's fields. `claim` is a
+    property from `capray search` that must also hold, and saved counterexamples set it.
     """
 
     setup: Mapping[str, Any] = {}
     steps: tuple[Step, ...] = ()
     expect: tuple[str, ...] = ()
-    names: tuple[str, ...] = ()  # of the nodes; none: A, B, C, ...
-    story: str = ""  # what happens, in a sentence
-    source: str = ""  # where it happened
+    names: tuple[str, ...] = ()  # The names of the nodes. The default is A, B, C and so on.
+    story: str = ""  # A summary in one sentence.
+    source: str = ""  # The incident report or other source.
     seed: int = 0
     variants: Mapping[str, Mapping[str, Any]] = {}
     claim: str = ""
 
     @property
     def nodes(self) -> int:
-        """How many nodes there are: as many as are named, where nothing else is said."""
+        """The number of nodes, which defaults to the number of `names` if there are any."""
         nodes = self.setup.get("nodes", len(self.names) or Scenario().nodes)
         if not isinstance(nodes, int) or not 1 <= nodes <= MAX_NODES:
             raise invalid_value("nodes", nodes, f"a whole number from 1 to {MAX_NODES}")
@@ -79,33 +80,36 @@ class Story(msgspec.Struct, frozen=True, kw_only=True):
         return tuple(LETTERS[node] if few else f"n{node}" for node in range(self.nodes))
 
     def asks_load(self) -> bool:
-        """Whether others ask too, beside those of the steps."""
+        """Return whether a background workload runs in addition to the story's own requests."""
         load = self.setup.get("workload", {})
         asks = any(step.do in ASKS for step in self.steps)
         return not isinstance(load, dict) or bool(load.get("rate", 0 if asks else 1))
 
     def _groups(self) -> list[Any]:
-        """The clients with machines of their own, as a scenario has them: those that it names, then
-        who is named by the steps alone, and asks nothing else."""
+        """Return the scenario's client groups, plus one for each client that only the steps
+        name.
+        """
         groups = self.setup.get("clients")
         crashes = any(step.do in ("crash", "crash-host") for step in self.steps)
         if groups is None and crashes and self.asks_load():
-            # whose server is gone goes to the next; `clients = []` ties each to one
+            # Remote clients fail over after a crash. `clients = []` keeps one client on each node
+            # instead.
             groups = [{"count": self.nodes}]
         if not isinstance(groups, (list, tuple)):
-            groups = [] if groups is None else [groups]  # which from_dict refuses
+            groups = [] if groups is None else [groups]  # from_dict rejects this.
         known = _names_in(groups)
         named = dict.fromkeys(step.who for step in self.steps if step.who)
         silent = {"rate": 0} if self.asks_load() else {}
         return [*groups, *({"name": who, **silent} for who in named if who not in known)]
 
     def people(self) -> list[str]:
-        """The name of each client that has a machine of its own; of several alike `client1`,
-        `client2`, ..."""
+        """Return the name of each remote client. A group's clients are numbered, as in
+        `client1`.
+        """
         return _names_in(self._groups())
 
     def scenario(self) -> Scenario:
-        """The trial that this story is, resolved.  Raises InputError."""
+        """Convert the story into a resolved scenario. Raises InputError."""
         plain = {**self.setup, "nodes": self.nodes}
         if "clients" in plain or self._groups():
             plain["clients"] = self._groups()
@@ -116,7 +120,7 @@ class Story(msgspec.Struct, frozen=True, kw_only=True):
             if "quiet_us" not in plain:
                 plain.setdefault("quiet", 0)
         for name, more in (("requests", requests), ("faults", faults)):
-            if isinstance(plain.get(name, []), (list, tuple)):  # else from_dict says so
+            if isinstance(plain.get(name, []), (list, tuple)):  # Otherwise from_dict reports it.
                 plain[name] = [*plain.get(name, ()), *more]
         if self.steps and not {"duration", "duration_us"} & plain.keys():
             last = max(step.at_us + step.for_us for step in self.steps)
@@ -147,10 +151,11 @@ class Story(msgspec.Struct, frozen=True, kw_only=True):
     def _fault(self, step: Step, end: int | None) -> dict[str, Any]:
         fault: dict[str, Any] = {"kind": FAULTS[step.do], "at_us": step.at_us}
         lasts = [step.for_us, 0 if end is None else end - step.at_us]
-        fault["for_us"] = min((us for us in lasts if us), default=0)  # 0: for ever
+        # 0 means that the fault never ends.
+        fault["for_us"] = min((us for us in lasts if us), default=0)
         if step.do == "cut":
             fault["shape"] = self.cut(step.on)
-        elif step.on != "leader":  # who leads when it begins is a fault without nodes
+        elif step.on != "leader":  # A fault without nodes affects the current leader.
             people = self.people() if step.do in ("unplug", "pause") else ()
             machine = self.nodes + people.index(step.on) if step.on in people else None
             fault["nodes"] = [self.node(step.on) if machine is None else machine]
@@ -163,7 +168,7 @@ class Story(msgspec.Struct, frozen=True, kw_only=True):
         return fault
 
     def node(self, name: str) -> int:
-        """A node's number, from its name or its number.  Raises InputError."""
+        """Return the number of the node with this name or number. Raises InputError."""
         names = self.node_names()
         if name in names:
             return names.index(name)
@@ -172,20 +177,20 @@ class Story(msgspec.Struct, frozen=True, kw_only=True):
         raise invalid_value("node", name, f"{', '.join(names)}, or leader")
 
     def cut(self, words: str) -> str:
-        """A cut in the words of `--partition`: each node's name becomes its number.
-
-        Raises InputError.
-        """
+        """Translate a story's partition into the syntax of `--partition`. Raises InputError."""
         names = self.node_names()
         numbers = {name: str(node) for node, name in enumerate(names)}
         plain = _IN_CUT.sub(lambda word: numbers.get(word[0], word[0]), words)
         shape = re.sub(r" *([|,>]) *", r"\1", plain)
-        if ":" not in shape and shape_problems(shape, self.nodes):  # regions: the scenario knows
+        # The scenario validates regions.
+        if ":" not in shape and shape_problems(shape, self.nodes):
             raise invalid_value("cut", words, self._cuts(words))
         return shape
 
     def _cuts(self, words: str) -> str:
-        """What a cut takes, for whom one is misread."""
+        """Describe what a partition accepts, choosing the hint that fits the invalid text
+        `words`.
+        """
         names = self.node_names()
         if words in names:
             return f"two sides, as in {words}|rest, which isolates {words} from all other nodes"
@@ -200,7 +205,7 @@ class Story(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def _names_in(groups: Sequence[Any]) -> list[str]:
-    """A name for each client of these groups, in the order of their machines."""
+    """Return a name for each client in these groups, in the order of their host numbers."""
     names: list[str] = []
     for group in groups:
         plain = group if isinstance(group, dict) else {}
@@ -213,7 +218,7 @@ def _names_in(groups: Sequence[Any]) -> list[str]:
 
 
 def step_request(step: Step) -> tuple[str, Any]:
-    """What a step's client asks: the operation and its value, as a history has them."""
+    """Return the operation and the value of a step's request, as they appear in the history."""
     if step.old is not None:
         return "cas", (None if step.old == NOTHING else step.old, step.value)
     if step.for_us:
@@ -222,18 +227,18 @@ def step_request(step: Step) -> tuple[str, Any]:
 
 
 def is_story(raw: Mapping[str, Any]) -> bool:
-    """Whether plain TOML data is a story, and not a scenario alone."""
+    """Return whether parsed TOML has any field that only stories have."""
     return any(name in raw for name in OWN)
 
 
 def read_story(path: str | Path, variant: str = "") -> Story:
-    """A story, or one of its variants, from its file.  Raises InputError."""
+    """Read a story file, and apply the named variant if there is one. Raises InputError."""
     raw = read_toml(path)
     return story_from_dict(apply_variant(raw, variant) if variant else raw)
 
 
 def story_from_dict(raw: Mapping[str, Any]) -> Story:
-    """A story from plain TOML data, validated.  Raises InputError."""
+    """Build and validate a story from parsed TOML. Raises InputError."""
     variants_of(raw)
     steps = raw.get("steps", "")
     if not isinstance(steps, str) and not _are_texts(steps):
@@ -266,7 +271,7 @@ def _are_texts(value: object) -> bool:
 
 
 def _check_fields(setup: Mapping[str, Any]) -> None:
-    """Refuse a field that neither a story nor a scenario has."""
+    """Raise InputError for a field that belongs to neither a story nor a scenario."""
     known = [name.removesuffix("_us") for name in Scenario.__struct_fields__]
     for name in setup:
         if name.removesuffix("_us") not in known:
@@ -275,9 +280,9 @@ def _check_fields(setup: Mapping[str, Any]) -> None:
 
 
 def _check_answers(story: Story) -> None:
-    """Refuse a read that expects a word which nobody writes, and which is no answer either."""
+    """Raise InputError if a read expects a word that is neither an outcome nor a written value."""
     written = {str(step.value) for step in story.steps if step.value is not None}
-    if "requests" in story.setup:  # what these write is not looked at
+    if "requests" in story.setup:  # These requests could write any value.
         return
     for step in story.steps:
         if step.do != "read" or step.expect in ("", *ANSWERS):
@@ -305,7 +310,7 @@ def _check_names(story: Story) -> None:
 
 
 def variants_of(raw: Mapping[str, Any]) -> dict[str, dict[str, Any]]:
-    """The variants of a story's plain data, by name.  Raises InputError, for a sweep's list too."""
+    """Return a story's variants by name. Raises InputError if they are not tables of changes."""
     found = raw.get("variants", {})
     if isinstance(found, list):
         raise InputError(
@@ -317,11 +322,11 @@ def variants_of(raw: Mapping[str, Any]) -> dict[str, dict[str, Any]]:
 
 
 def apply_variant(raw: Mapping[str, Any], variant: str) -> dict[str, Any]:
-    """A story's plain data with one of its variants' fields in place of its own.
+    """Return a story's parsed TOML with the changes of one variant applied.
 
-    Tables are merged, but for the settings where the policy is another.  A variant that says what
-    to expect takes the place of all that the story expects, also in its steps.
-    Raises InputError for a variant that is none.
+    Tables are merged, except that a variant with a `policy` drops the story's settings. A variant
+    with `expect` replaces all the story's expectations, including those in its steps. Raises
+    InputError if the variant does not exist.
     """
     known = raw.get("variants", {})
     if not isinstance(known, dict) or not isinstance(known.get(variant), dict):
@@ -343,8 +348,10 @@ def apply_variant(raw: Mapping[str, Any], variant: str) -> dict[str, Any]:
 
 
 def story_toml(story: Story, lines: Sequence[str] = ()) -> str:
-    """A story as TOML that `read_story` gives back. `lines`: its steps as they are to stand there,
-    with remarks."""
+    """Format a story as TOML that `read_story` can read.
+
+    If `lines` is given, it replaces the formatted steps, for example to include comments.
+    """
     import tomli_w
 
     steps = "".join(f"{line}\n" for line in lines or map(format_step_line, story.steps))
@@ -359,5 +366,5 @@ def story_toml(story: Story, lines: Sequence[str] = ()) -> str:
 
 
 def write_story(path: str | Path, story: Story) -> None:
-    """Write a story's file.  Raises InputError where it cannot be written."""
+    """Write a story to a TOML file. Raises InputError if the file cannot be written."""
     write_file("story", path, story_toml(story))
