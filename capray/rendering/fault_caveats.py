@@ -1,9 +1,8 @@
-"""Notes on a trial's faults: those that met nobody, never began, or had a manner of their own.
+"""Notes for the user about faults that did not happen as the scenario might suggest.
 
-Decides: the words for what a fault's window in the record does not say.
-May not know: how a fault is carried out.
-
-All are worked out from the record and the scenario, and are no part of the record's bytes.
+For example, a fault may have waited for an event that never occurred, or targeted the leader before
+any leader was elected. The notes are derived from the record and the scenario, so they do not
+affect the record's digest.
 """
 
 from __future__ import annotations
@@ -21,7 +20,9 @@ from capray.theme import format_duration, percent
 
 
 def note_of(window: FaultWindow, record: Record) -> str:
-    """The record's note on a fault; of a cut written out with `leader` also that nobody led."""
+    """Return the recorded note of a fault, or a warning if a partition that is defined relative to
+    the leader started before any node was leader.
+    """
     if window.note or window.kind != "partition" or not placed_by_leader(window.shape):
         return window.note
     led = any(role == WHO_LEADS and at < window.at for at, _, role in record.roles or ())
@@ -29,7 +30,7 @@ def note_of(window: FaultWindow, record: Record) -> str:
 
 
 def describe_untriggered_faults(scenario: Scenario, record: Record) -> Iterator[str]:
-    """A sentence for each fault that waited for its event to the end of the trial."""
+    """Yield a message for each fault whose trigger event did not occur during the trial."""
     timed = {fault.at_us for fault in scenario.faults if not fault.event}
     for fault in scenario.faults:
         if fault.event and not _came(fault, scenario.lookahead_us, record, timed):
@@ -43,8 +44,10 @@ def describe_untriggered_faults(scenario: Scenario, record: Record) -> Iterator[
 
 
 def _came(fault: Fault, lookahead_us: int, record: Record, timed: set[int]) -> bool:
-    """Whether it began. `timed`: when those of the clock do."""
-    if record.roles is None or not fault.event.startswith(ROLE):  # only the windows tell
+    """Return whether an event-triggered fault started. `timed` holds the start times of the faults
+    that are scheduled by time.
+    """
+    if record.roles is None or not fault.event.startswith(ROLE):  # infer it from the fault windows
         return any(
             one.kind == fault.kind and one.at > fault.at_us and one.at not in timed
             for one in record.faults
@@ -62,7 +65,10 @@ def _came(fault: Fault, lookahead_us: int, record: Record, timed: set[int]) -> b
 
 
 def extract_fault_details(scenario: Scenario, record: Record) -> FaultDetails:
-    """What the scenario says of the trial's only fault; nothing where there were several."""
+    """Describe the size of a trial's only fault if it is clock skew or a degraded link.
+
+    The details are empty for other kinds of faults and for trials with several faults.
+    """
     kinds = [window.kind for window in record.faults]
     cause = next((fault for fault in scenario.faults if [fault.kind] == kinds), None)
     if cause is None or cause.kind not in ("link", "skew"):
@@ -80,7 +86,7 @@ def extract_fault_details(scenario: Scenario, record: Record) -> FaultDetails:
 
 
 def fault_notes(scenario: Scenario, record: Record) -> list[str]:
-    """All notes on a trial's faults, a sentence each."""
+    """Return all notes about a trial's faults, one message per fault."""
     noted = [
         f"{window.kind} {window.shape}".rstrip() + f": {note}"
         for window in record.faults

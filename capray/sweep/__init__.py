@@ -1,3 +1,5 @@
-"""Many trials as one table: the grid, the results directory, intervals over seeds, two tables
-compared.
+"""Sweeps: running a grid of trials, storing their results and comparing them statistically.
+
+Start with `grid.py`, which defines a sweep, and `run.py`, which runs it. `results.py` manages the
+results directory, and `stats.py` computes the confidence intervals.
 """

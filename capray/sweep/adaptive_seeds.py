@@ -1,16 +1,14 @@
-"""How many seeds a point gets where the user asks for an interval and not for a number
-(`--until-interval MEASURE=WIDTH`).
+"""Add seeds to each point of a sweep until a confidence interval is narrow enough.
 
-Decides: when an interval is narrow enough, and how many seeds come next.
-May not know: how trials are run, what a measure means.
+This implements `--until-interval MEASURE=WIDTH`. A point is evaluated only when all its trials so
+far have finished, and seeds are used in order. The seeds of a point therefore do not depend on the
+engine or on interruptions. Each round adds half as many seeds as the point already has, which keeps
+the number of rounds small.
 
-- A point is looked at when all its seeds so far have ended, and seeds are taken in their order. So
-  which seeds it gets depends on the scenario alone, not on the engine or a kill.
-- Each look comes after half as many seeds again, so that there are few.
-- Stopping at a narrow interval is a fixed-width sequential procedure (Chow and Robbins 1965): the
-  interval holds the stated 95 % only as the width goes to 0. That of few seeds is narrow by chance too
-  often, and covers somewhat less: with 3 to 8 seeds 91 % or more, of 100,000 normal samples. A larger
-  `--seeds`, which each point gets at first, makes up for that.
+Stopping at a narrow interval is a fixed-width sequential procedure (Chow and Robbins 1965), whose
+coverage reaches 95% only as the width approaches 0. With few seeds, an interval is too often narrow
+by chance. Coverage was at least 91% for 3 to 8 seeds in 100,000 normally distributed samples. A
+larger initial `--seeds` compensates for this.
 """
 
 from __future__ import annotations
@@ -26,15 +24,18 @@ from capray.measures.applications import bank
 from capray.measures.measure import current_name, measure
 from capray.record.record import FaultWindow, Record
 
-FEWEST = 3  # seeds before the first look: the width of fewer says too little
+FEWEST = 3  # the minimum initial seeds, because an interval from fewer is unreliable
 USUAL = ("availability", "stale_share_during", "failover_write_us")
-AT_MOST = 20  # times the seeds at first, where no other limit is given
+AT_MOST = 20  # the default limit, as a multiple of the initial number of seeds
 
 
 @lru_cache(maxsize=1)
 def known_measures() -> tuple[str, ...]:
-    """The columns that a measurement has, whatever was simulated (columns of sides that only some
-    cuts have are not among them)."""
+    """Return the names of the standard metric columns, including those of transactions.
+
+    Columns that depend on the scenario, such as the sides of a partition without a majority, are
+    not included.
+    """
     blocked = ((0, 1), (1, 0), (0, 2), (2, 0))
     cut = FaultWindow(kind="partition", at=0, until=1, groups=((0,), (1, 2)), blocked=blocked)
     empty = Record(
@@ -53,18 +54,23 @@ def known_measures() -> tuple[str, ...]:
 
 
 class SeedStoppingRule(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
-    """Add seeds to a point until the 95 % interval of `measure` is at most `width` wide (in the
-    measure's unit), or it has `max_seeds` seeds. With the width 0 it gets all of those at once,
-    where any of the first trials has a value."""
+    """A rule that adds seeds to a point until a metric's 95% confidence interval is narrow enough.
+
+    The rule stops when the interval of `measure` is at most `width` wide (in the metric's unit) or
+    the point has `max_seeds` seeds. With a width of 0, a point gets all remaining seeds at once if
+    any initial trial has a value for the metric.
+    """
 
     measure: str
     width: float
     max_seeds: int
 
     def validate(self, seeds: int, any_measure: bool = False) -> None:
-        """Refuse what cannot end or says nothing. `seeds`: what each point gets at first;
-        `any_measure`: there are measures of the user's own, whose names are not known yet. Raises
-        InputError."""
+        """Raise InputError if the rule's width, seed limit or metric name is invalid.
+
+        `seeds` is the initial number of seeds per point. `any_measure` skips the check of the name,
+        because the columns of custom metrics are not known in advance.
+        """
         if self.width == 0 and seeds <= self.max_seeds:
             return
         if not self.width > 0:
@@ -84,8 +90,11 @@ class SeedStoppingRule(msgspec.Struct, frozen=True, forbid_unknown_fields=True, 
             raise invalid_value("until-interval", self.measure, accepts)
 
     def narrow(self, values: list[Any]) -> bool:
-        """Whether a point with these values, in the order of its seeds, gets no more: narrow
-        enough, at the limit, or nowhere measured."""
+        """Return whether a point with these metric values needs no more seeds.
+
+        This is so if the interval is narrow enough, the seed limit is reached, or no trial has a
+        value.
+        """
         from capray.sweep.stats import summarize
 
         if self.width == 0:
@@ -97,13 +106,17 @@ class SeedStoppingRule(msgspec.Struct, frozen=True, forbid_unknown_fields=True, 
         return known and (found.high or 0) - (found.low or 0) <= self.width
 
     def more(self, seeds: int) -> int:
-        """How many seeds come after the first `seeds`."""
+        """Return the number of seeds to add to a point that already has `seeds` seeds."""
         left = self.max_seeds - seeds
         return min(left, max(1, seeds // 2)) if self.width else left
 
 
 def parse_until(text: str, seeds: int, max_seeds: int | None = None) -> SeedStoppingRule:
-    """`MEASURE=WIDTH` (a width of a `_us` measure may have a unit: `500ms`).  Raises InputError."""
+    """Parse the value of `--until-interval`, such as `failover_write_us=500ms`, into a stopping
+    rule.
+
+    The width of a `_us` metric may have a unit. Raises InputError for invalid text.
+    """
     measure, equals, width = text.partition("=")
     is_time = measure.endswith("_us") and width.strip().endswith(tuple(UNITS_US))
     try:

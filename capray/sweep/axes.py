@@ -1,13 +1,13 @@
-"""A grid over anything: settings of the policy, fields of the workload, the links and the scenario.
+"""Additional axes of a sweep, over policy settings and fields of the scenario, workload or link.
 
-Decides: where a name leads, what a value is called, and which columns say where a trial stands.
-May not know: sizes and lengths of a cut (capray.sweep.grid), how trials are run.
+A grid lists its additional axes in `over`:
 
     over = { election_timeout = ["1s", "3s", "10s"], rate = [10, 100] }
 
-A name is looked for among the fields of the scenario, its workload and its links, then among the
-policy's settings; `workload.rate` and `settings.rate` say which is meant. A variant whose policy has
-no such setting stands there once.
+A name is looked up first among the fields of the scenario, its workload and its link, and then
+among the policy's settings. A prefix (`workload.rate` or `settings.rate`) resolves an ambiguity. If
+a policy has no such setting, its configuration is not repeated along that axis. Cluster sizes and
+partition durations are handled in capray.sweep.grid.
 """
 
 from __future__ import annotations
@@ -27,10 +27,10 @@ from capray.scenario.toml_format import convert_units
 from capray.scenario.workload import Workload
 from capray.sweep.user_measures import GRID
 
-Values = Mapping[str, Any]  # by the names that were typed
+Values = Mapping[str, Any]  # the value of each axis, by the name that the user gave
 PARTS: dict[str, Any] = {"scenario": Scenario, "workload": Workload, "link": Link}
 SETTINGS = "settings"
-# what a sweep says in other words
+# The fields that cannot be an axis, each with a hint on where a sweep sets that field.
 ELSEWHERE = {
     "policy": "each variant says its policy",
     SETTINGS: "a setting stands here by its own name",
@@ -42,7 +42,7 @@ ELSEWHERE = {
 
 
 class AxisTarget(NamedTuple):
-    """Where a name leads: a part of the scenario, and its field there."""
+    """The field that an axis varies, and the part of the scenario that contains the field."""
 
     part: str
     field: str
@@ -50,7 +50,7 @@ class AxisTarget(NamedTuple):
 
 
 def resolve_axis(name: str, policy: str) -> AxisTarget | None:
-    """Where a name leads in the scenarios of a policy; None where it leads nowhere."""
+    """Find the field that the axis `name` varies for a policy, or return None if there is none."""
     part, dot, field = name.rpartition(".")
     structs = {**PARTS, SETTINGS: _settings(policy)}
     for where, struct in structs.items():
@@ -64,13 +64,12 @@ def resolve_axis(name: str, policy: str) -> AxisTarget | None:
 
 
 def _settings(policy: str) -> Any:
-    """The struct of a policy's settings."""
+    """Return the `Settings` class of a policy."""
     return Scenario(policy=policy).policy_class.Settings
 
 
 def validate_axis(name: str, values: Any, policies: list[str]) -> None:
-    """Raise InputError for a name that leads nowhere in any policy's scenarios, for no values, and for
-    one that stands there twice."""
+    """Raise InputError if an axis applies to none of the policies, is empty or repeats a value."""
     if name in ELSEWHERE:
         raise invalid_value("over", name, f"another field: {ELSEWHERE[name]}")
     if not values:
@@ -91,14 +90,14 @@ def validate_axis(name: str, values: Any, policies: list[str]) -> None:
 
 
 def combinations(over: Mapping[str, tuple[Any, ...]], policy: str) -> Iterator[Values]:
-    """Every combination of the values that make a difference to a policy."""
+    """Yield every combination of values of the axes that apply to `policy`."""
     taken = [name for name in over if resolve_axis(name, policy)]
     for values in product(*[over[name] for name in taken]):
         yield dict(zip(taken, values, strict=True))
 
 
 def apply_axis_values(raw: dict[str, Any], values: Values) -> None:
-    """Put values into a scenario's plain data, each in its place."""
+    """Write the value of each axis into the scenario dictionary `raw`, in place."""
     for name, value in values.items():
         place = resolve_axis(name, raw["policy"])
         assert place is not None, name
@@ -110,13 +109,13 @@ def apply_axis_values(raw: dict[str, Any], values: Values) -> None:
             raw.update(plain)
         else:
             table = raw.get(place.part, {})
-            if isinstance(table, str):  # a link with a name, but for this
+            if isinstance(table, str):  # expand a link preset to override one field
                 table = msgspec.to_builtins(link_preset(table))
             raw[place.part] = {**table, **plain}
 
 
 def format_label_suffix(values: Values) -> str:
-    """What the values are called after a variant's label: `, rate 10`."""
+    """Format axis values as a suffix for a configuration's label, such as `, rate 10`."""
     return "".join(f", {name} {_text(value)}" for name, value in values.items())
 
 
@@ -125,9 +124,11 @@ def _text(value: Any) -> str:
 
 
 def axis_columns(label: str, policy: str, values: Values) -> dict[str, Any]:
-    """The columns that say where on the grid a trial stands: `grid_label`, what the variant is called
-    without its values; by name each value (`grid_rate`), and a time in microseconds too
-    (`grid_election_timeout_us`)."""
+    """Return the result columns that hold a trial's values on the additional axes.
+
+    `grid_label` is the configuration's label without the axis values. Each axis has a column such
+    as `grid_rate`, and a duration also has a column in microseconds (`grid_election_timeout_us`).
+    """
     if not values:
         return {}
     row: dict[str, Any] = {f"{GRID}label": label}
@@ -140,7 +141,9 @@ def axis_columns(label: str, policy: str, values: Values) -> dict[str, Any]:
 
 
 def parse_over(texts: list[str]) -> dict[str, tuple[Any, ...]]:
-    """From `rate=10,100`, `election_timeout=1s,3s`.  Raises InputError."""
+    """Parse `--grid` options such as `rate=10,100` into axes. Raises InputError for invalid
+    text.
+    """
     over: dict[str, tuple[Any, ...]] = {}
     for text in texts:
         name, equals, values = text.partition("=")
@@ -152,7 +155,7 @@ def parse_over(texts: list[str]) -> dict[str, tuple[Any, ...]]:
 
 
 def _value(text: str) -> Any:
-    """A number or a truth as it is typed, else the text."""
+    """Parse `text` as a number or boolean if possible, and otherwise return the text."""
     try:
         found = json.loads(text)
     except ValueError:

@@ -1,21 +1,17 @@
-"""Two tables of trials -> the differences of their points, each with its interval, and whether it
-is told apart.
+"""Statistical comparison of two result tables, point by point.
 
-Decides: which points of two results belong together, whether their trials are paired, what counts
-as told apart, which way is worse.
-May not know: how trials are run, how a difference is shown.
-Source: docs/measures.md, "Statistics".
+`capray compare` uses this module. A point is a combination of a label, a cluster size and a
+partition duration. docs/measures.md explains the statistics to users.
 
-- A point is a label, a number of nodes and a length of the cut.
-- Labels belong together where they are equal, where the user says so, or where each table has only
-  one. Lengths do where they are written alike, else the nearest within 5 %, for a real cut is never
-  exactly as long as it was meant to be.
-- Where both used the same seeds the differences are paired, since they met the same requests. Else they
-  are independent (Welch), as recorded runs of a real store always are.
-- Two points are told apart where the 95 % interval of their difference lies wholly beyond the
-  threshold, on either side of 0.
-- A single trial has no interval. Under one seed any difference beyond the threshold counts, for it is
-  no noise; otherwise one trial tells nothing (`told_apart` is null).
+- Two labels match if they are equal, if the user pairs them, or if each table has only one label.
+- Two durations match if they are written identically. Otherwise the nearest duration within 5%
+  matches, because a real partition never lasts exactly as long as planned.
+- Trials with the same seed are paired, because they received the same requests. Other trials,
+  including all imported runs, are compared as independent samples (Welch).
+- A difference is significant (`told_apart`) if its whole 95% confidence interval lies beyond the
+  threshold, in either direction.
+- A single trial has no interval. If both trials have the same seed, any difference beyond the
+  threshold is significant, because trials are deterministic. Otherwise `told_apart` is None.
 """
 
 from __future__ import annotations
@@ -52,32 +48,35 @@ LOWER_IS_BETTER = (
     *("money_", "overdrawn", "transfers_lost", "paid_twice", "nobody_on_call", "harmful"),
     *("aborted", "deadlocks", "unknown_outcomes", "waited_for_locks", "anomalies"),
 )
-NULL_IS_BEST = ("staleness_max", "versions_behind_max")  # null: no read was stale
+NULL_IS_BEST = ("staleness_max", "versions_behind_max")  # these are null if no read was stale
 NEAR = 0.05
 Line = dict[str, Any]
 Place = tuple[str, int, str]  # label, nodes, duration
 
 
 class PointValues(NamedTuple):
-    """One point of a table: the mean length of its cuts, and each measure's known values by seed."""
+    """The mean partition duration of one point, and each metric's non-null values by seed."""
 
     duration_us: float
     values: dict[str, dict[int, Any]]
 
 
 class Thresholds(NamedTuple):
-    """How large a difference may be: of every measure, or of one by its name."""
+    """The tolerated differences: a default for all metrics (`every`) and overrides (`own`)."""
 
     every: float = 0.0
     own: Mapping[str, float] = {}
 
     def of(self, measure: str) -> float:
-        """The largest difference that is accepted."""
+        """Return the largest tolerated difference of a metric."""
         return self.own.get(measure, self.every)
 
 
 def parse_thresholds(texts: Sequence[str]) -> Thresholds:
-    """From `0.01`, `availability=0.01`, `convergence_us=500ms`.  Raises InputError."""
+    """Parse `--threshold` values such as `0.01`, `availability=0.01` or `convergence_us=500ms`.
+
+    Raises InputError for an invalid value.
+    """
     every, own = 0.0, {}
     for text in texts:
         name, equals, value = text.rpartition("=")
@@ -105,7 +104,9 @@ def _number(text: str, measure: str) -> float:
 
 
 def points_of(rows: Iterable[Row], measures: Sequence[str]) -> dict[Place, PointValues]:
-    """The points of a table, in the order of their keys."""
+    """Group result rows by point, in the order of their keys, and collect the values of
+    `measures`.
+    """
     lengths: dict[Place, list[float]] = {}
     values: dict[Place, dict[str, dict[int, Any]]] = {}
     for row in sorted(rows, key=lambda row: str(row["key"])):
@@ -121,8 +122,10 @@ def points_of(rows: Iterable[Row], measures: Sequence[str]) -> dict[Place, Point
 def match_points(
     a: Mapping[Place, PointValues], b: Mapping[Place, PointValues], pairs: Mapping[str, str]
 ) -> Iterator[tuple[Place, Place]]:
-    """The places of both tables that belong together. Raises InputError for a pair whose label is
-    not there."""
+    """Yield the matching points of two tables as pairs.
+
+    Raises InputError if `pairs` names a label that its table does not have.
+    """
     ours, theirs = ({label for label, _, _ in places} for places in (a, b))
     for one, other in pairs.items():
         if one not in ours or other not in theirs:
@@ -147,7 +150,7 @@ def match_points(
 def find_unmatched_points(
     a: Iterable[Row], b: Iterable[Row], pairs: Mapping[str, str]
 ) -> list[Place]:
-    """The points of the first table that the second has none for."""
+    """Return the points of the first table that have no match in the second table."""
     first, second = points_of(a, ()), points_of(b, ())
     both = {here for here, _ in match_points(first, second, pairs)}
     return [place for place in first if place not in both]
@@ -156,8 +159,9 @@ def find_unmatched_points(
 def find_missing_measures(
     a: Iterable[Row], b: Iterable[Row], measures: Sequence[str], pairs: Mapping[str, str]
 ) -> list[tuple[Place, str]]:
-    """The points of both tables, each with a measure that the first has values of and the second
-    has none: what was measured there never came."""
+    """Return each matched point and metric that has values in the first table but not in the
+    second, for example because a failover never completed.
+    """
     first, second = points_of(a, measures), points_of(b, measures)
     return [
         (here, measure)
@@ -182,12 +186,15 @@ def compare_rows(
     pairs: Mapping[str, str] | None = None,
     same_requests: bool = True,
 ) -> list[Line]:
-    """One dict for each point and measure that both have: `label nodes duration measure first
-    second difference low high trials paired told_apart worse`.
+    """Compare two result tables, and return one dictionary for each common point and metric.
 
-    Differences are second - first. `worse`: whether the second is the worse one; null where it is
-    no different, or the measure has no better end. `same_requests`: whether trials under one seed
-    met the same requests. Raises InputError where nothing belongs together.
+    The keys are `label`, `nodes`, `duration`, `measure`, `first`, `second`, `difference`, `low`,
+    `high`, `trials`, `paired`, `told_apart` and `worse`. The difference is second minus first.
+    `worse` says whether the second table is worse, and is None if there is no difference or the
+    metric has no preferred direction.
+
+    `same_requests` says whether trials with the same seed received the same requests and can be
+    paired. Raises InputError if the tables have no point in common.
     """
     limits = threshold if isinstance(threshold, Thresholds) else Thresholds(threshold)
     first, second = points_of(a, measures), points_of(b, measures)
@@ -222,8 +229,7 @@ def compare_rows(
 
 
 def _mean(values: Mapping[int, Any], others: Mapping[int, Any], paired: bool) -> float | None:
-    """Over the trials that the difference is over: where they are paired, under seeds that both
-    have."""
+    """Return the mean of `values`. In a paired comparison, only seeds in `others` count."""
     return summarize([value for seed, value in values.items() if not paired or seed in others]).mean
 
 
@@ -236,8 +242,11 @@ def _place(here: Place, there: Place) -> Line:
 
 
 def default_measures(a: Sequence[Row], b: Sequence[Row]) -> list[str]:
-    """What is compared unless something is asked for: of DEFAULT_MEASURES those that any row of
-    both has; where there is none (a study has measures of its own), every number of both."""
+    """Choose the metrics to compare if the user names none.
+
+    These are the `DEFAULT_MEASURES` and custom metrics that both tables have. If the tables share
+    no default metric, as with some studies, all their common numeric metrics are compared.
+    """
     ours, theirs = (
         {
             name
@@ -272,8 +281,9 @@ def _line_of(measure: str, found: Difference, limit: float) -> Line:
 
 
 def is_regression(measure: str, change: float) -> bool | None:
-    """Whether a change of a measure is for the worse; null where it is none, or where the measure
-    has no better end."""
+    """Return whether a change makes a metric worse, or None if the change is 0 or the metric has no
+    preferred direction.
+    """
     if not change:
         return None
     if measure.startswith(HIGHER_IS_BETTER):

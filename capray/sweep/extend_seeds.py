@@ -1,8 +1,8 @@
-"""A sweep that is there takes more seeds: its trials are kept, and only the new ones are run.
+"""Reuse the finished trials of a sweep when the user asks for more seeds.
 
-Decides: when two requests differ by the number of their seeds alone, which directory's trials a new
-one begins with, and which directory goes on with more seeds than are asked for.
-May not know: how trials are run.
+If two sweep specifications differ only in the number of seeds, only the additional trials need to
+run. An existing results directory is then resumed, and a new directory starts with a copy of the
+trials from a matching sibling directory.
 """
 
 from __future__ import annotations
@@ -29,8 +29,11 @@ Spec = Mapping[str, Any]
 
 
 def with_more_seeds(there: dict[str, Any], wanted: Spec) -> dict[str, Any]:
-    """What a directory was asked for, with the seeds that are wanted now where these are more. How
-    many a point gets under `--until-interval` follows from the first number, so there it stays."""
+    """Return the stored specification `there` with the seed count of `wanted`, if that is larger.
+
+    A sweep with `--until-interval` is returned unchanged, because its later rounds depend on the
+    initial number of seeds.
+    """
     seeds, now = there.get("seeds"), wanted.get("seeds")
     if isinstance(seeds, int) and isinstance(now, int) and seeds < now and not there.get("until"):
         return {**there, "seeds": now}
@@ -38,8 +41,11 @@ def with_more_seeds(there: dict[str, Any], wanted: Spec) -> dict[str, Any]:
 
 
 def restore_initial_seeds(sweep: Sweep, directory: Path) -> Sweep:
-    """A sweep that adds seeds where an interval is wide, as its directory was begun: with all that it
-    could add for every point, if that is so. Earlier versions began the main job like that."""
+    """Switch an adaptive sweep to a fixed seed count if its directory was started that way.
+
+    This applies if the directory already has the maximum number of seeds for every point. Earlier
+    versions of capray ran the built-in partition sweep like that.
+    """
     with suppress(OSError, ValueError, KeyError, TypeError, AttributeError):
         there = json.loads((directory / "manifest.json").read_text(encoding="utf-8"))["spec"]
         if sweep.until and not there.get("until") and there["seeds"] >= sweep.until.max_seeds:
@@ -48,8 +54,11 @@ def restore_initial_seeds(sweep: Sweep, directory: Path) -> Sweep:
 
 
 def reuse_trials_of_fewer_seeds(manifest: Mapping[str, Any], directory: Path) -> Path | None:
-    """Begin a new directory with the trials of one beside it that was asked the same of fewer seeds,
-    by the same code. Returns that one; None where there is none, or the new directory is there."""
+    """Create `directory` from a sibling directory that ran the same sweep with fewer seeds.
+
+    The sibling must come from the same code. Returns the sibling's path, or None if there is no
+    such sibling or `directory` already exists.
+    """
     if directory.exists() or manifest["spec"].get("until") or is_real(manifest):
         return None
     begun: dict[int, Path] = {}
@@ -77,8 +86,11 @@ def reuse_trials_of_fewer_seeds(manifest: Mapping[str, Any], directory: Path) ->
 
 
 def _same(there: Mapping[str, Any], wanted: Mapping[str, Any]) -> bool:
-    """Whether two manifests ask for the same of the same code, but for the seeds. The directory's
-    has digests of the user's own sources, the new one their texts."""
+    """Return whether two manifests have the same code and specification, apart from name and seeds.
+
+    The stored manifest `there` has digests of the custom source files, whereas `wanted` has their
+    text.
+    """
     sources = {name: code_digest(text) for name, text in wanted.get("sources", {}).items()}
     now = json.loads(json.dumps({**wanted, "sources": sources}))
     return not is_real(there) and _question({"sources": {}, **there}) == _question(now)
@@ -89,7 +101,7 @@ def _question(manifest: Mapping[str, Any]) -> dict[str, Any]:
         name: value for name, value in manifest["spec"].items() if name not in ("name", "seeds")
     }
     made = {name: manifest.get(name) for name in ("kind", "format", "version", "capray", "sources")}
-    # the order of `over` is in the trials' keys
+    # The order of the axes matters, because it is part of each trial's key.
     return {**made, "spec": json.dumps(spec, sort_keys=True), "over": _over(spec)}
 
 

@@ -1,7 +1,9 @@
-"""Which trials a sweep has: variants x cluster sizes x durations of the cut, under each seed.
+"""The specification of a sweep, and its expansion into trials.
 
-Decides: a sweep's form, in Python and in TOML; the scenario of each point; what names a trial.
-May not know: how trials are run or measured.
+A sweep runs each configuration (`Variant`) at each cluster size and partition duration of its
+grids, with several seeds. One combination of configuration, size and duration is a `Point`. This
+module reads and validates specifications from Python or TOML, and builds the scenario, key and
+coordinates of each trial. capray.sweep.run runs the trials.
 """
 
 from __future__ import annotations
@@ -37,7 +39,7 @@ from capray.sweep.results import VERSION, Row
 from capray.sweep.study_registry import load_study
 from capray.sweep.user_measures import load_user_measure
 
-# Fields of a scenario that a sweep says in its own words: where.
+# The scenario fields that are ignored in `base`, each with a hint on where a sweep sets that field.
 OWN = {
     "policy": "each variant says its policy",
     "settings": "each variant says its settings",
@@ -47,29 +49,48 @@ OWN = {
 
 
 class Variant(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
-    """One line of the plots: a policy with its settings and the shape of the cut. A setting
-    `"nodes"` means the number of nodes.
+    """One configuration in a sweep: a policy, its settings and a partition topology.
 
-    >>> quorum = {"read_consistency": "QUORUM", "write_consistency": "QUORUM"}
-    >>> Variant(label="QUORUM", policy="cassandra", settings=quorum, shape="halves").label
-    'QUORUM'
+    Each configuration becomes one line in the plots.
+
+    Attributes:
+        label: The unique name of the configuration, which becomes the `label` column of its
+            results.
+        policy: The name of a built-in policy, or `module:Class` for a custom policy.
+        settings: The policy's settings. The value `"nodes"` stands for the cluster size.
+        shape: The partition topology, or `"none"` for no partition.
+        base: Scenario fields for this configuration only. They override the `base` of the grid and
+            of the sweep.
+        note: A remark for the report, such as what theory predicts for this configuration.
+        name: The display name in figures and reports, which defaults to the label. `{nodes}` and
+            `{majority}` are replaced with the cluster size and the size of a majority.
+        about: Free-form data that a study can use to identify the configuration, such as `{"store":
+            "etcd", "event": "crash"}`.
+
+    Example:
+        >>> quorum = {"read_consistency": "QUORUM", "write_consistency": "QUORUM"}
+        >>> Variant(label="QUORUM", policy="cassandra", settings=quorum, shape="halves").label
+        'QUORUM'
     """
 
     label: str
     policy: str
     settings: dict[str, Any] = {}
     shape: str = "majority"
-    base: dict[str, Any] = {}  # scenario fields of this variant alone
-    # what theory expects of it, and why what is measured may differ; stands in the report
+    base: dict[str, Any] = {}
     note: str = ""
-    # what it is called where people read: who has to agree, or where its one server stands
-    # ("Cassandra, {majority} machines must agree"); empty: the label
     name: str = ""
-    # where it stands, as data: `{"store": "etcd", "event": "crash"}`; a study's answers read it
     about: dict[str, Any] = {}
 
     def name_at(self, nodes: int) -> str:
-        """Its plain name in a cluster of so many nodes; the label where it has none."""
+        """Return the configuration's display name for a cluster size.
+
+        Args:
+            nodes: The cluster size, which determines the values of `{nodes}` and `{majority}`.
+
+        Returns:
+            `name` with its placeholders replaced, or `label` if `name` is empty.
+        """
         numbers = {"{nodes}": nodes, "{majority}": majority(nodes)}
         name = self.name
         for placeholder, number in numbers.items():
@@ -78,29 +99,52 @@ class Variant(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=T
 
 
 class Grid(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
-    """Cluster sizes x partition durations (with units, or a named distribution of the field); all
-    variants, or the labels given.
+    """The cluster sizes and partition durations that a sweep combines with its configurations.
 
-    >>> Grid(nodes=(3, 5), durations=("0s", "10s", "5min")).nodes
-    (3, 5)
+    Attributes:
+        nodes: The cluster sizes.
+        durations: The partition durations. Each is a duration with a unit, such as `"10s"`, or the
+            name of a distribution of published production measurements. `"0s"` means no partition.
+        labels: The labels of the configurations to run. By default, all configurations run.
+        base: Scenario fields for this grid only. They override the `base` of the sweep.
+        over: Additional axes. Each maps the name of a policy setting or scenario field to its
+            values, and every combination of values is run.
+
+    Example:
+        >>> Grid(nodes=(3, 5), durations=("0s", "10s", "5min")).nodes
+        (3, 5)
     """
 
     nodes: tuple[int, ...]
     durations: tuple[str, ...]
     labels: tuple[str, ...] = ()
-    base: dict[str, Any] = {}  # scenario fields of this grid alone
-    # every combination of these values too: settings, and fields of the scenario, by their names
+    base: dict[str, Any] = {}
     over: dict[str, tuple[Any, ...]] = {}
 
 
 class Sweep(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
-    """What to sweep. `base` holds scenario fields for all trials; the cut begins at `at_us`,
-    clients go on for `after_us` after heal.
+    """The specification of a sweep, which `run_sweep` runs.
 
-    >>> variants = (Variant(label="etcd", policy="etcd"), Variant(label="Redis", policy="redis"))
-    >>> grids = (Grid(nodes=(3, 5), durations=("0s", "10s")),)
-    >>> Sweep(name="mine", variants=variants, grids=grids, base={"link": "wan-3dc"}).seeds
-    8
+    Attributes:
+        name: The name of the sweep, which is stored in its manifest.
+        variants: The configurations to compare.
+        grids: The cluster sizes and partition durations at which the configurations run.
+        seeds: The number of trials at each point, each with its own seed.
+        first_seed: The seed of the first trial at each point. Later trials count up from it.
+        at_us: The time at which the partition starts, in microseconds.
+        after_us: How long clients keep sending requests after the partition heals, in microseconds.
+        base: Scenario fields for all trials, such as the workload or the link.
+        until: An optional rule that adds seeds to a point until a confidence interval is narrow
+            enough.
+        study: The name of a study that measures the trials and renders the report. By default, the
+            standard metrics and report are used.
+        measures: Custom metrics, each named as `module:function`.
+
+    Example:
+        >>> variants = (Variant(label="etcd", policy="etcd"), Variant(label="Redis", policy="redis"))
+        >>> grids = (Grid(nodes=(3, 5), durations=("0s", "10s")),)
+        >>> Sweep(name="mine", variants=variants, grids=grids, base={"link": "wan-3dc"}).seeds
+        8
     """
 
     name: str
@@ -111,17 +155,17 @@ class Sweep(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=Tru
     at_us: int = 5_000_000
     after_us: int = 20_000_000
     base: dict[str, Any] = {}
-    until: SeedStoppingRule | None = (
-        None  # add seeds to a point until its interval is narrow enough
-    )
-    # the study that measures the trials and draws the page (capray/studies/framework/study.py);
-    # empty:
-    # capray.measures and the ordinary report
+    until: SeedStoppingRule | None = None
     study: str = ""
-    measures: tuple[str, ...] = ()  # of one's own, each `module:function`
+    measures: tuple[str, ...] = ()
 
     def validate(self) -> None:
-        """Refuse what cannot be run.  Raises InputError."""
+        """Check the specification without running any trial.
+
+        Raises:
+            InputError: If a field is invalid, a label is repeated or unknown, or the study or a
+                custom metric cannot be loaded.
+        """
         if self.study:
             load_study(self.study)
         if not 1 <= self.seeds <= 1_000_000:
@@ -157,20 +201,25 @@ class Sweep(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=Tru
 
 
 class Point(msgspec.Struct, frozen=True):
-    """One point of the plots: a variant at one size and one duration. Where its grid goes over other
-    values too, these stand in the variant's label."""
+    """One point of a sweep: a configuration at one cluster size and one partition duration.
+
+    If the grid has additional axes, `over` holds their values, which are also appended to the
+    configuration's label.
+    """
 
     variant: Variant
     nodes: int
     duration: str
     base: dict[str, Any]
     over: dict[str, Any] = {}
-    line: str = ""  # the variant's label without them
+    line: str = ""  # the configuration's label without the axis values
 
 
 def inline_sweep_sample_files(sweep: Sweep) -> Sweep:
-    """The sweep with measured times in place of the files that hold them: its results can be sent
-    to somebody who does not have those. Raises InputError."""
+    """Return the sweep with each file of latency samples replaced by its content.
+
+    The results can then be reproduced without those files. Raises InputError for an invalid file.
+    """
 
     replace = msgspec.structs.replace
 
@@ -183,7 +232,7 @@ def inline_sweep_sample_files(sweep: Sweep) -> Sweep:
 
 
 def points(sweep: Sweep) -> list[Point]:
-    """Every point, once, in the order of the grids."""
+    """Return the distinct points of a sweep, in the order of its grids."""
     out: dict[tuple[str, int, str], Point] = {}
     for grid in sweep.grids:
         for nodes, duration in product(grid.nodes, grid.durations):
@@ -194,8 +243,9 @@ def points(sweep: Sweep) -> list[Point]:
 
 
 def _lines(sweep: Sweep, grid: Grid) -> Iterator[tuple[Variant, dict[str, Any], str]]:
-    """The variants of a grid, one for each combination of its other values, with these and the label
-    as it was."""
+    """Yield each configuration of a grid once per combination of the grid's additional axes,
+    together with the axis values and the original label.
+    """
     for one in sweep.variants:
         if grid.labels and one.label not in grid.labels:
             continue
@@ -207,8 +257,10 @@ def _lines(sweep: Sweep, grid: Grid) -> Iterator[tuple[Variant, dict[str, Any], 
 
 
 def scenario_of(sweep: Sweep, point: Point, seed: int) -> Scenario:
-    """The scenario of one point under one seed (a field duration is drawn with the seed). Raises
-    InputError."""
+    """Build the scenario of one trial of a sweep. Raises InputError if the scenario is invalid.
+
+    The seed matters only if the partition duration is sampled from a distribution.
+    """
     try:
         return from_dict(raw_scenario(sweep, point, partition_duration_us(point, seed)))
     except InputError as error:
@@ -217,15 +269,14 @@ def scenario_of(sweep: Sweep, point: Point, seed: int) -> Scenario:
 
 
 def partition_duration_us(point: Point, seed: int) -> int:
-    """The length of the cut that a point asks for, under one seed. Cuts that stand in `base` are not
-    the point's."""
+    """Return the duration of a point's own partition for one seed, ignoring faults in `base`."""
     if point.duration in FIELD_DURATIONS:
         return draw_duration(point.duration, seed)
     return duration_us(point.duration, "duration")
 
 
 def raw_scenario(sweep: Sweep, point: Point, us: int) -> dict[str, Any]:
-    """The scenario of one point under a cut of so many microseconds, as plain data."""
+    """Build the scenario of a point as a dictionary, with a partition of `us` microseconds."""
     variant = point.variant
     raw: dict[str, Any] = {**sweep.base, **point.base, **variant.base}
     raw.update(policy=variant.policy, nodes=point.nodes)
@@ -241,13 +292,15 @@ def raw_scenario(sweep: Sweep, point: Point, us: int) -> dict[str, Any]:
 
 
 def key_of(point: Point, seed: int) -> str:
-    """What names a trial within its sweep."""
+    """Return the key that identifies a trial within its sweep."""
     return f"{point.variant.label}|{point.nodes}|{point.duration}|{seed:06d}"
 
 
 def coordinates(sweep: Sweep, point: Point, scenario: Scenario, seed: int) -> Row:
-    """The columns that say where a row stands: `shape` and `duration_us` are the variant's own cut,
-    whatever else `base` cuts."""
+    """Return the result columns that identify a trial within its sweep.
+
+    `shape` and `duration_us` describe the configuration's own partition, not the faults in `base`.
+    """
     length = 0 if point.variant.shape == "none" else partition_duration_us(point, seed)
     return {
         "key": key_of(point, seed),
@@ -264,8 +317,11 @@ def coordinates(sweep: Sweep, point: Point, scenario: Scenario, seed: int) -> Ro
 
 
 def apply_until_interval(sweep: Sweep, until_interval: str | None, max_seeds: int | None) -> Sweep:
-    """The sweep with what `--until-interval` and `--max-seeds` say. One that has an interval of its
-    own begins with as many seeds as that would add up to. Raises InputError."""
+    """Return the sweep with the options `--until-interval` and `--max-seeds` applied.
+
+    If the sweep already has a stopping rule, that rule's seed limit becomes the initial number of
+    seeds. Raises InputError for invalid options.
+    """
     if until_interval is None:
         if max_seeds is not None:
             raise invalid_value("max-seeds", max_seeds, "--until-interval beside it")
@@ -280,7 +336,9 @@ def apply_until_interval(sweep: Sweep, until_interval: str | None, max_seeds: in
 def extend_sweep(
     sweep: Sweep, measures: Iterable[str], over: Mapping[str, tuple[Any, ...]]
 ) -> Sweep:
-    """The sweep with more measures, and its grids over more values. Raises InputError."""
+    """Return the sweep with additional custom metrics and axes. Raises InputError if the result is
+    invalid.
+    """
     replace = msgspec.structs.replace
     grids = tuple(replace(grid, over={**grid.over, **over}) for grid in sweep.grids)
     wanted = replace(sweep, measures=(*sweep.measures, *measures), grids=grids)
@@ -289,7 +347,7 @@ def extend_sweep(
 
 
 def sweep_to_dict(sweep: Sweep) -> dict[str, Any]:
-    """A sweep as plain data, for a manifest. A variant's `about` is left out where it is empty."""
+    """Convert a sweep to plain data for its manifest, omitting each empty `about`."""
     plain: dict[str, Any] = msgspec.to_builtins(sweep)
     for variant in plain["variants"]:
         if not variant["about"]:
@@ -298,8 +356,11 @@ def sweep_to_dict(sweep: Sweep) -> dict[str, Any]:
 
 
 def backward_compatible_spec(sweep: Sweep) -> dict[str, Any]:
-    """What a sweep asks, without what earlier versions did not know and nobody asked for: so that a
-    directory named after its request is found again."""
+    """Convert a sweep to plain data without display names and unused newer fields.
+
+    Default directory names are derived from this form, so directories of earlier versions are still
+    found.
+    """
     plain = sweep_to_dict(sweep)
     if not plain["measures"]:
         del plain["measures"]
@@ -313,15 +374,18 @@ def backward_compatible_spec(sweep: Sweep) -> dict[str, Any]:
 
 
 def dashboard_title(sweep: Sweep) -> str:
-    """What the sweep's actors are called in Ray's dashboard: the policies that they serve, or the
-    sweep's name where those are many."""
+    """Return the name of a sweep's actors in the Ray dashboard, which lists up to four policies and
+    is otherwise the sweep's name.
+    """
     policies = sorted({variant.policy.rpartition(":")[2] for variant in sweep.variants})
     return "+".join(policies) if len(policies) <= 4 else sweep.name
 
 
 def sweep_from_dict(raw: dict[str, Any], name: str) -> Sweep:
-    """A sweep from plain data (TOML): tables `variants` and `grids`, `base` for scenario fields.
-    Raises InputError."""
+    """Build and validate a sweep from parsed TOML, using `name` if the data has no name.
+
+    Raises InputError if the data is invalid.
+    """
     raw = {"name": name, **raw}
     plain = _sweep_units(raw)
     try:
@@ -337,8 +401,7 @@ def sweep_from_dict(raw: dict[str, Any], name: str) -> Sweep:
 
 
 def sweep_of(manifest: dict[str, Any]) -> Sweep:
-    """The sweep that a directory's manifest describes. Raises InputError where it is none that this
-    version reads."""
+    """Return the sweep stored in a manifest. Raises InputError if this version cannot read it."""
     try:
         return msgspec.convert(manifest["spec"], Sweep)
     except msgspec.ValidationError as error:
@@ -348,8 +411,10 @@ def sweep_of(manifest: dict[str, Any]) -> Sweep:
 
 
 def variant_display_names(manifest: dict[str, Any], nodes: int) -> dict[str, str]:
-    """What the labels of a results directory are called in clusters of so many nodes, for people;
-    empty where it is no sweep's."""
+    """Map each label of a results directory to its display name at a given cluster size.
+
+    The mapping is empty if the directory does not hold a sweep.
+    """
     if manifest["kind"] != "sweep":
         return {}
     variants = [point.variant for point in points(sweep_of(manifest))]
@@ -357,7 +422,9 @@ def variant_display_names(manifest: dict[str, Any], nodes: int) -> dict[str, str
 
 
 def _listed(value: Any) -> list[Any]:
-    """What is listed; nothing where it is no list, which msgspec complains of."""
+    """Return `value` if it is a list, and otherwise an empty list. msgspec reports the error
+    later.
+    """
     return value if isinstance(value, list) else []
 
 

@@ -1,31 +1,28 @@
-"""Runs that were recorded elsewhere, of a real store say: histories and their faults -> a results
-directory that `report` and `compare` take.
+"""Import histories that were recorded elsewhere, such as on a real database, as a results
+directory.
 
-Decides: how such runs are described, how one becomes a Record, and what a directory of them holds.
-May not know: how anything is measured or drawn.
-
-A description is a TOML file, one table a run:
+`capray report` and `capray compare` accept the directory like that of a sweep. The runs are
+described in a TOML file with one table per run:
 
     [[runs]]
-    history = "monday.jsonl.gz"          # beside this file; JSON Lines or Jepsen EDN
-    label = "my store"                   # the line it belongs to; runs of one label and length of cut are its trials
-    nodes = 5                            # default: as many as history and faults name
-    duration = "10s"                     # how long the cut was meant to be; default: how long it was
-    [[runs.faults]]                      # as they happened; kinds and fields of a scenario, a cut's groups written out
+    history = "monday.jsonl.gz"  # JSON Lines or Jepsen EDN, relative to this file
+    label = "my store"           # runs with the same label, size and duration form one point
+    nodes = 5                    # by default, inferred from the history and the faults
+    duration = "10s"             # the planned partition duration; by default, the actual duration
+    [[runs.faults]]              # the faults as they happened, with explicit partition groups
     shape = "0,1|2,3,4"
     at = "10.0064s"
     for = "10.0272s"
 
-Or it is a folder with each run's operations in NAME.jsonl.gz, and an index.json. Times are seconds
-from the start, servers count from n1, and `replicas` is for keys that do not live on every node:
+Alternatively, a folder holds each run's history as NAME.jsonl.gz and an index.json with times in
+seconds:
 
     {"NAME": {"system": "my store", "variant": "leader_cut", "D": 10.0, "nodes": 5,
               "t_cut": 10.006, "t_heal": 20.034, "minority": ["n1", "n2"],
               "majority": ["n3", "n4", "n5"], "replicas": {"x": ["n1", "n2", "n3"]}}}
 
-The histories are copied into the directory, so that it stands alone: `reproduce` measures them
-again. Versions and counters are not known of such a run, so what needs them is null; a fault's
-counts are not known either.
+The histories are copied into the results directory, so that `capray reproduce` can measure them
+again. Imported runs have no replica versions or counters, so the metrics that need those are null.
 """
 
 from __future__ import annotations
@@ -55,14 +52,16 @@ from capray.sweep.results import Results, Row, new_manifest
 from capray.text_files import file_extension, read_text
 
 FOLDER = "histories"
-EPOCH_US = 1_000_000_000_000_000  # times later than this are of the day, not of a run: 2001
+EPOCH_US = 1_000_000_000_000_000  # later times (from 2001) are treated as Unix timestamps
 FIELDS = ("history", "label", "nodes", "duration", "faults")
 
 
 class RecordedRun(msgspec.Struct, kw_only=True, forbid_unknown_fields=True):
-    """One recorded run as the manifest keeps it. `history` is the file's name in the directory's
-    `histories/`; `seed` counts the runs of a point; `origin` is the microsecond of the history's
-    clock from which the faults count."""
+    """One imported run, as stored in the manifest.
+
+    `history` is the name of its file in `histories/`, and `seed` numbers the runs of one point.
+    `origin` is the time on the history's clock, in microseconds, that becomes time 0 of the run.
+    """
 
     label: str
     nodes: int
@@ -77,8 +76,11 @@ class RecordedRun(msgspec.Struct, kw_only=True, forbid_unknown_fields=True):
 def import_runs(
     sources: Sequence[Path], out: Path, command: str, fresh: bool = False
 ) -> tuple[str, int]:
-    """Write a results directory of the runs that `sources` describe; `fresh`: in place of what is
-    there. Returns (digest, number of runs). Raises InputError; then nothing is written."""
+    """Import the runs that `sources` describe into the results directory `out`.
+
+    `fresh` replaces existing results. Returns the digest and the number of runs. Invalid input
+    raises InputError before anything is written.
+    """
     found = [one for source in sources for one in _described(source)]
     if not found:
         raise invalid_value(
@@ -113,19 +115,21 @@ def import_runs(
 
 
 def _plain(run: RecordedRun) -> dict[str, Any]:
-    """A run for the manifest; an origin only where there is one."""
+    """Convert a run to plain data for the manifest, omitting an `origin` of 0."""
     plain: dict[str, Any] = msgspec.to_builtins(run)
     return plain if run.origin else {name: plain[name] for name in plain if name != "origin"}
 
 
 def runs_of(manifest: dict[str, Any]) -> list[RecordedRun]:
-    """The runs of a manifest."""
+    """Return the imported runs that a manifest lists."""
     return msgspec.convert(manifest["spec"]["runs"], list[RecordedRun])
 
 
 def remeasure_runs(manifest: dict[str, Any], directory: Path) -> list[Row]:
-    """The rows of a directory, measured again from its histories, in the order of their keys.
-    Raises InputError."""
+    """Recompute the rows of imported results from their stored histories, sorted by key.
+
+    Raises InputError if a history cannot be read.
+    """
     rows = [
         _row(run, record_of(run, directory / FOLDER / run.history)) for run in runs_of(manifest)
     ]
@@ -133,7 +137,7 @@ def remeasure_runs(manifest: dict[str, Any], directory: Path) -> list[Row]:
 
 
 def first_run_per_label(manifest: dict[str, Any], directory: Path) -> Iterator[tuple[str, Record]]:
-    """The first run of each label, with a title, for the report's timelines."""
+    """Yield a title and the record of the first run of each label, for the report's timelines."""
     seen: set[str] = set()
     for run in runs_of(manifest):
         if run.label not in seen:
@@ -145,7 +149,9 @@ def first_run_per_label(manifest: dict[str, Any], directory: Path) -> Iterator[t
 
 
 def record_of(run: RecordedRun, file: Path) -> Record:
-    """A recorded run as a record: versions and counters are not known.  Raises InputError."""
+    """Read the history of an imported run into a `Record`. Raises InputError for an invalid
+    file.
+    """
     history = as_registers(_since(read_history(file), run.origin))
     return _record(run.label, run.nodes, history, run.faults, run.placement, run.seed)
 
@@ -158,7 +164,9 @@ def _record(
     placement: Mapping[str, Iterable[int]],
     seed: int = 0,
 ) -> Record:
-    """What is known of a run; without a placement every node holds every key."""
+    """Build a record without versions or counters. If `placement` is empty, every node holds every
+    key.
+    """
     keys = sorted({op.key for op in history if op.key is not None})
     held = placement or {key: range(nodes) for key in keys}
     return Record(
@@ -176,7 +184,7 @@ def _record(
 
 
 def _since(history: list[Operation], origin: int) -> list[Operation]:
-    """The operations with times since `origin`."""
+    """Subtract `origin` from all times of the history in place, and return the history."""
     if origin:
         for op in history:
             for name in ("invoke", "complete", "intended", "deadline"):
@@ -203,7 +211,7 @@ def _row(run: RecordedRun, record: Record) -> Row:
     }
 
 
-# ---- descriptions --------------------------------------------------------------------------------
+# ---- reading the descriptions of runs ------------------------------------------------------------
 def _described(source: Path) -> Iterator[tuple[Path, RecordedRun]]:
     if source.is_dir() or source.name == "index.json":
         folder = source if source.is_dir() else source.parent
@@ -276,8 +284,9 @@ def _from_table(table: dict[str, Any], source: Path) -> tuple[Path, RecordedRun]
 
 
 def _refuse_wide(path: Path, file: HistoryFile) -> None:
-    """Raise InputError for a whole number beyond 64 bits: results are kept as MessagePack, which
-    has none."""
+    """Raise InputError if a history has an integer of more than 64 bits, which MessagePack cannot
+    encode.
+    """
     for i, op in enumerate(file.operations):
         try:
             msgspec.msgpack.encode(op)
@@ -292,14 +301,17 @@ def _refuse_wide(path: Path, file: HistoryFile) -> None:
 
 
 def _origin(history: Sequence[Operation]) -> int:
-    """The second in which a history begins that has the time of day; 0 for one that counts from its
-    own start."""
+    """Return the whole second in which a history with Unix timestamps starts, in microseconds, or 0
+    if the history has relative times.
+    """
     begins = min((op.invoke for op in history), default=0)
     return begins - begins % 1_000_000 if begins >= EPOCH_US else 0
 
 
 def _meet(history: Sequence[Operation], faults: Sequence[FaultWindow]) -> None:
-    """Refuse faults of which none met the history: the two have not one clock."""
+    """Raise InputError if no fault overlaps the history, which suggests that their clocks
+    differ.
+    """
     if not history or not faults:
         return
     begins = min(op.invoke for op in history)
@@ -318,8 +330,10 @@ def _seconds(us: int) -> str:
 
 
 def _named(described: list[Any]) -> int:
-    """One more than the highest node that the faults name; 0 where none does, or where they are no
-    faults (that is said later)."""
+    """Return one more than the highest node number in the fault tables, or 0 if they name no node.
+
+    Malformed tables are skipped here and reported later.
+    """
     named = [0]
     for fault in described:
         if isinstance(fault, dict):
@@ -329,8 +343,10 @@ def _named(described: list[Any]) -> int:
 
 
 def _by_the_clock(raw: Any, history: Sequence[Operation]) -> Any:
-    """A fault whose `at` is a date or a time of day, as histories have them, with that in
-    microseconds. A time of day is on the day that puts it nearest to the history's beginning."""
+    """Convert a fault's `at` to microseconds if it is a timestamp or a time of day.
+
+    A time of day is placed on the day that brings it closest to the start of the history.
+    """
     at = raw.get("at") if isinstance(raw, dict) else None
     at = at.isoformat() if isinstance(at, (datetime, time)) else at
     if not isinstance(at, str) or ":" not in at:
@@ -379,15 +395,18 @@ def record_from_history(
     groups: Groups,
     placement: Placement | None = None,
 ) -> Record:
-    """A record of one complete cut from `cut_us` to `heal_us` between `groups`. The operations are
-    taken as they are, in their order."""
+    """Build a record from a history with one complete partition into `groups`, lasting from
+    `cut_us` to `heal_us`. The operations are not changed or reordered.
+    """
     window = _cut(cut_us, heal_us, "|".join(",".join(map(str, group)) for group in groups), groups)
     return _record(name, nodes, list(history), [window], placement or {})
 
 
 def real_server_index(folder: str | Path) -> dict[str, dict[str, Any]]:
-    """The runs that a folder of real servers' histories describes, by name. Raises InputError where
-    its index.json is not readable."""
+    """Read the index.json of a folder of recorded histories, and return its runs by name.
+
+    Raises InputError if the file is unreadable or a run lacks a required field.
+    """
     path = Path(folder) / "index.json"
     try:
         found: dict[str, dict[str, Any]] = json.loads(read_text(path))
@@ -403,8 +422,10 @@ def real_server_index(folder: str | Path) -> dict[str, dict[str, Any]]:
 
 
 def real_server_record(name: str, folder: str | Path) -> Record:
-    """One run of real servers, from `<folder>/<name>.jsonl.gz` and its entry in index.json. Raises
-    InputError for a name that is not there."""
+    """Build the record of one recorded run from `<folder>/<name>.jsonl.gz` and index.json.
+
+    Raises InputError if the index has no such run.
+    """
     index = real_server_index(folder)
     if name not in index:
         raise invalid_value("run", name, "one of " + ", ".join(index))
@@ -421,7 +442,7 @@ def real_server_record(name: str, folder: str | Path) -> Record:
 
 
 def _node(server: str) -> int:
-    """`n1` is node 0."""
+    """Convert a Jepsen node name to a node number, so that `n1` becomes 0."""
     return int(server[1:]) - 1
 
 

@@ -1,7 +1,6 @@
-"""How many machines stand on each side of a cut, by what a results table says of its shape.
+"""Properties of a partition topology that follow from its name and the cluster size.
 
-Decides: when a cut parts the cluster at all.
-May not know: measures, how a side is drawn.
+Reports use these functions to describe the sides of a partition from a result row alone.
 """
 
 from __future__ import annotations
@@ -13,8 +12,10 @@ from capray.scenario.partition_shapes import resolve
 
 
 def side_sizes(shape: str, nodes: int) -> tuple[int, ...]:
-    """The machines on each side of a cut, the smallest side first; one number where the shape does
-    not say; none where machines of different sides still reach each other.
+    """Return the number of nodes on each side of a partition, smallest side first.
+
+    The result is empty for a partial partition, in which nodes of different sides are still
+    connected.
 
     >>> side_sizes("majority", 5), side_sizes("0,1|2,3|4,5", 6), side_sizes("bridge", 5)
     ((2, 3), (2, 2, 2), ())

@@ -1,12 +1,9 @@
-"""What results were made of beside what was asked: a policy's own source, and capray itself.
+"""Record which code produced a results directory, so that a resumed sweep reuses only valid trials.
 
-Decides: when two sources say the same, which trials are run again where capray is not the one that
-ran them.
-May not know: how trials are run, how a directory is written.
-
-Comments and layout of a source decide nothing, so they are no change. Whether a change of capray's own
-moves results nobody can tell from its source: where it has changed, one trial of each policy is run
-again and compared.
+The manifest stores a digest of capray's own code and of each custom source file. Comments and
+layout of custom sources are ignored. The digest cannot show whether a change to capray affects
+results, so after such a change a resumed sweep reruns one trial of each configuration and compares
+it with the stored row.
 """
 
 from __future__ import annotations
@@ -37,9 +34,12 @@ Row = Mapping[str, Any]
 
 
 def build_provenance(policies: Iterable[str], spec: Any = None) -> dict[str, Any]:
-    """What a manifest says of it: `capray`, the digest of its code; `sources`, the text of each file
-    of policies, and of faults, measures and a study in `spec`, that are not capray's, by its name on
-    Python's path; and how the request was read, where it may have been meant otherwise."""
+    """Return the manifest fields that identify the code behind a set of results.
+
+    `capray` is the digest of capray's code. `sources` holds the text of each file with a custom
+    policy, fault, metric or study, by its path relative to Python's import path. `read as` records
+    how ambiguous input was interpreted. Empty fields are omitted.
+    """
     asked = spec if isinstance(spec, Mapping) else {}
     owners: list[Any] = [Scenario(policy=name).policy_class for name in sorted(set(policies))]
     owners += map(load_user_measure, asked.get("measures", ()))
@@ -55,7 +55,7 @@ def build_provenance(policies: Iterable[str], spec: Any = None) -> dict[str, Any
 
 @cache
 def capray_digest() -> str:
-    """The digest of the code that decides results."""
+    """Return a digest of the capray source files that can affect results."""
     package = Path(__file__).parents[1]
     state = hashlib.blake2b(digest_size=8)
     for path in sorted(package.rglob("*.py")):
@@ -66,7 +66,7 @@ def capray_digest() -> str:
 
 
 def _own_faults(spec: Any) -> set[str]:
-    """The kinds of faults, anywhere in a request, that are classes of the user's own."""
+    """Return the custom fault kinds (`module:Class`) that occur anywhere in a specification."""
     if isinstance(spec, (list, tuple)):
         return {kind for item in spec for kind in _own_faults(item)}
     if not isinstance(spec, Mapping):
@@ -76,13 +76,15 @@ def _own_faults(spec: Any) -> set[str]:
 
 
 def sources_of(policy: str) -> dict[str, str]:
-    """The text of a policy's files by their names on Python's path; empty for capray's own. Raises
-    InputError where there is no such policy."""
+    """Return the source files of a custom policy, by their paths relative to Python's import path.
+
+    The result is empty for a built-in policy. Raises InputError for an unknown policy.
+    """
     return sources_from(sys.modules[Scenario(policy=policy).policy_class.__module__])
 
 
 def code_digest(text: str) -> str:
-    """The digest of what a source says, whatever its comments and its layout."""
+    """Return a digest of Python source code that ignores comments and layout."""
     try:
         tokens = list(tokenize.generate_tokens(io.StringIO(text).readline))
     except (tokenize.TokenError, SyntaxError):
@@ -99,8 +101,11 @@ def code_digest(text: str) -> str:
 
 
 def changed_sources(there: Mapping[str, str], now: Mapping[str, str]) -> list[str]:
-    """The names of the files that differ, by the digests that a manifest keeps. Earlier versions kept
-    nothing of what a script defined: then only what they kept is compared."""
+    """Return the names of the source files whose stored and current digests differ.
+
+    Earlier versions did not store the code that a script defined. For their manifests, only the
+    stored files are compared.
+    """
     unkept = MAIN_FILE in now and MAIN_FILE not in there
     names = there.keys() if unkept else {*there, *now}
     return sorted(name for name in names if there.get(name) != now.get(name))
@@ -126,8 +131,11 @@ def _cost(row: Row) -> tuple[int, bool, int, str]:
 
 
 def first_change(there: Row, now: Row) -> str:
-    """The first value of a trial that is another now, in words; empty where none is. Columns that
-    only one of the two has are no change: capray measures more than it did."""
+    """Describe the first value that differs between a stored row and its rerun, or return "".
+
+    Wall-clock times are ignored, and so are columns that only one row has, because newer versions
+    add metrics.
+    """
     now = downgrade_row(there.keys(), now)
     digests_last = sorted(
         there.keys() & now.keys(), key=lambda name: (name in ("record", "scenario"), name)

@@ -1,9 +1,8 @@
-"""The command that replays one trial: its scenario, as TOML, and its seed.
+"""Replay a stored trial, or build the shell command that replays it.
 
-Decides: how a row and its manifest become a command.
-May not know: how a trial is run. A sweep's trial is given whole, through standard input, so that
-the command needs neither the results directory nor the sweep: it prints the digest that stands in
-the row's `record`. A directory of `capray run` has its own command in its manifest.
+The command for a trial of a sweep passes the whole scenario as TOML on standard input, so it needs
+neither the results directory nor the sweep file. It prints the digest that is stored in the row's
+`record` column. For a directory written by `capray run`, the manifest already has the command.
 """
 
 from __future__ import annotations
@@ -34,8 +33,9 @@ Row = Mapping[str, Any]
 
 
 def scenario_toml(manifest: Mapping[str, Any], row: Row) -> str | None:
-    """The scenario of a sweep's row as TOML; None where the manifest is no sweep's, or has no such
-    row."""
+    """Return the scenario of a sweep's row as TOML, or None if the manifest does not describe a
+    sweep that contains the row.
+    """
     if manifest.get("kind") != "sweep" or not isinstance(manifest.get("spec"), dict):
         return None
     sweep, point = _planned(manifest, row)
@@ -47,7 +47,7 @@ def scenario_toml(manifest: Mapping[str, Any], row: Row) -> str | None:
 
 
 def _planned(manifest: Mapping[str, Any], row: Row) -> tuple[Sweep, Point | None]:
-    """The sweep that a manifest asks for, and the point of a row in it."""
+    """Return a manifest's sweep and the point of `row`, which is None if the sweep lacks it."""
     asked = {name: manifest[name] for name in ("spec", "version") if name in manifest}
     sweep, by_place = _planned_once(msgspec.json.encode(asked))
     return sweep, by_place.get((row.get("label"), row.get("nodes"), row.get("duration")))
@@ -60,8 +60,11 @@ def _planned_once(asked: bytes) -> tuple[Sweep, dict[Any, Point]]:
 
 
 def replay_command(manifest: Mapping[str, Any], row: Row) -> str:
-    """What to type to replay the trial of a row; `replay` in the row wins; else the manifest's own
-    command, where nothing better is known."""
+    """Return the shell command that replays the trial of a result row.
+
+    The row's own `replay` column takes precedence. If the trial's scenario cannot be rebuilt, the
+    command in the manifest is returned.
+    """
     if row.get("replay"):
         return str(row["replay"])
     text = scenario_toml(manifest, row)
@@ -72,19 +75,19 @@ def replay_command(manifest: Mapping[str, Any], row: Row) -> str:
 
 
 def format_toml(raw: Mapping[str, Any]) -> str:
-    """Plain data as a TOML document; nulls and empty tables are left out."""
+    """Format plain data as a TOML document, omitting None values and empty top-level tables."""
     return tomli_w.dumps({name: _known(one) for name, one in raw.items() if one not in (None, {})})
 
 
 def _known(value: Any) -> Any:
-    """A value without nulls, which TOML does not have."""
+    """Remove None entries from nested tables, because TOML has no null."""
     if isinstance(value, Mapping):
         return {name: _known(one) for name, one in value.items() if one is not None}
     return [_known(one) for one in value] if isinstance(value, (list, tuple)) else value
 
 
 def scenario_of_row(manifest: dict[str, Any], row: Row) -> Scenario:
-    """The scenario that a row was measured on, from its directory's manifest."""
+    """Rebuild the scenario of a result row from the manifest of its directory."""
     if manifest["kind"] == "run":
         try:
             return msgspec.convert(manifest["spec"]["scenario"], Scenario).resolved()
@@ -101,8 +104,11 @@ def scenario_of_row(manifest: dict[str, Any], row: Row) -> Scenario:
 
 
 def replay(manifest: dict[str, Any], row: Row, trace_us: tuple[int, int] | None = None) -> Record:
-    """Simulate a row's trial again (with a traced window, if given). Raises InputError where its
-    digest is not the row's."""
+    """Simulate the trial of a result row again, and return its record.
+
+    Messages are traced in the optional time window `trace_us`. Raises InputError if the trial ran
+    on real servers or the new digest differs from the stored digest.
+    """
     from capray.simulation.trial import simulate
 
     if is_real(manifest):

@@ -1,24 +1,26 @@
-"""results/<name>/: the manifest, the trials as they finish, the table, the figures and the report.
+"""Reading and writing a results directory.
 
-Decides: what a results directory holds, when it may be continued, and its digest.
-May not know: how trials are run, what measures mean.
+A results directory contains these files:
 
-    manifest.json   what was asked: spec, versions, engine, digest, number of trials, the command
-    sources/        the source of the user's own policies, faults, measures and studies
-    trials.jsonl    one line a finished trial, appended and flushed at once: coordinates, record digest, measurement
-    failures.jsonl  one line a trial whose policy raised: coordinates, error, the command that replays it; they are tried again when the sweep goes on
+    manifest.json   the specification, versions, engine, command, digest and number of trials
+    sources/        the source code of custom policies, faults, metrics and studies
+    trials.jsonl    one line per finished trial, with its coordinates, record digest and metrics
+    failures.jsonl  one line per trial that raised an exception, with a command that replays it
     ran_on.jsonl    where each trial ran: on node actors, in a Ray task or locally (ran_on.py)
-    table.csv table.parquet   the same rows, sorted, when the sweep is complete
-    figures/ report.html      what `capray report` draws
+    table.csv, table.parquet   the sorted rows of trials.jsonl, written when the sweep is complete
+    figures/, report.html      the output of `capray report`
 
-- Rows that are there are taken where what was asked and what they were made of is the same: spec, the
-  user's own sources, and what capray measures. Else the difference is named, and nothing is touched.
-- A killed sweep leaves a valid directory: a last line that was cut short is dropped when it goes on.
-- What was appended survives the end of the process at once, and that of the machine after SYNC_EVERY_S.
-- A full disk is one line, and leaves nothing half-written.
-- Rows are read from the file when they are needed, and never all held in memory.
-- The digest covers the rows' coordinates, record digests and measurements, in a fixed order. It leaves
-  out wall times and the engine.
+A resumed sweep reuses stored trials only if the specification and the custom code are unchanged,
+and capray still computes the same results. Otherwise the difference is reported and the directory
+is left untouched. Failed trials are retried.
+
+Each row is appended as soon as its trial ends, so it survives a killed process. The file is synced
+to disk on an append at most every `SYNC_EVERY_S`. An incomplete last line is dropped on resumption,
+and a full disk leaves no partial row. `LazyRows` reads rows on demand, so that a large sweep need
+not fit in memory.
+
+The digest covers the rows' coordinates, record digests and metrics in key order. It excludes
+wall-clock times and the engine.
 """
 
 from __future__ import annotations
@@ -61,8 +63,8 @@ if TYPE_CHECKING:
 FORMAT = 1
 VERSION = "0.2.0"  # The version of capray, as in pyproject.toml. Each manifest records it.
 SYNC_EVERY_S = 1.0
-FIRST = 500  # trials whose labels are looked at
-# What a data frame begins with: where a trial stands, and what is looked at first.
+FIRST = 500  # the number of trials whose labels are read along with the manifest
+# The first columns of a data frame are a trial's coordinates, followed by the most common metrics.
 PLACE = ("label", "nodes", "duration", "duration_us", "seed")
 USUAL = (
     "availability_during",
@@ -77,7 +79,7 @@ USUAL = (
     "convergence_us",
 )
 SOURCES = "sources"
-# what `fresh` removes: whatever capray writes into a directory, and nothing else
+# The files that `fresh` removes. Files that capray did not write are left alone.
 WRITTEN = (
     *("trials.jsonl", "failures.jsonl", "table.csv", "table.parquet", "report.html", "lesson.html"),
     *("ran_on.jsonl", "history.jsonl.gz", "histories/*", f"{SOURCES}/**/*.py"),
@@ -88,22 +90,23 @@ Row = dict[str, Any]
 
 
 class _Named(msgspec.Struct):
-    """A row of which only the key is wanted."""
+    """A row decoded only as far as its key, which is faster than decoding all columns."""
 
     key: str
 
 
 _key_in = msgspec.json.Decoder(_Named).decode
 _row_in = msgspec.json.Decoder().decode
-Again = Callable[[Row], Row]  # runs the trial of a row once more
+Again = Callable[[Row], Row]  # reruns the trial of a stored row
 
 
 class LazyRows(Sequence[Row]):
-    """The rows of a results directory in the fixed order of their keys, each read from the file
-    when it is asked for."""
+    """The rows of a results directory in key order, read from the file on each access."""
 
     def __init__(self, path: Path, index: dict[str, int]) -> None:
-        """`index`: where each key's line begins."""
+        """Create a view of the file `path`. `index` maps each key to the byte offset of its
+        line.
+        """
         self.path = path
         self.offsets = [index[key] for key in sorted(index)]
 
@@ -123,7 +126,7 @@ class LazyRows(Sequence[Row]):
         return next(_read_at(self.path, [self.offsets[at]]))
 
     def frame(self, *measures: str) -> polars.DataFrame:
-        """The rows as a polars data frame, as `Results.frame` gives them."""
+        """Return the rows as a Polars data frame, as described in `Results.frame`."""
         import polars
 
         schema = schema_of(self)
@@ -143,7 +146,7 @@ class LazyRows(Sequence[Row]):
         )
         if not {*PLACE} <= chosen.keys():
             return found
-        # a length of the field differs by seed
+        # A duration that is sampled from a distribution differs between seeds.
         length = polars.col("duration_us").min().over("label", "nodes", "duration")
         numbers = [name for name in grid if chosen[name].is_numeric()]
         line = f"{GRID}label" if grid else "label"
@@ -153,7 +156,7 @@ class LazyRows(Sequence[Row]):
 def _read_at(path: Path, offsets: list[int]) -> Iterator[Row]:
     if not offsets:
         return
-    # rows of one shape share their columns' names
+    # To save memory, rows with the same columns share the strings of their column names.
     names: dict[tuple[str, ...], tuple[str, ...]] = {}
     with path.open("rb") as file:
         for offset in offsets:
@@ -164,19 +167,27 @@ def _read_at(path: Path, offsets: list[int]) -> Iterator[Row]:
 
 
 def parse_json_line(line: bytes) -> Any:
-    """A line as `json` reads it, mostly in a fraction of the time."""
+    """Parse one JSON line with the fast msgspec decoder, falling back to the `json` module."""
     try:
         return _row_in(line)
-    except msgspec.DecodeError:  # NaN, which only Python's writes
+    except msgspec.DecodeError:  # the line may contain NaN, which msgspec rejects
         return json.loads(line)
 
 
 class Results:
-    """A results directory.  `key` names a trial within it.
+    """A results directory, as written by `run_sweep` or `capray sweep`.
 
-    >>> results = Results("results/mine")  # that `run_sweep` or `capray sweep` wrote
-    >>> results.frame("availability_during").columns
-    ['label', 'nodes', 'duration', 'duration_us', 'seed', 'availability_during']
+    Use `frame`, `rows` and `manifest` to read results. Each trial is one row, which its `key`
+    column identifies. The methods that write are used by `run_sweep`.
+
+    Args:
+        directory: The path of the results directory, which is not accessed until a method is
+            called.
+
+    Example:
+        >>> results = Results("results/mine")  # written by `run_sweep` or `capray sweep`
+        >>> results.frame("availability_during").columns
+        ['label', 'nodes', 'duration', 'duration_us', 'seed', 'availability_during']
     """
 
     def __init__(self, directory: str | Path) -> None:
@@ -184,12 +195,20 @@ class Results:
         self.manifest_path = self.path / "manifest.json"
         self.trials_path = self.path / "trials.jsonl"
         self.failures_path = self.path / "failures.jsonl"
-        self.file: int | None = None  # trials.jsonl, while it is written
+        self.file: int | None = None  # the descriptor of trials.jsonl while it is open for writing
         self.synced = time.monotonic()
 
     # ---- reading ---------------------------------------------------------------------------------
     def manifest(self) -> dict[str, Any]:
-        """The manifest.  Raises InputError where there is none, or it is not one."""
+        """Read the manifest, which describes how the results were produced.
+
+        Returns:
+            The content of manifest.json, including `kind`, `spec`, `version`, `command` and
+            `digest`.
+
+        Raises:
+            InputError: If the manifest is missing, invalid or in an unsupported format.
+        """
         try:
             found = json.loads(self.manifest_path.read_text(encoding="utf-8"))
         except (OSError, UnicodeDecodeError, json.JSONDecodeError) as error:
@@ -208,37 +227,62 @@ class Results:
         return as_of_today(found, self._labels())
 
     def _labels(self) -> Iterator[str]:
-        """The labels of the first trials that are there."""
+        """Yield the labels of the first `FIRST` stored trials."""
         with suppress(OSError, ValueError), self.trials_path.open("rb") as file:
             for line in islice(file, FIRST):
                 yield str(parse_json_line(line).get("label"))
 
     def rows(self) -> list[Row]:
-        """Every finished trial's row, in the order of finishing. A last line cut short is left out;
-        any other bad line is an InputError."""
+        """Read all finished trials into memory.
+
+        Returns:
+            One dictionary per trial, in the order in which the trials finished. An incomplete last
+            line, which a killed sweep may leave, is skipped.
+
+        Raises:
+            InputError: If any other line of trials.jsonl is invalid.
+        """
         return list(_read_at(self.trials_path, sorted(self.index().values())))
 
     def ordered(self) -> LazyRows:
-        """Every finished trial's row, in the order of keys, read when asked for. Raises InputError
-        as `rows`."""
+        """Return all finished trials without loading them into memory.
+
+        Returns:
+            A sequence of rows in key order, each read from the file on access.
+
+        Raises:
+            InputError: If a line of trials.jsonl is invalid.
+        """
         return LazyRows(self.trials_path, self.index())
 
     def frame(self, *measures: str) -> polars.DataFrame:
-        """Every finished trial as a row of a polars data frame.
+        """Return all finished trials as a Polars data frame.
 
-            Results("results/mine").frame("availability_during", "stale_share")
+        Args:
+            *measures: The metric columns to include. By default all columns are included, with the
+                most common metrics first.
 
-        First where a trial stands (label, nodes, duration, duration_us, seed), then the measures that
-        are asked for, or all of them, the usual ones first. Trials come in the order of that, shorter
-        cuts first. Raises InputError for a name that no row has, and where there are no results.
+        Returns:
+            A data frame with one row per trial. It starts with the columns `label`, `nodes`,
+            `duration`, `duration_us` and `seed` and those of any additional axes. Rows are sorted
+            by configuration, cluster size, partition duration and seed.
+
+        Raises:
+            InputError: If the directory does not exist or no row has a requested column.
         """
         if not self.path.is_dir():
             raise invalid_value("directory", str(self.path), "a results directory")
         return self.ordered().frame(*measures)
 
     def index(self) -> dict[str, int]:
-        """Where each trial's line begins in trials.jsonl, by its key. Raises InputError for a line
-        that is no trial's."""
+        """Locate each finished trial in trials.jsonl.
+
+        Returns:
+            The byte offset of each trial's line, by the trial's key.
+
+        Raises:
+            InputError: If the file is unreadable or has an invalid line.
+        """
         if not self.trials_path.exists():
             return {}
         found: dict[str, int] = {}
@@ -268,19 +312,19 @@ class Results:
         return str(row["key"])
 
     def complete(self) -> bool:
-        """Whether the sweep has ended: its manifest carries a digest."""
+        """Return whether the sweep has finished, which is so once its manifest has a digest."""
         return bool(self.manifest().get("digest"))
 
     # ---- writing ---------------------------------------------------------------------------------
     def _refused(self, accepts: str, why: str = "") -> InputError:
-        """The complaint that this directory cannot be written to."""
+        """Build the InputError that explains why this directory cannot be used for output."""
         return invalid_value("out", str(self.path), f"{accepts}: {why}" if why else accepts)
 
     @contextmanager
     def writing(
         self, manifest: dict[str, Any], again: Again | None = None, fresh: bool = False
     ) -> Iterator[list[Row]]:
-        """`opened`, with the rows that are there themselves."""
+        """Open the directory like `opened`, but yield the stored rows instead of their index."""
         with self.opened(manifest, again, fresh) as index:
             yield list(_read_at(self.trials_path, sorted(index.values())))
 
@@ -288,10 +332,21 @@ class Results:
     def opened(
         self, manifest: dict[str, Any], again: Again | None = None, fresh: bool = False
     ) -> Iterator[dict[str, int]]:
-        """Open the directory to begin or continue what `manifest` asks; yields the index of the
-        rows that are there. Where another capray wrote them, `again` says what some of them are
-        now; `fresh` removes them first. Raises InputError where another process writes it, where it
-        holds something else (naming what differs), or where the disk is full."""
+        """Lock the directory to start or resume a sweep, as a context manager.
+
+        Args:
+            manifest: The manifest of the sweep to run.
+            again: A function that reruns the trial of a stored row. It is used to check a sample of
+                the rows if a different version of capray wrote them.
+            fresh: Whether to delete existing results first.
+
+        Yields:
+            The index of the stored rows, as returned by `index`.
+
+        Raises:
+            InputError: If another process is writing to the directory, the directory holds
+                different results, or it cannot be written.
+        """
         if self.path.exists() and not self.path.is_dir():
             raise self._refused("a directory, and this is a file")
         locked = self.path / ".lock"
@@ -307,7 +362,7 @@ class Results:
                 index = self.index()
                 self._refuse_moved(manifest, index, again)
             except InputError:
-                if not known:  # a directory that is refused stays as it was
+                if not known:  # leave a rejected directory unchanged
                     locked.unlink(missing_ok=True)
                 raise
             yield index
@@ -322,7 +377,7 @@ class Results:
             if self.file is not None:
                 os.close(self.file)
                 self.file = None
-            os.close(lock)  # closing releases the lock, as does the end of a killed process
+            os.close(lock)  # This releases the lock. Killing the process also releases it.
 
     def _begin(self, lock: int, manifest: dict[str, Any], fresh: bool) -> None:
         try:
@@ -330,7 +385,7 @@ class Results:
         except OSError:
             raise self._refused("a directory that no other capray process is writing") from None
         if fresh and self.manifest_path.exists():
-            self.manifest()  # raises where it is none of capray's
+            self.manifest()  # raises InputError unless capray wrote this directory
             for pattern in WRITTEN:
                 for path in self.path.glob(pattern):
                     path.unlink()
@@ -342,8 +397,9 @@ class Results:
         self._mend()
 
     def refuse_other(self, manifest: dict[str, Any]) -> None:
-        """Raise InputError where the directory holds something else than what `manifest` asks, or
-        is none."""
+        """Raise InputError unless the directory is new, is empty or holds the sweep in
+        `manifest`.
+        """
         if self.manifest_path.exists():
             self._same(manifest)
         elif self.path.exists() and not self.path.is_dir():
@@ -357,7 +413,7 @@ class Results:
     def _same(self, manifest: dict[str, Any]) -> None:
         there = self.manifest()
         wanted = json.loads(json.dumps(manifest))
-        # a manifest of old names the tables that ours holds
+        # Older manifests refer to sample files, whereas new manifests contain the samples.
         spec = json.loads(json.dumps(inline_sample_files(there["spec"])))
         for name in ("kind", "name"):
             if there.get(name) != wanted.get(name):
@@ -372,7 +428,7 @@ class Results:
         if difference:
             raise self._refused(ANEW, difference)
         if not self.trials_path.exists() or not there.get("capray"):
-            return  # nothing was made of them, or nobody noted of what: `again` finds out
+            return  # No trials or no provenance are stored. `_refuse_moved` checks the latter case.
         changed = changed_sources(there.get(SOURCES, {}), _digests(manifest))
         if changed:
             files = ", ".join(changed).replace(MAIN_FILE, "what this program itself defines")
@@ -385,7 +441,7 @@ class Results:
     def _refuse_moved(
         self, manifest: dict[str, Any], index: dict[str, int], again: Again | None
     ) -> None:
-        """Raise InputError where another capray wrote rows that are not what they would be now."""
+        """Raise InputError if rows written by a different capray version do not reproduce."""
         there = self.manifest()
         if not index or all(
             there.get(name) == manifest.get(name) for name in ("version", "capray")
@@ -400,12 +456,14 @@ class Results:
             self.refuse_changed(row, again(dict(row)))
 
     def refuse_changed(self, there: Mapping[str, Any], now: Row) -> None:
-        """Raise InputError where a trial that is there is not what it is now."""
+        """Raise InputError if the stored row `there` differs from the recomputed row `now`."""
         if change := first_change(there, now):
             raise self._refused(ANEW, f"its trials come out otherwise now: {change}")
 
     def _mend(self) -> None:
-        """Cut off a last line that a kill cut short. One that lacks nothing but its end gets it."""
+        """Repair the end of trials.jsonl by removing an incomplete row or adding a missing
+        newline.
+        """
         if self.trials_path.exists():
             with self.trials_path.open("r+b") as file:
                 size = file.seek(0, os.SEEK_END)
@@ -419,8 +477,11 @@ class Results:
                     file.truncate(keep)
 
     def write_manifest(self, manifest: dict[str, Any]) -> None:
-        """Replace the manifest in one step. Of `sources` (texts by name) it keeps the digests; the
-        texts go into their folder."""
+        """Replace the manifest atomically.
+
+        The texts in the manifest's `sources` are written to the folder `sources/`, and
+        manifest.json keeps only their digests.
+        """
         for name, text in manifest.get(SOURCES, {}).items():
             (self.path / SOURCES / name).parent.mkdir(parents=True, exist_ok=True)
             replace_file(self.path / SOURCES / name, text)
@@ -429,7 +490,7 @@ class Results:
         replace_file(self.manifest_path, json.dumps(_in_order(manifest), indent=1) + "\n")
 
     def append(self, row: Row) -> int:
-        """Add one finished trial, at once and whole.  Returns where its line begins."""
+        """Append the row of one finished trial, and return the byte offset of its line."""
         if self.file is None:
             self.file = os.open(self.trials_path, os.O_CREAT | os.O_APPEND | os.O_WRONLY, 0o644)
         offset = _append(self.file, row)
@@ -450,8 +511,7 @@ class Results:
             index.update(self.index())
 
     def fail(self, row: Row) -> None:
-        """Note a trial that failed by itself, with its seed, its error, and the command that
-        replays it."""
+        """Append a row to failures.jsonl for a trial that raised an exception."""
         file = os.open(self.failures_path, os.O_CREAT | os.O_APPEND | os.O_WRONLY, 0o644)
         try:
             _append(file, row)
@@ -459,11 +519,13 @@ class Results:
             os.close(file)
 
     def forget_failures(self) -> None:
-        """They are tried again."""
+        """Delete failures.jsonl, because the failed trials are about to be retried."""
         self.failures_path.unlink(missing_ok=True)
 
     def renew_manifest(self, manifest: dict[str, Any]) -> None:
-        """More trials come: the manifest tells of the command that runs them, and of their seeds."""
+        """Rewrite the manifest of a resumed sweep if its command, engine or seed count has
+        changed.
+        """
 
         def told(one: dict[str, Any]) -> list[Any]:
             return [one.get("command"), one.get("engine"), one["spec"].get("seeds")]
@@ -472,9 +534,12 @@ class Results:
             self.write_manifest(manifest)
 
     def digest_as_it_is(self, manifest: dict[str, Any], trials: int) -> str:
-        """The digest of a complete directory of so many trials, in which nothing is changed: it may
-        be under version control. Only a table that is missing is written. Empty where the directory
-        is not complete, or its manifest lacks something: a variant's new name, what made it."""
+        """Return the stored digest of a complete directory that has exactly `trials` trials.
+
+        Existing files are not modified, because they may be under version control, but missing
+        tables are written. Returns an empty string if the directory is incomplete or its manifest
+        is out of date.
+        """
         there = self.manifest()
         if not there.get("digest") or there.get("trials") != trials or not there.get("capray"):
             return ""
@@ -486,8 +551,10 @@ class Results:
         return str(there["digest"])
 
     def finish(self, manifest: dict[str, Any], rows: Iterable[Row] | None = None) -> str:
-        """Write the table and the digest, of the rows in the file unless others are given. Returns
-        the digest."""
+        """Write the tables and the final manifest, and return the digest of the results.
+
+        The rows are read from trials.jsonl unless `rows` is given.
+        """
         ordered: Sequence[Row] = self.ordered() if rows is None else sort_rows_by_key(list(rows))
         if self.file is not None:
             os.fsync(self.file)
@@ -500,14 +567,15 @@ class Results:
 def new_manifest(
     kind: str, name: str, engine: str, command: str, spec: Mapping[str, Any], **made: Any
 ) -> dict[str, Any]:
-    """What a directory says that is begun; `made`: what it is made of beside what was asked."""
+    """Build the manifest of a new results directory. `made` holds its provenance fields."""
     asked = {"kind": kind, "name": name, "engine": engine, "command": command, "spec": spec}
     return {"format": FORMAT, "version": VERSION, **asked, "digest": "", "trials": 0, **made}
 
 
 def _in_order(value: Any, as_given: bool = False) -> Any:
-    """Plain data with sorted names; but those of a grid's `over` as they were given, for trials are
-    named in that order."""
+    """Sort the keys of nested dictionaries, except in a grid's `over`, whose order determines the
+    keys of the trials.
+    """
     if isinstance(value, (list, tuple)):
         return [_in_order(one) for one in value]
     if not isinstance(value, dict):
@@ -521,7 +589,7 @@ def _digests(manifest: dict[str, Any]) -> dict[str, str]:
 
 
 def _is_whole(line: bytes) -> bool:
-    """Whether a last line without its end is a whole row: an editor may have saved it so."""
+    """Return whether a line is a complete row. An editor may have removed the final newline."""
     try:
         return isinstance(parse_json_line(line), dict)
     except ValueError:
@@ -534,7 +602,7 @@ def _byte(file: Any, at: int) -> bytes:
 
 
 def _append(file: int, row: Row) -> int:
-    """One line, whole: where it cannot be written whole, nothing of it stays."""
+    """Append a row as one JSON line and return its offset. A partial write is rolled back."""
     offset = os.lseek(file, 0, os.SEEK_END)
     line = (json.dumps(row, sort_keys=True) + "\n").encode()
     try:
@@ -548,7 +616,10 @@ def _append(file: int, row: Row) -> int:
 
 
 def require_coordinates(rows: LazyRows, directory: Path) -> LazyRows:
-    """The rows, each known to say where it stands.  Raises InputError for one that does not."""
+    """Return `rows` after checking that each has `label`, `nodes`, `duration` and `seed`.
+
+    Raises InputError otherwise.
+    """
     for row in rows:
         if missing := [name for name in ("label", "nodes", "duration", "seed") if name not in row]:
             said = f"its trial {row['key']!r} has no {missing[0]}"
@@ -559,13 +630,16 @@ def require_coordinates(rows: LazyRows, directory: Path) -> LazyRows:
 
 
 def sort_rows_by_key(rows: Iterable[Row]) -> list[Row]:
-    """Rows in the fixed order of their keys."""
+    """Return result rows sorted by their `key` column."""
     return sorted(rows, key=lambda row: str(row["key"]))
 
 
 def digest(rows: Sequence[Row]) -> str:
-    """BLAKE2b-128, in hex, of rows in their fixed order (floats by their shortest decimal form);
-    `wall_` columns and measures that came later are left out."""
+    """Return the hexadecimal BLAKE2b-128 digest of result rows in key order.
+
+    Floats are hashed in their shortest decimal form. The `wall_` columns and metrics that were
+    added after the first version are excluded.
+    """
     state = hashlib.blake2b(digest_size=16)
     for row in rows if isinstance(rows, LazyRows) else sort_rows_by_key(rows):
         known = {k: v for k, v in downgrade_row((), row).items() if not k.startswith("wall_")}
@@ -574,8 +648,11 @@ def digest(rows: Sequence[Row]) -> str:
 
 
 def first_difference(a: Any, b: Any, where: str) -> str:
-    """Where two plain values first differ, in words; empty where they are equal. A field that only
-    one has, and that is empty, is no difference: earlier versions did not have them all."""
+    """Describe the first difference between a stored value `a` and a new value `b`, or return "".
+
+    `where` is the path of the values. An empty field that only one side has is ignored, because
+    earlier versions had fewer fields.
+    """
     if isinstance(a, dict) and isinstance(b, dict):
         for name in sorted({*a, *b}):
             if name not in a or name not in b:

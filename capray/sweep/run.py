@@ -1,9 +1,11 @@
-"""A sweep: a grid of scenarios x seeds, run on an engine, measured trial by trial into a table.
+"""Run a sweep on an engine, and store one result row per trial.
 
-Decides: which trials a sweep has, how many seeds a point gets, what a row holds.
-May not know: what measures mean, how figures look. A trial that two points share (no partition:
-every shape is the same) is run once and stands in both points' rows. Rows go to the file as they
-end and are not kept: memory grows by what names a trial.
+`run_sweep` plans the trials, skips those that the results directory already has, and appends each
+new row as soon as its trial ends. Only the keys and file offsets of finished rows stay in memory. A
+sweep with a stopping rule runs in several stages, each of which adds seeds.
+
+If two points have the same scenario, the trial runs once and its result is stored for both points.
+For example, all partition topologies are the same at a duration of 0.
 """
 
 from __future__ import annotations
@@ -59,34 +61,39 @@ from capray.sweep.user_measures import (
 if TYPE_CHECKING:
     from capray.real.engine import RealEngine
 
-TRACED_US = (300_000, 900_000)  # of a trial that is shown: before and after its first fault begins
+TRACED_US = (300_000, 900_000)  # the traced time before and after the first fault starts
 
 
 def make_row_builder(sweep: Sweep) -> Callable[[Scenario, Record], Row]:
-    """What makes a trial's row: a study's own function, else `build_default_row`; and measures of
-    the user's own."""
+    """Return the function that computes a trial's row from its scenario and record.
+
+    The row comes from the sweep's study or from `build_default_row`, plus any custom metrics.
+    """
     if not sweep.study:
         return add_user_measures(build_default_row, sweep.measures)
     return RowBuilder(load_study(sweep.study).row_of, load_user_measures(sweep.measures))
 
 
 def build_default_row(scenario: Scenario, record: Record) -> Row:
-    """The measures of a trial, and what ring and cut allow where the policy says how many replicas
-    it needs."""
+    """Return a trial's record digest and standard metrics, including the availability bound if the
+    policy declares how many replicas its operations need.
+    """
     needs = scenario.policy_class.needs(scenario.nodes, scenario.policy_settings)
     return {"record": record.digest(), **measure(record, needs=needs), **real_columns(record)}
 
 
 def traced_window(scenario: Scenario) -> tuple[int, int]:
-    """The stretch around the first fault's beginning of which a trial that is shown keeps its
-    messages."""
+    """Return the time window around the first fault in which messages are traced for display."""
     at = scenario.faults[0].at_us if scenario.faults else 0
     return max(0, at - TRACED_US[0]), at + TRACED_US[1]
 
 
 def run_one(sweep: Sweep, point: Point, seed: int) -> tuple[Row, Record]:
-    """One trial, here and now: its row as the sweep will have it, and its record with the messages
-    around the first fault's beginning. Raises what its policy raises."""
+    """Simulate one trial of a sweep in this process, and return its row and its record.
+
+    The record includes the messages around the start of the first fault. Exceptions from the policy
+    propagate.
+    """
     from capray.simulation.trial import simulate
 
     scenario = scenario_of(sweep, point, seed)
@@ -95,12 +102,13 @@ def run_one(sweep: Sweep, point: Point, seed: int) -> tuple[Row, Record]:
     return {**place, **make_row_builder(sweep)(scenario, record)}, record
 
 
-# (trials done, trials in all, messages so far, newest row, trials failed)
+# The arguments are: finished trials, total trials, messages so far, the newest row and failed
+# trials.
 Progress = Callable[..., None]
 
 
 def manifest_of(sweep: Sweep, engine: str, command: str) -> dict[str, Any]:
-    """What a results directory says about the sweep in it."""
+    """Build the manifest of a sweep's results directory."""
     spec = {
         name: value
         for name, value in sweep_to_dict(sweep).items()
@@ -127,20 +135,44 @@ def run_sweep(
     *,
     engine: str | None = None,
 ) -> tuple[str, LazyRows]:
-    """Run what is not yet there, append each finished trial at once, and write the table.
+    """Run a sweep, or resume it, and store its results in a directory.
 
-    `engine`: "local", "tasks", "actors" or "mixed", with `address` and the others as options of
-    `capray sweep` have them; or all of it as a `EngineConfig`. `fresh`: run all anew.
-    `measures`: functions of a record that give named numbers, which become columns. `ended` is called
-    when all trials are there, before the table is written.
-    Returns (digest, rows). Raises InputError, and TrialsFailed where trials failed by themselves.
+    Trials that the directory already has are not run again. Each trial is stored as soon as it
+    ends, so an interrupted sweep loses only the trials that were running.
 
-    >>> variants = (Variant(label="register", policy="abd"),)
-    >>> grids = (Grid(nodes=(3,), durations=("0s", "1s")),)
-    >>> sweep = Sweep(name="mine", variants=variants, grids=grids, seeds=1, after_us=1_000_000)
-    >>> digest, rows = run_sweep(sweep, "results/mine", engine="local")
-    >>> [(row["duration"], row["linearizable"]) for row in rows]
-    [('0s', 'valid'), ('1s', 'valid')]
+    Args:
+        sweep: The specification of the sweep.
+        directory: The results directory, which is created if necessary.
+        where: The name of an engine, or an `EngineConfig` with all engine options.
+        address: The address of an existing Ray cluster, as in `capray sweep --address`.
+        in_flight: The number of trials that run at the same time, as in `--in-flight`.
+        progress: A function that is called as trials finish. It receives the numbers of finished
+            trials, of all trials and of messages so far, the newest row (which may be None or
+            empty), and the number of failed trials.
+        command: The command line to record in the manifest.
+        nodes_per_actor: The number of nodes that each Ray actor hosts, as in `--nodes-per-actor`.
+        fleets: The number of independent sets of network and node actors, as in `--fleets`.
+        placement: How actors are placed on the machines of a Ray cluster, as in `--placement`.
+        fresh: Whether to delete existing results and run every trial again.
+        ended: A function that is called after the last trial and before the tables are written.
+        measures: Custom metrics. Each is a function, or its name as `module:function`, that takes a
+            record and returns a dictionary of numbers. The keys become result columns.
+        engine: The name of the engine, such as `"local"`, `"tasks"`, `"actors"` or `"mixed"`.
+
+    Returns:
+        The digest of the results, and a sequence of all rows in key order.
+
+    Raises:
+        InputError: If the sweep or an option is invalid, or the directory holds different results.
+        TrialsFailed: If any trial raised an exception. The other trials are kept.
+
+    Example:
+        >>> variants = (Variant(label="register", policy="abd"),)
+        >>> grids = (Grid(nodes=(3,), durations=("0s", "1s")),)
+        >>> sweep = Sweep(name="mine", variants=variants, grids=grids, seeds=1, after_us=1_000_000)
+        >>> digest, rows = run_sweep(sweep, "results/mine", engine="local")
+        >>> [(row["duration"], row["linearizable"]) for row in rows]
+        [('0s', 'valid'), ('1s', 'valid')]
     """
     sweep = msgspec.structs.replace(
         sweep, measures=(*sweep.measures, *register_user_measures(measures))
@@ -211,7 +243,10 @@ def _remove_busy_trials(results: Results, manifest: dict[str, Any], index: dict[
 
 
 def rerun_row(sweep: Sweep, row: Row) -> Row:
-    """What the trial of a row gives now."""
+    """Rerun the trial behind `row` with the current code, and return the new row.
+
+    If the trial fails, the `record` column holds the reason.
+    """
     point = next(one for one in points(sweep) if key_of(one, row["seed"]) == row["key"])
     scenario = scenario_of(sweep, point, row["seed"])
     [(_, outcome, _)] = run_local([(0, scenario, row["seed"])], make_row_builder(sweep))
@@ -222,12 +257,16 @@ def rerun_row(sweep: Sweep, row: Row) -> Row:
 
 
 class Stage:
-    """Some points and the seeds that they are run with; `jobs` are its trials, `places` the points
-    and the seed that each job stands for."""
+    """One round of a sweep, which runs a set of points with a range of seeds.
+
+    `jobs` lists the distinct trials, and `places` lists the points that share each job.
+    """
 
     def __init__(self, sweep: Sweep, chosen: list[Point], first: int, seeds: int) -> None:
-        """Plan it, every point's first seed before any point's second, so that a sweep under way
-        shows all of its points. Raises InputError for a point that cannot be run."""
+        """Plan the trials seed by seed, so that partial results already cover every point.
+
+        Raises InputError if the scenario of a point is invalid.
+        """
         self.points, self.first, self.seeds = chosen, first, seeds
         self.jobs: list[Job] = []
         self.places: list[list[Point]] = []
@@ -249,7 +288,7 @@ class Stage:
 
 
 class _Run:
-    """A sweep under way: what is there, and what is told of it."""
+    """The state of a running sweep: its stored rows, failures and progress."""
 
     def __init__(
         self,
@@ -267,14 +306,15 @@ class _Run:
         self.first_runs: dict[int, tuple[Outcome, Site] | None] = {}
         self.messages = self.failed = self.total = 0
         self.added = False  # whether there was any trial to run
-        self.reason = ""  # the last line of what the first failed trial ended with
-        self.values: dict[str, Any] = {}  # key -> the measure that decides how many seeds there are
+        self.reason = ""  # the last line of the first failed trial's error
+        self.values: dict[str, Any] = {}  # the stopping rule's metric, by trial key
         for row in LazyRows(results.trials_path, index) if sweep.until else ():
             self.note(row)
 
     def stages(self, stage: Stage, engine: Engine | RealEngine) -> None:
-        """Run what is not there of a sweep: this stage, then more seeds of points whose interval is
-        not narrow enough."""
+        """Run the first stage, and then add seeds to every point whose confidence interval is too
+        wide.
+        """
         until, first = self.sweep.until, stage.first
         while True:
             self.stage(stage, engine)
@@ -356,7 +396,7 @@ class _Run:
         return self.log.totals(self.index)
 
     def fail(self, places: list[Row], failure: TrialFailure) -> None:
-        """Note a trial that failed by itself."""
+        """Record a failed trial for each point that shares it, with the command that replays it."""
         for place in places:
             replay = replay_command(self.manifest, place)
             self.results.fail({**place, "error": str(failure), "replay": replay})
@@ -364,17 +404,17 @@ class _Run:
         self.reason = self.reason or failure.reason
 
     def keep(self, row: Row) -> None:
-        """Append one row."""
+        """Append a row to the results and add it to the index."""
         self.index[row["key"]] = self.results.append(row)
         self.note(row)
 
     def note(self, row: Row) -> None:
-        """Note what decides how many seeds a row's point gets."""
+        """Remember the row's value of the metric that the stopping rule uses."""
         if self.sweep.until:
             self.values[row["key"]] = row.get(current_name(self.sweep.until.measure))
 
     def narrow(self, point: Point, seeds: int) -> bool:
-        """Whether a point needs no more seeds."""
+        """Return whether the stopping rule is satisfied for a point that has `seeds` seeds."""
         assert self.sweep.until is not None
         first = self.sweep.first_seed
         keys = [key_of(point, seed) for seed in range(first, first + seeds)]

@@ -1,15 +1,15 @@
-"""Means over seeds with 95 % intervals, shares of trials, paired differences.
+"""Means over seeds, their 95% confidence intervals, and differences between two sets of trials.
 
-Decides: which interval a set of trials gets, and whether two runs are told apart.
-May not know: what a column means, how it is drawn.
-Source: docs/measures.md, "Statistics". t: Student 1908. Wilson: Wilson 1927. Bootstrap: BCa, Efron
-1987, with a fixed seed.
+- Intervals are computed over seeds and not over operations, because the operations of one trial
+  tend to fail together. A single trial has no interval.
+- None means that a value was not measured or was censored. Such values are excluded and counted,
+  and are never treated as 0.
+- Samples from `BOOTSTRAP_FROM` to `BOOTSTRAP_TO` trials use the BCa bootstrap (Efron 1987) with
+  9,999 resamples and a fixed seed. Smaller and larger samples use a t interval (Student 1908),
+  which for large samples is close to BCa and much cheaper.
+- Booleans and verdicts are summarized as a fraction of trials with a Wilson interval (Wilson 1927).
 
-- Intervals are over seeds only, for operations of one trial fail together. One trial has none.
-- Null values were not measured, or censored: they are left out and counted, never taken for 0.
-- Fewer than BOOTSTRAP_FROM trials get a t interval, those up to BOOTSTRAP_TO BCa with 9,999 resamples.
-  Beyond that t differs little from BCa, and costs less memory and time.
-- Booleans and verdicts are shares of trials.
+docs/measures.md explains these rules to users.
 """
 
 from __future__ import annotations
@@ -25,21 +25,22 @@ import numpy.typing as npt
 
 CONFIDENCE = 0.95
 Z = 1.959963984540054  # the standard normal's 97.5 % point
-# fewer trials: resampling them says too little (BCa covers too rarely below about 20)
+# The coverage of BCa is too low for fewer than about 20 trials.
 BOOTSTRAP_FROM = 20
-# more trials: the skewness that BCa corrects for has fallen with the root of their number
+# Larger samples do not need BCa, because the skewness of the mean falls with the square root of the
+# sample size.
 BOOTSTRAP_TO = 1_000
 RESAMPLES = 9_999
-AT_ONCE = 500  # resamples whose values are held at once
+AT_ONCE = 500  # the number of resamples held in memory at a time
 BOOTSTRAP_SEED = 1987  # any fixed number
 DIGITS = 9
-STEPS = 60  # of Newton's at most
+STEPS = 60  # the maximum number of Newton iterations
 NORMAL = NormalDist()
 Floats = npt.NDArray[np.float64]
 
 
 class Interval(NamedTuple):
-    """A mean (or share) and its 95 % interval; `low` and `high` are null for a single trial."""
+    """A mean or fraction with its 95% confidence interval. The bounds are None for one trial."""
 
     mean: float
     low: float | None
@@ -47,8 +48,11 @@ class Interval(NamedTuple):
 
 
 class Summary(NamedTuple):
-    """One column over several trials: `mean` (null where no trial has a value), its interval, how
-    many trials have a value, and how many do not."""
+    """The mean of a metric over several trials, with its 95% confidence interval.
+
+    `trials` counts the trials that have a value, and `nulls` those that do not. `mean` is None if
+    no trial has a value.
+    """
 
     mean: float | None
     low: float | None
@@ -58,9 +62,12 @@ class Summary(NamedTuple):
 
 
 class Difference(NamedTuple):
-    """The mean of b - a and its interval; `apart` is true iff the interval leaves out 0, null where
-    there is no interval. `paired`: over seeds that both have (`trials` of them); else Welch's
-    (`trials` is the smaller number)."""
+    """The mean difference b - a between two sets of trials, with its 95% confidence interval.
+
+    `apart` says whether the interval excludes 0, and is None without an interval. If `paired` is
+    true, `trials` counts the common seeds. Otherwise the interval is Welch's, and `trials` is the
+    size of the smaller set.
+    """
 
     mean: float | None
     low: float | None
@@ -71,18 +78,18 @@ class Difference(NamedTuple):
 
 
 def round_significant(value: float) -> float:
-    """Rounded to nine significant digits, so that the last bits of a machine's mathematics do not
-    show."""
+    """Round to nine significant digits, to hide floating-point differences between machines."""
     return float(f"{value:.{DIGITS - 1}e}")
 
 
 @lru_cache(maxsize=1024)
 def t_critical_value(freedom: float) -> float:
-    """Student's t: the point that is exceeded with probability 2.5 %.
+    """Return the 97.5th percentile of Student's t distribution with `freedom` degrees of freedom.
 
-    The share outside of -t and t is I_x(f / 2, 1 / 2) with x = f / (f + t^2), the regularized
-    incomplete beta function (Abramowitz and Stegun 26.7.1). It falls ever more slowly, so that
-    Newton's steps from the normal's point come to the right one from below."""
+    The probability outside [-t, t] is the regularized incomplete beta function I_x(f / 2, 1 / 2)
+    with x = f / (f + t^2) (Abramowitz and Stegun 26.7.1). This probability is decreasing and convex
+    in t, so Newton's method converges from below when started at the normal quantile.
+    """
     from mpmath import mp
 
     half = freedom / 2
@@ -99,8 +106,11 @@ def t_critical_value(freedom: float) -> float:
 
 
 def binomial_ranks(trials: int, share: float, tail: float) -> tuple[int, int]:
-    """The least count that a binomial exceeds with probability `tail` at most, and the least that it
-    stays at or below with `tail` at least: (its upper, its lower end)."""
+    """Return the upper and the lower `tail` quantile of a binomial distribution, in that order.
+
+    The first is the smallest k with P(X > k) <= tail, and the second is the smallest k with P(X <=
+    k) >= tail.
+    """
     mean, deviation = trials * share, math.sqrt(trials * share * (1 - share))
     first = max(0, int(mean - 12 * deviation) - 12)
     last = min(trials, int(mean + 12 * deviation) + 12)
@@ -121,13 +131,14 @@ def binomial_ranks(trials: int, share: float, tail: float) -> tuple[int, int]:
 
 
 def mean_of(values: Sequence[float]) -> float:
-    """The mean; the sum is rounded once."""
+    """Return the arithmetic mean, computed from an exactly rounded sum."""
     return math.fsum(values) / len(values)
 
 
 def mean_interval(values: Sequence[float]) -> Interval:
-    """The mean of one value or more, and its 95 % interval (see the module). Raises ValueError for
-    none."""
+    """Return the mean of a non-empty sample with its 95% confidence interval (t or BCa
+    bootstrap).
+    """
     mean = mean_of(values)
     if len(values) < 2:
         return Interval(round_significant(mean), None, None)
@@ -155,8 +166,10 @@ def _resamples(n: int) -> npt.NDArray[np.int16]:
 
 
 def _bca(values: Floats) -> tuple[float, float]:
-    """Bias-corrected and accelerated bootstrap of the mean (Efron 1987): the same resamples for
-    every column, so columns of one set of trials agree with one another."""
+    """Return the bias-corrected and accelerated bootstrap interval of the mean (Efron 1987).
+
+    Every metric uses the same resamples, so the intervals of one set of trials are consistent.
+    """
     n, mean = len(values), float(values.mean())
     drawn = _resamples(n)
     means = np.sort(
@@ -169,8 +182,8 @@ def _bca(values: Floats) -> tuple[float, float]:
     )
     below = (np.count_nonzero(means < mean) + np.count_nonzero(means <= mean)) / 2 / RESAMPLES
     bias = NORMAL.inv_cdf(min(max(below, 1 / RESAMPLES), 1 - 1 / RESAMPLES))
-    # Their mean minus a leave-one-out mean is (x - mean) / (n - 1): the acceleration is a sixth of
-    # the values' own skewness.
+    # The mean minus a leave-one-out mean is (x - mean) / (n - 1), so the jackknife acceleration can
+    # be computed directly from the deviations.
     away = values - mean
     squares = float((away**2).sum())
     skew = float((away**3).sum()) / (6 * squares**1.5)
@@ -182,8 +195,11 @@ def _bca(values: Floats) -> tuple[float, float]:
 
 
 def wilson_interval(good: int, trials: int, z: float = Z) -> tuple[float, float]:
-    """Wilson's interval of a share of trials, of 95 % unless `z` says another one. Raises ValueError for no trials; a single trial
-    has one, but says little."""
+    """Return the Wilson confidence interval for `good` successes out of `trials`.
+
+    The default `z` gives a 95% interval. Raises ValueError if there are no trials or `good` is out
+    of range.
+    """
     if trials < 1 or not 0 <= good <= trials:
         raise ValueError(f"{good} of {trials} is no share of trials")
     share, square = good / trials, z * z / trials
@@ -195,15 +211,19 @@ def wilson_interval(good: int, trials: int, z: float = Z) -> tuple[float, float]
 
 
 def as_bool(value: Any) -> Any:
-    """A verdict as a bool: `valid` is true, `invalid` false; `unknown`, and any other text, is not
-    known (null)."""
+    """Convert the verdicts `valid` and `invalid` to booleans, and any other string to None.
+
+    Values that are not strings are returned unchanged.
+    """
     return {"valid": True, "invalid": False}.get(value) if isinstance(value, str) else value
 
 
 def summarize(values: Sequence[Any]) -> Summary:
-    """One column over the trials of one point: each trial a value of its own seed, or null.
-    Booleans and verdicts: the share that is true (`valid`), with Wilson's interval. Other text has
-    no mean: it counts as null."""
+    """Summarize the values of one metric over the trials of one point.
+
+    Numbers give a mean. Booleans and verdicts give the fraction that is true or `valid`, with a
+    Wilson interval. Any other text counts as a missing value.
+    """
     known = [value for value in map(as_bool, values) if value is not None]
     nulls = len(values) - len(known)
     if not known:
@@ -216,8 +236,7 @@ def summarize(values: Sequence[Any]) -> Summary:
 
 
 def summary(values: Sequence[Any]) -> dict[str, Any]:
-    """`summarize` as the command line prints it: {"mean", "low", "high", "trials"}, and "nulls"
-    where there are some."""
+    """Return the result of `summarize` as a dictionary for JSON output, omitting a `nulls` of 0."""
     found = summarize(values)._asdict()
     if not found["nulls"]:
         del found["nulls"]
@@ -228,8 +247,11 @@ def summary(values: Sequence[Any]) -> dict[str, Any]:
 
 
 def paired_difference(a: Mapping[int, Any], b: Mapping[int, Any]) -> Difference:
-    """b - a over the seeds that both have with a value: policies and durations under one seed meet
-    the same requests. Verdicts and booleans count as 1 and 0, each difference -1, 0 or 1."""
+    """Return the mean of b - a over the seeds that have a value in both mappings.
+
+    Trials with the same seed can be paired because they receive the same requests. Verdicts and
+    booleans count as 1 and 0.
+    """
     one, other = _numbers(a), _numbers(b)
     values = [other[seed] - one[seed] for seed in sorted(one.keys() & other.keys())]
     found = mean_interval(values) if values else None
@@ -242,15 +264,14 @@ def _numbers(values: Mapping[int, Any]) -> dict[int, float]:
 
 
 def _difference(found: Interval | None, trials: int, paired: bool) -> Difference:
-    """A difference with its interval, which tells the two apart where it leaves out 0."""
+    """Build a `Difference`, which is significant if its interval excludes 0."""
     mean, low, high = found or (None, None, None)
     apart = None if low is None or high is None else not low <= 0 <= high
     return Difference(mean, low, high, trials, apart, paired)
 
 
 def independent_difference(a: Sequence[Any], b: Sequence[Any]) -> Difference:
-    """mean(b) - mean(a) of two sets of trials that share no seeds (a real store's runs, say):
-    Welch's t interval."""
+    """Return mean(b) - mean(a) for two independent samples, with Welch's t interval."""
     both = [[float(value) for value in map(as_bool, side) if value is not None] for side in (a, b)]
     trials = min(map(len, both))
     if not trials:
@@ -269,7 +290,9 @@ def independent_difference(a: Sequence[Any], b: Sequence[Any]) -> Difference:
 
 
 def difference(a: Mapping[int, Any], b: Mapping[int, Any]) -> Difference:
-    """Paired where the two have at least two seeds in common, else independent."""
+    """Compare two sets of trials, paired if they share at least two seeds and otherwise as
+    independent samples.
+    """
     common = _numbers(a).keys() & _numbers(b).keys()
     return (
         paired_difference(a, b)

@@ -1,9 +1,7 @@
-"""Measures of the user's own: functions of a record that give named numbers.
+"""Custom metrics, which are user functions that take a record and return a dictionary of numbers.
 
-Decides: how such a function is named and found, what it may answer, how its mistakes are told.
-May not know: how trials are run, what capray measures.
-
-A function goes to other processes as a policy of the user's own does
+This module loads such functions by name, validates their results and adds those results to a
+trial's row. The functions are sent to worker processes in the same way as custom policies
 (capray.engines.pickle_by_value).
 """
 
@@ -27,23 +25,24 @@ from capray.scenario.scenario import Scenario
 
 Row = dict[str, Any]
 Function = Callable[[Record], Mapping[str, Any]]
-GRID = "grid_"  # columns that begin so say where on a grid a trial stands
-# what else a row has that is no measure
+GRID = "grid_"  # the prefix of the columns that hold the values of additional axes
+# The other columns of a row that are not metrics.
 PLACES = frozenset(
     ("key", "label", "name", "policy", "shape", "nodes", "duration", "duration_us", "seed")
     + ("scenario", "record", "replay", "error")
 )
 FORM = "module:function, of a record, that gives named numbers"
-_given: dict[str, Function] = {}  # those that were handed over, which may have no name of their own
+_given: dict[str, Function] = {}  # functions passed as objects, which may not be importable
 
 
 class MeasureFailed(InputError):
-    """What went wrong in a measure of the user's own, and where."""
+    """A custom metric raised an exception or returned an invalid result."""
 
 
 class RowBuilder:
-    """What makes a trial's row: the digest of its record, `row_of`, and the user's own measures, by
-    name."""
+    """A picklable function that builds a trial's row from the record digest, the columns of
+    `row_of` and the custom metrics.
+    """
 
     def __init__(
         self, row_of: Callable[[Scenario, Record], Row], own: Iterable[tuple[str, Function]]
@@ -63,7 +62,9 @@ class RowBuilder:
 
 
 def evaluate_user_measures(own: Iterable[tuple[str, Function]], record: Record, row: Row) -> Row:
-    """What the user's own measures say of a record, beside what its row has."""
+    """Run custom metrics on a record and return their columns, which must not already be in
+    `row`.
+    """
     found: Row = {}
     for name, function in own:
         found |= _numbers(name, function, record, {**row, **found})
@@ -71,7 +72,7 @@ def evaluate_user_measures(own: Iterable[tuple[str, Function]], record: Record, 
 
 
 def _numbers(name: str, function: Function, record: Record, row: Row) -> Row:
-    """What a measure says of a record.  Raises MeasureFailed, naming file and line."""
+    """Run one custom metric and validate its result. Raises MeasureFailed on any problem."""
     try:
         found = function(record)
     except Exception as error:
@@ -85,7 +86,9 @@ def _numbers(name: str, function: Function, record: Record, row: Row) -> Row:
 
 
 def _number(what: str, value: Any) -> int | float | None:
-    """A number as results hold it; null for one that is none (nan)."""
+    """Convert a metric's value to a plain number, or NaN to None. Raises MeasureFailed if the value
+    is infinite or not numeric.
+    """
     plain = value.item() if isinstance(value, np.generic) else value
     if not isinstance(plain, int | float | None) or plain in (math.inf, -math.inf):
         raise MeasureFailed(f"{what}: {value!r} is no number")
@@ -93,7 +96,9 @@ def _number(what: str, value: Any) -> int | float | None:
 
 
 def _where(function: Function, error: Exception) -> str:
-    """The line at which a function's own file failed."""
+    """Return the file and line of an exception, preferring the last frame in the function's
+    file.
+    """
     frames = traceback.extract_tb(error.__traceback__)[1:]
     code = getattr(function, "__code__", None)
     own = [frame for frame in frames if code is None or frame.filename == code.co_filename]
@@ -103,8 +108,7 @@ def _where(function: Function, error: Exception) -> str:
 
 @cache
 def is_user_measure(column: str) -> bool:
-    """Whether a column of a sweep's table is a measure of the user's own: neither capray's, nor one
-    that says where a trial stands."""
+    """Return whether a result column comes from a custom metric rather than from capray itself."""
     return (
         column not in (*PLACES, *REAL_COLUMNS)
         and not column.startswith(("wall_", GRID))
@@ -118,7 +122,7 @@ def register_user_measures(functions: Iterable[Function | str]) -> tuple[str, ..
 
 
 def load_user_measure(name: str) -> Function:
-    """A measure by its name.  Raises InputError where there is none."""
+    """Load a custom metric named `module:function`. Raises InputError if it does not exist."""
     if name in _given:
         return _given[name]
     module, colon, function = name.partition(":")
@@ -135,12 +139,12 @@ def load_user_measure(name: str) -> Function:
 
 
 def load_user_measures(names: Iterable[str]) -> list[tuple[str, Function]]:
-    """Measures with their names.  Raises InputError for one that there is not."""
+    """Load custom metrics as (name, function) pairs. Raises InputError for an unknown name."""
     return [(name, load_user_measure(name)) for name in names]
 
 
 def add_user_measures(
     row_of: Callable[[Scenario, Record], Row], names: Sequence[str]
 ) -> Callable[[Scenario, Record], Row]:
-    """What makes a trial's row with these measures; `row_of` itself where there are none."""
+    """Return a row builder that adds the named custom metrics to the columns of `row_of`."""
     return RowBuilder(row_of, load_user_measures(names)) if names else row_of

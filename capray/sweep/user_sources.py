@@ -1,13 +1,13 @@
-"""The source of the user's own code: policies, faults, measures and studies that are not capray's.
+"""Collect the source code of custom policies, faults, metrics and studies.
 
-Decides: which files and statements they are.
-May not know: what they are for.
+The sources are stored in the results directory, so that the results can be reproduced and later
+changes to the code are detected.
 
-- Of a module: its file and what that imports beside it, from the folder on Python's path in which it
-  was found, or from its own package where it is installed.
-- Of a script or a notebook (`__main__`): the statements that define what was used, and what those
-  name in turn, but nothing that it did beside, such as running the sweep.
-  capray/replica/user_modules.py finds them again.
+- For a module, the sources are its file and the files that it imports from the same entry of
+  Python's import path. For an installed package, only that package's files are followed.
+- For a script or notebook (`__main__`), they are the statements that define the objects used, and
+  the statements that those depend on. Other statements, such as the call that runs the sweep, are
+  omitted. capray/replica/user_modules.py loads the stored statements again.
 """
 
 from __future__ import annotations
@@ -27,7 +27,9 @@ from capray.replica.user_modules import KEPT_MAIN, MAIN
 
 
 def sources_from(module: ModuleType) -> dict[str, str]:
-    """The text of a module's file, and of those that it imports beside it."""
+    """Return the text of a user module and of the local modules that it imports, by relative
+    path.
+    """
     top = module.__name__.partition(".")[0]
     if top == "capray" or not (getattr(module, "__file__", None) or "").endswith(".py"):
         return {}
@@ -51,13 +53,13 @@ def sources_from(module: ModuleType) -> dict[str, str]:
 
 
 def _read(path: Path) -> str:
-    """A source in the encoding that it says it has."""
+    """Read a Python source file in the encoding that the file declares."""
     with tokenize.open(path) as file:
         return file.read()
 
 
 def _file_of(root: Path, name: str) -> Path | None:
-    """The file of a module below `root`; None where it is not there."""
+    """Return the file of the module `name` under `root`, or None if there is no such file."""
     stem = root.joinpath(*name.split("."))
     return next(
         (path for path in (stem / "__init__.py", stem.with_suffix(".py")) if path.is_file()), None
@@ -65,7 +67,9 @@ def _file_of(root: Path, name: str) -> Path | None:
 
 
 def _imported(text: str, package: str) -> Iterator[str]:
-    """The modules that a file's import statements may mean, their packages too."""
+    """Yield every module name that the imports in `text` may refer to, including parent
+    packages.
+    """
     for node in ast.walk(ast.parse(text)):
         names: list[str] = []
         if isinstance(node, ast.Import):
@@ -80,13 +84,16 @@ def _imported(text: str, package: str) -> Iterator[str]:
             yield from (".".join(parts[: i + 1]) for i in range(len(parts)))
 
 
-# ---- what a script or a notebook defined ---------------------------------------------------------
+# ---- code defined in a script or notebook --------------------------------------------------------
 MAIN_FILE = f"{KEPT_MAIN}.py"
 
 
 class Statement(NamedTuple):
-    """One at the top of a script: its text, the names that it binds, those that it reads at once,
-    and those that its functions read when they are called."""
+    """A top-level statement of a script.
+
+    `binds` holds the names that the statement defines, `reads` the names that it uses when it runs,
+    and `reads_later` the global names that its functions and classes use.
+    """
 
     text: str
     binds: frozenset[str]
@@ -95,8 +102,10 @@ class Statement(NamedTuple):
 
 
 def sources_of_main(names: Iterable[str]) -> dict[str, str]:
-    """The file that defines these names of a script or a notebook, and the modules of the user's own
-    that it imports."""
+    """Extract the statements of a script or notebook that define `names` into one source file.
+
+    Returns that file and the user modules that it imports, by file name.
+    """
     waiting = {name.partition(".")[0] for name in names}
     statements = _statements_of_main() if waiting else []
     chosen, met = {i for i, one in enumerate(statements) if "*" in one.binds}, set[str]()
@@ -107,7 +116,7 @@ def sources_of_main(names: Iterable[str]) -> dict[str, str]:
             if name in one.binds:
                 chosen.add(i)
                 waiting |= (one.reads | one.reads_later) - met
-                if name not in one.reads:  # else it goes on from what the name stood for before
+                if name not in one.reads:  # otherwise the previous definition is needed too
                     break
     first = sorted(chosen, key=lambda i: ("from __future__" not in statements[i].text, i))
     text = "\n\n".join(statements[i].text for i in first)
@@ -119,11 +128,11 @@ def sources_of_main(names: Iterable[str]) -> dict[str, str]:
 
 
 def _statements_of_main() -> list[Statement]:
-    """Those of a notebook's cells, or of the script."""
+    """Return the top-level statements of the running script or of the notebook's cells."""
     main = sys.modules[MAIN]
     file = Path(getattr(main, "__file__", None) or ".")
     texts = [_read(file)] if file.suffix == ".py" and file.is_file() else []
-    texts += map(str, getattr(main, "In", ()))  # as IPython keeps them
+    texts += map(str, getattr(main, "In", ()))  # IPython's history of input cells
     found = []
     for text in texts:
         try:
