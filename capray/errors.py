@@ -100,11 +100,11 @@ def warn_unitless_duration(field: str, value: int) -> None:
     if not value:
         return
     bare, read = abs(value), show_us(abs(value))
-    said = f"{field} {value} is read as {read}, since a duration without a unit is in microseconds"
+    note = f"{field} {value} is read as {read}, since a duration without a unit is in microseconds"
     if bare < 1_000_000:
         meant = show_us(bare * 1000)
-        said += f"; {bare}ms is {'1,000 times as long' if meant == f'{bare}ms' else meant}"
-    warn_input(said)
+        note += f"; {bare}ms is {'1,000 times as long' if meant == f'{bare}ms' else meant}"
+    warn_input(note)
 
 
 def describe_write_error(error: OSError) -> str:
@@ -144,14 +144,14 @@ def require_writable(**files: Path | str | None) -> None:
     for field, name in files.items():
         if name is None or str(name) in ("/dev/stdout", "/dev/stderr"):
             continue
-        path, there = Path(name), Path(name).parent
+        path, folder = Path(name), Path(name).parent
         if path.is_dir():
             raise invalid_value(field, str(name), "a file, but this path is a directory")
-        if not there.is_dir():
+        if not folder.is_dir():
             raise invalid_value(
-                field, str(name), f"a file in a directory that exists ({there} does not)"
+                field, str(name), f"a file in a directory that exists ({folder} does not)"
             )
-        if not os.access(path if path.exists() else there, os.W_OK):
+        if not os.access(path if path.exists() else folder, os.W_OK):
             raise invalid_value(field, str(name), "a file that can be written")
 
 
@@ -178,7 +178,7 @@ def translate_msgspec_error(
     `plain` is the data that was validated, and `what` is its name in the message. `known` lists the
     fields of each table, and `choices` lists the accepted words of each field.
     """
-    said, _, path = error.partition(" - at ")
+    problem, _, path = error.partition(" - at ")
     field, value = path.strip("`").removeprefix("$").lstrip("."), plain
     for name, index in re.findall(r"([A-Za-z_]+)|\[(\d+)\]", field):
         try:
@@ -186,62 +186,66 @@ def translate_msgspec_error(
         except (KeyError, IndexError, TypeError):
             break
     where = f"{what}{'.' if field else ''}{field}"
-    if said.startswith("Object contains unknown field"):
+    if problem.startswith("Object contains unknown field"):
         fields = ", ".join(known.get(field.partition("[")[0], ())) or "its own fields"
         return InputError(
-            f"{where}: unknown field {said.split('`')[1]!r} is not accepted; it takes {fields}"
+            f"{where}: unknown field {problem.split('`')[1]!r} is not accepted; it takes {fields}"
         )
     listed = choices.get(field.rpartition(".")[2])
     accepts = (
-        "one of " + ", ".join(listed) if listed and said.startswith("Invalid") else _plainly(said)
+        "one of " + ", ".join(listed)
+        if listed and problem.startswith("Invalid")
+        else _describe_expected_type(problem)
     )
     return invalid_value(where, sorted(value) if isinstance(value, dict) else value, accepts)
 
 
-def _plainly(said: str) -> str:
+def _describe_expected_type(problem: str) -> str:
     """Describe in plain English the type that a msgspec error expected, such as "a list"."""
-    if missing := re.fullmatch(r"Object missing required field `(\w+)`", said):
+    if missing := re.fullmatch(r"Object missing required field `(\w+)`", problem):
         return f"a table with {missing[1].removesuffix('_us')}"
-    wanted = re.match(r"Expected `([^`]+)`([^,`]*)", said)
+    wanted = re.match(r"Expected `([^`]+)`([^,`]*)", problem)
     if wanted is None:
-        return said.replace("`", "")
+        return problem.replace("`", "")
     return (
-        " or ".join(_TYPES.get(one.strip(), one.strip()) for one in wanted[1].split("|"))
+        " or ".join(
+            _TYPES.get(type_name.strip(), type_name.strip()) for type_name in wanted[1].split("|")
+        )
         + wanted[2].rstrip()
     )
 
 
 def extract_violated_bound(error: Exception) -> str:
     """Return the numeric bound in a msgspec error, such as " >= 1", or "" if there is none."""
-    found = re.search(r"([<>]=?) ?(-?[0-9.]+)", str(error))
-    return f" {found[1]} {found[2]}" if found else ""
+    match = re.search(r"([<>]=?) ?(-?[0-9.]+)", str(error))
+    return f" {match[1]} {match[2]}" if match else ""
 
 
 def describe_user_exception(error: BaseException) -> str:
     """Describe an exception from the user's code in one line, with its file and line number."""
     frames = traceback.extract_tb(error.__traceback__)
     places = [(frame.filename, frame.lineno) for frame in frames]
-    place, line = (_own(places) or places)[-1]
-    said = str(error)
+    place, line = (_user_code_places(places) or places)[-1]
+    message = str(error)
     if isinstance(error, SyntaxError):
-        said, place, line = error.msg, error.filename or place, error.lineno
-    return f"{type(error).__name__}: {said}, {place}:{line}"
+        message, place, line = error.msg, error.filename or place, error.lineno
+    return f"{type(error).__name__}: {message}, {place}:{line}"
 
 
 def summarize_traceback(text: str) -> str:
     """Return the last line of a traceback, followed by the last place in the user's code."""
     places: list[tuple[str, str]] = re.findall(r'File "([^"]+)", line (\d+)', text)
-    own = [f", {file}:{line}" for file, line in _own(places)]
-    return text.rstrip().rpartition("\n")[2] + "".join(own[-1:])
+    user_places = [f", {file}:{line}" for file, line in _user_code_places(places)]
+    return text.rstrip().rpartition("\n")[2] + "".join(user_places[-1:])
 
 
-def _own(places: Sequence[Place]) -> Sequence[Place]:
+def _user_code_places(places: Sequence[Place]) -> Sequence[Place]:
     """Return the traceback places outside capray, preferring those that are not in a library."""
     import sysconfig  # Imported here because the import is slow.
 
-    others = [one for one in places if Path(__file__).parent not in Path(one[0]).parents]
+    others = [place for place in places if Path(__file__).parent not in Path(place[0]).parents]
     libraries = {Path(sysconfig.get_path(name)) for name in ("stdlib", "purelib", "platlib")}
-    return [one for one in others if libraries.isdisjoint(Path(one[0]).parents)] or others
+    return [place for place in others if libraries.isdisjoint(Path(place[0]).parents)] or others
 
 
 def error_text(error: BaseException) -> str:

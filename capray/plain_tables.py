@@ -25,5 +25,5 @@ def parse_named_entries(text: str) -> Iterator[tuple[str, str]]:
     {'etcd': 'Reads confirm the leader with a quorum.'}
     """
     for entry in re.split(r"\n(?! )", text.strip()):
-        name, _, told = " ".join(entry.split()).partition(": ")
-        yield name, told
+        name, _, description = " ".join(entry.split()).partition(": ")
+        yield name, description

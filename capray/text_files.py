@@ -147,23 +147,26 @@ _LIMITS = (("Max address space", "VmSize"), ("Max data size", "VmData"))
 
 def free_bytes() -> int:
     """Return how much more memory this process can use, or else the total physical memory."""
-    free = [_told("/proc/meminfo", "MemAvailable"), _told("/sys/fs/cgroup/memory.max", "")]
+    free = [
+        _read_system_bytes("/proc/meminfo", "MemAvailable"),
+        _read_system_bytes("/sys/fs/cgroup/memory.max", ""),
+    ]
     for limit, used in _LIMITS:
-        if (most := _told("/proc/self/limits", limit)) is not None:
-            free.append(max(0, most - (_told("/proc/self/status", used) or 0)))
+        if (most := _read_system_bytes("/proc/self/limits", limit)) is not None:
+            free.append(max(0, most - (_read_system_bytes("/proc/self/status", used) or 0)))
     with suppress(AttributeError, ValueError, OSError):  # Not every system provides these values.
         free.append(os.sysconf("SC_PAGE_SIZE") * os.sysconf("SC_PHYS_PAGES"))
-    return min((one for one in free if one is not None), default=1 << 62)
+    return min((size for size in free if size is not None), default=1 << 62)
 
 
-def _told(file: str, name: str) -> int | None:
+def _read_system_bytes(file: str, name: str) -> int | None:
     """Return the number of bytes listed after `name` in a /proc or /sys file, or None."""
     try:
         text = Path(file).read_text(encoding="ascii", errors="replace")
     except OSError:
         return None
-    found = re.search(rf"(?m)^{name}:?\s*(\d+)( kB)?", text)
-    return None if found is None else int(found[1]) * (1024 if found[2] else 1)
+    match = re.search(rf"(?m)^{name}:?\s*(\d+)( kB)?", text)
+    return None if match is None else int(match[1]) * (1024 if match[2] else 1)
 
 
 def format_size(size: int) -> str:
@@ -234,11 +237,11 @@ def _aligned(lines: Sequence[str]) -> str:
 
 def has_decimal_commas(cells: Iterable[Any]) -> bool:
     """Return whether some cell clearly has a decimal comma, like `0,5` and unlike `1,234`."""
-    found = (_DECIMAL_COMMA.fullmatch(cell) for cell in cells if cell.__class__ is str)
+    matches = (_DECIMAL_COMMA.fullmatch(cell) for cell in cells if cell.__class__ is str)
     return any(
-        len(one[2]) != 3 or len(whole := one[1].lstrip("-")) > 3 or whole == "0"
-        for one in found
-        if one
+        len(match[2]) != 3 or len(whole := match[1].lstrip("-")) > 3 or whole == "0"
+        for match in matches
+        if match
     )
 
 
@@ -251,10 +254,10 @@ def replace_decimal_comma(cell: Any) -> Any:
 def separator_of(lines: Sequence[str]) -> str:
     """Guess a table's column separator from its first 20 lines, or return "" if there is none."""
     first = lines[:20]
-    shared = {one: min((line.count(one) for line in first), default=0) for one in SEPARATORS}
-    some = {one: sum(one in line for line in first) for one in SEPARATORS}
-    best = max(SEPARATORS, key=lambda one: (shared[one] > 0, some[one], shared[one]))
-    return best if some[best] else ""
+    shared = {sign: min((line.count(sign) for line in first), default=0) for sign in SEPARATORS}
+    lines_with = {sign: sum(sign in line for line in first) for sign in SEPARATORS}
+    best = max(SEPARATORS, key=lambda sign: (shared[sign] > 0, lines_with[sign], shared[sign]))
+    return best if lines_with[best] else ""
 
 
 def is_title(cells: Sequence[str], below: Sequence[str]) -> bool:
@@ -291,17 +294,17 @@ def normalize_column_name(name: str) -> str:
 @lru_cache(maxsize=1024)
 def unit_in(name: str) -> str:
     """Return the unit (ns, us, ms or s) that a column name ends with, or "" if it has none."""
-    found = _UNIT_OF_NAME.search(normalize_column_name(name))
-    if found is None:
+    match = _UNIT_OF_NAME.search(normalize_column_name(name))
+    if match is None:
         return ""
-    return next((unit for unit, said in found.groupdict().items() if said), "s")
+    return next((unit for unit, prefix in match.groupdict().items() if prefix), "s")
 
 
 def bare_column_name(name: str) -> str:
     """Remove the unit and punctuation from a column name: `Start time (ms)` becomes `starttime`."""
     words = normalize_column_name(name)
-    found = _UNIT_OF_NAME.search(words)
-    return re.sub(r"[\W_]", "", words[: found.start()] if found and found.start() else words)
+    match = _UNIT_OF_NAME.search(words)
+    return re.sub(r"[\W_]", "", words[: match.start()] if match and match.start() else words)
 
 
 def escape_formula(text: str) -> str:

@@ -67,9 +67,9 @@ def css() -> str:
     For example, the variables are `--ink` for text, and `--ann` and `--ann-edge` for a value.
     """
     light, dark = (_variables(colours) for colours in (LIGHT, DARK))
-    for name, one in LOOK.people.items():
-        light += f"--{name}:{one.ground};--{name}-edge:{one.edge};"
-        dark += f"--{name}:{one.dark_ground};--{name}-edge:{one.dark_edge};"
+    for name, person in LOOK.people.items():
+        light += f"--{name}:{person.ground};--{name}-edge:{person.edge};"
+        dark += f"--{name}:{person.dark_ground};--{name}-edge:{person.dark_edge};"
     return (
         f":root{{color-scheme:light dark;{light}}}"
         f"@media(prefers-color-scheme:dark){{:root{{{dark}}}}}"
@@ -94,9 +94,9 @@ class ValueColours:
     def __call__(self, value: str) -> str:
         """Return the key in `LOOK.people` for `value`. Once all are used, values share the last."""
         if value not in self._colour_of:
-            unused = [one for one in LOOK.people if one not in self._colour_of.values()]
-            own = value if value in LOOK.people else next(iter(unused), list(LOOK.people)[-1])
-            self._colour_of[value] = own
+            unused = [name for name in LOOK.people if name not in self._colour_of.values()]
+            colour = value if value in LOOK.people else next(iter(unused), list(LOOK.people)[-1])
+            self._colour_of[value] = colour
         return self._colour_of[value]
 
 
@@ -232,7 +232,7 @@ def _plain_database_name(policy: str, settings: Mapping[str, Any], nodes: int) -
         exact = f"cassandra {write} {read}"
         key = exact if exact in LOOK.plain_names else "cassandra {write} {read}"
     if policy == "kafka":
-        any_leads = " unclean" * bool(settings.get("unclean_leader_election_enable"))
+        any_leads = " unclean" if settings.get("unclean_leader_election_enable") else ""
         key = f"kafka {settings.get('acks', 'all')}{any_leads}"
     if policy == "mongodb":
         by = {0: "alone", 1: "alone", "0": "alone", "1": "alone", "majority": "majority"}

@@ -78,8 +78,10 @@ def messages_in(module: str) -> tuple[type[Message], ...]:
     Returns:
         The message classes, without those that the module only imports.
     """
-    known = vars(sys.modules[module]).values()
-    kinds = [one for one in known if isinstance(one, type) and issubclass(one, Message)]
+    definitions = vars(sys.modules[module]).values()
+    kinds = [
+        value for value in definitions if isinstance(value, type) and issubclass(value, Message)
+    ]
     return tuple(kind for kind in kinds if kind.__module__ == module)
 
 

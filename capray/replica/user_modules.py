@@ -25,17 +25,17 @@ def import_user_module(field: str, name: str, module: str) -> ModuleType:
     If the import fails, raise an InputError of one line that names the place of the error.
     """
     try:
-        found = import_module(module)
+        imported = import_module(module)
         attribute = name.partition(":")[2].partition(".")[0]
-        if module == MAIN and not hasattr(found, attribute) and find_spec(KEPT_MAIN):
+        if module == MAIN and not hasattr(imported, attribute) and find_spec(KEPT_MAIN):
             return import_module(KEPT_MAIN)
-        return found
+        return imported
     except ModuleNotFoundError as error:
-        here = error.name == module.partition(".")[0]
-        what = f"{error}; is its folder on PYTHONPATH?" if here else str(error)
+        is_missing_itself = error.name == module.partition(".")[0]
+        reason = f"{error}; is its folder on PYTHONPATH?" if is_missing_itself else str(error)
     except Exception as error:  # noqa: BLE001  # A user's module can raise anything.
-        what = describe_user_exception(error)
-    raise InputError(f"{field}: {name!r} is not accepted; its module cannot be imported ({what})")
+        reason = describe_user_exception(error)
+    raise InputError(f"{field}: {name!r} is not accepted; its module cannot be imported ({reason})")
 
 
 def name_functions(

@@ -86,8 +86,8 @@ def check(name: str, policy: Any) -> None:
     )
     if problem:
         raise InputError(f"policy: {name!r} is not accepted; {problem}")
-    if slip := _misspelt_handler(policy):
-        warn_input(f"policy {name}: {slip}")
+    if note := _misspelt_handler(policy):
+        warn_input(f"policy {name}: {note}")
     if field := _changeable_field(policy.MESSAGES):
         warn_input(
             f"policy {name}: {field} can be changed after it is sent, which would make engines"
@@ -131,8 +131,8 @@ def _changeable(kind: Any, seen: set[int]) -> str:
 def _instance_method(policy: type) -> str:
     """Return an error message if a required classmethod is an instance method, or else ""."""
     for name in OF_SETTINGS:
-        there = getattr_static(policy, name, None)
-        if isfunction(there) and next(iter(signature(there).parameters), "") == "self":
+        method = getattr_static(policy, name, None)
+        if isfunction(method) and next(iter(signature(method).parameters), "") == "self":
             return f"{name} must be a @classmethod, because it is called before any replica exists"
     return ""
 
@@ -140,10 +140,16 @@ def _instance_method(policy: type) -> str:
 def _misspelt_handler(policy: type) -> str:
     """Return a note about an unused method whose name resembles a handler's name, or else ""."""
     known = [name for name in dir(Replica) if name.startswith("on_")]
-    called = {_of_self(one) for one in _statements(policy) if isinstance(one, ast.Attribute)}
+    called = {
+        _self_attribute_name(syntax_node)
+        for syntax_node in _syntax_nodes(policy)
+        if isinstance(syntax_node, ast.Attribute)
+    }
     for kind in policy.__mro__:
-        own = () if kind is object or kind.__module__.startswith("capray.") else vars(kind)
-        for name in own:
+        defined_names = (
+            () if kind is object or kind.__module__.startswith("capray.") else vars(kind)
+        )
+        for name in defined_names:
             near = get_close_matches(name, known, 1, 0.85) if name.startswith("on_") else []
             if near and name not in known and name not in called:
                 return f"the method {name} is never called. Did you mean {near[0]}?"
@@ -155,14 +161,14 @@ def _hidden_method(policy: type) -> str:
     contract = {name for name in dir(Replica) if not name.startswith("_")}
     hidden: dict[str, str] = {}
     called: set[str] = set()
-    for statement in _statements(policy):
+    for statement in _syntax_nodes(policy):
         if isinstance(statement, ast.Call):
-            called.add(_of_self(statement.func))
+            called.add(_self_attribute_name(statement.func))
         elif isinstance(statement, (ast.Assign, ast.AnnAssign)):
             targets = statement.targets if isinstance(statement, ast.Assign) else [statement.target]
             if isinstance(statement.value, DATA):
-                said = ast.unparse(statement.value)
-                hidden |= {_of_self(target): said for target in targets}
+                source = ast.unparse(statement.value)
+                hidden |= {_self_attribute_name(target): source for target in targets}
     for name in sorted(contract & called & hidden.keys()):
         return (
             f"self.{name} = {hidden[name]} hides the method `{name}` of Replica, which the"
@@ -171,7 +177,7 @@ def _hidden_method(policy: type) -> str:
     return ""
 
 
-def _statements(policy: type) -> Iterator[ast.AST]:
+def _syntax_nodes(policy: type) -> Iterator[ast.AST]:
     """Yield every syntax node of the user's classes in a policy, if their source is available."""
     for kind in policy.__mro__:
         if kind is not object and not kind.__module__.startswith("capray."):
@@ -181,7 +187,7 @@ def _statements(policy: type) -> Iterator[ast.AST]:
                 continue
 
 
-def _of_self(expression: ast.expr) -> str:
+def _self_attribute_name(expression: ast.expr) -> str:
     """Return `name` if the expression is `self.name`, and otherwise ""."""
     of_self = isinstance(expression, ast.Attribute) and isinstance(expression.value, ast.Name)
     if of_self and expression.value.id == "self":  # type: ignore[attr-defined]
@@ -231,8 +237,8 @@ def _default_problem(field: Any) -> str:
     )
     if field.required:
         return f"setting {name}: it has no default; it takes {takes}"
-    made = field.default_factory
-    default = field.default if made is msgspec.NODEFAULT else made()
+    factory = field.default_factory
+    default = field.default if factory is msgspec.NODEFAULT else factory()
     try:
         fits = msgspec.convert(msgspec.to_builtins(default), field.type) == default
         bounds = ""

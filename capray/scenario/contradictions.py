@@ -55,9 +55,9 @@ def find_contradictions(scenario: Scenario) -> Iterator[str]:
                 f"{', '.join(fields_used_by(fault)).replace('_us', '')}{named}"
             )
         if fault.event == "role:leader" and not scenario.policy_class.has_leader:
-            said = f"on {fault.on!r}" if fault.on else f"on_role {fault.on_role!r}"
+            trigger = f"on {fault.on!r}" if fault.on else f"on_role {fault.on_role!r}"
             yield (
-                f"fault {number}: {said} never occurs, because {scenario.policy} has no leader, "
+                f"fault {number}: {trigger} never occurs, because {scenario.policy} has no leader, "
                 "so the fault does not begin"
             )
 
@@ -97,10 +97,10 @@ def _written_twice(scenario: Scenario) -> Iterator[str]:
 
 def fields_used_by(fault: Fault) -> tuple[str, ...]:
     """Return the names of the fields that determine what `fault` does, apart from its timing."""
-    found = fault.what.takes
+    fields = fault.what.takes
     if fault.kind == "partition":
-        return (*found, "nodes") if fault.shape in ("isolate", "unplug") else found
-    return found if fault.kind in KINDS else (*found, "settings")
+        return (*fields, "nodes") if fault.shape in ("isolate", "unplug") else fields
+    return fields if fault.kind in KINDS else (*fields, "settings")
 
 
 def _idle(fault: Fault) -> Iterator[tuple[str, Any]]:

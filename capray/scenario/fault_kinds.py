@@ -144,8 +144,8 @@ class Slow(_OfNodes, frozen=True):
     def problems(self, fault: Fault, count: int, regions: Regions) -> list[str]:
         accepts = "a factor of 1 or more, and service_us of 0 or more"
         odd = fault.factor < 1 or fault.service_us < 0
-        found = [str(invalid_value("fault.factor", fault.factor, accepts))] if odd else []
-        return super().problems(fault, count, regions) + found
+        messages = [str(invalid_value("fault.factor", fault.factor, accepts))] if odd else []
+        return super().problems(fault, count, regions) + messages
 
     def begin(self, world: World) -> None:
         fault = world.fault
@@ -181,7 +181,7 @@ class WorseLinks(FaultKind, frozen=True):
     takes = ("shape", "nodes", "loss", "delay_us", "reordering", "duplication", "bandwidth")
 
     def problems(self, fault: Fault, count: int, regions: Regions) -> list[str]:
-        found = [
+        messages = [
             str(
                 invalid_value(f"fault.{name}", getattr(fault, name), "a fraction from 0 to below 1")
             )
@@ -190,19 +190,21 @@ class WorseLinks(FaultKind, frozen=True):
         ]
         if fault.delay_us < 0 or fault.bandwidth < 0:
             least = min(fault.delay_us, fault.bandwidth)
-            found.append(str(invalid_value("fault.delay", least, "0 or more, as does bandwidth")))
+            messages.append(
+                str(invalid_value("fault.delay", least, "0 or more, as does bandwidth"))
+            )
         if fault.reordering and not fault.delay_us:
             accepts = "a value only together with delay, which says how late reordered messages are"
-            found.append(str(invalid_value("fault.reordering", fault.reordering, accepts)))
+            messages.append(str(invalid_value("fault.reordering", fault.reordering, accepts)))
         if not (fault.loss or fault.delay_us or fault.duplication or fault.bandwidth):
             accepts = "one or more of loss, delay, duplication, bandwidth"
-            found.append(str(invalid_value("fault", "link", accepts)))
+            messages.append(str(invalid_value("fault", "link", accepts)))
         if fault.shape == "majority":  # The default shape means all links, or those of `nodes`.
-            return found
+            return messages
         if fault.shape in SHAPES:
             accepts = "links such as 0-3 and 1>2, or groups such as 0|1,2"
             return [str(invalid_value("fault.shape", fault.shape, accepts))]
-        return found + shape_problems(fault.shape, count, regions)
+        return messages + shape_problems(fault.shape, count, regions)
 
     def begin(self, world: World) -> None:
         fault = world.fault

@@ -81,8 +81,10 @@ class Fault(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=Tru
     @property
     def what(self) -> FaultKind:
         """The `FaultKind` that implements this fault. Raises InputError for an unknown kind."""
-        own = KINDS.get(self.kind) or load_user_fault_kind(self.kind)
-        return cast(FaultKind, parse_settings_struct(own, f"fault {self.kind}", self.settings))
+        kind_class = KINDS.get(self.kind) or load_user_fault_kind(self.kind)
+        return cast(
+            FaultKind, parse_settings_struct(kind_class, f"fault {self.kind}", self.settings)
+        )
 
     @property
     def event(self) -> str:
@@ -110,7 +112,7 @@ class Fault(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=Tru
 
     def numbered(self, count: int, regions: tuple[str, ...]) -> Fault:
         """Return a copy in which regions and roles in `nodes` are numbers. Raises InputError."""
-        nodes = [node for one in self.nodes for node in _numbers(one, count, regions)]
+        nodes = [node for name in self.nodes for node in _numbers(name, count, regions)]
         # This keeps digests stable.
         plain = self.shape == "flapping" and self.period_us == FLAPPING_US
         return msgspec.structs.replace(
@@ -156,11 +158,13 @@ class Fault(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=Tru
             ("nodes", nodes, apart, f"distinct nodes from 0 to {most - 1}"),
             ("period_us", period, period is None or period > 0, "more than 0 microseconds"),
         ]
-        found = describe_failed_checks(checks, "fault.") + trigger_problems(self, machines or count)
+        messages = describe_failed_checks(checks, "fault.") + trigger_problems(
+            self, machines or count
+        )
         try:
-            return found + self.what.problems(self, count, regions)
+            return messages + self.what.problems(self, count, regions)
         except InputError as error:
-            return [*found, str(error)]
+            return [*messages, str(error)]
 
 
 def _numbers(node: int | str, count: int, regions: tuple[str, ...]) -> tuple[int, ...]:
@@ -168,13 +172,13 @@ def _numbers(node: int | str, count: int, regions: tuple[str, ...]) -> tuple[int
         return (node,)
     if node == "follower":
         return (FOLLOWER,)
-    found = (LEADER,) if node == WHO_LEADS else resolve_nodes(node, count, regions, LEADER)
-    if not found:
+    numbers = (LEADER,) if node == WHO_LEADS else resolve_nodes(node, count, regions, LEADER)
+    if not numbers:
         named = "".join(f", dc:{name}" for name in regions)
         raise invalid_value(
             "fault.nodes", node, f"nodes from 0 to {count - 1}, leader, follower{named}"
         )
-    return found
+    return numbers
 
 
 RECEIVED: dict[str, type] = {}  # Custom fault classes that were sent along with a scenario.
@@ -189,12 +193,12 @@ def load_user_fault_kind(name: str) -> type[FaultKind]:
         raise invalid_value(
             "fault.kind", name, f"one of {', '.join(KINDS)}, or module:Class of your own"
         )
-    found = getattr(import_user_module("fault.kind", name, module), attribute, None)
-    if not (isinstance(found, type) and issubclass(found, FaultKind)):
+    kind_class = getattr(import_user_module("fault.kind", name, module), attribute, None)
+    if not (isinstance(kind_class, type) and issubclass(kind_class, FaultKind)):
         raise invalid_value(
             "fault.kind", name, "a subclass of capray.scenario.fault_kinds.FaultKind"
         )
-    return found
+    return kind_class
 
 
 def placed_by_leader(shape: str) -> bool:

@@ -85,13 +85,13 @@ class Link(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True
 
     def pairs(self) -> dict[tuple[int, int], AnyDistribution]:
         """Return `between` keyed by region numbers. A one-way entry overrides a two-way entry."""
-        found = {}
+        by_pair = {}
         for key, distribution in sorted(self.between.items(), key=lambda item: ">" in item[0]):
-            one, sign, other = _ends(key, region_names(self)) or (0, ">", 0)
-            found[one, other] = distribution
+            source, sign, target = _ends(key, region_names(self)) or (0, ">", 0)
+            by_pair[source, target] = distribution
             if sign == "-":
-                found[other, one] = distribution
-        return found
+                by_pair[target, source] = distribution
+        return by_pair
 
     def distance_us(self, src: int, dst: int) -> int:
         """Return the constant part of the latency between two nodes, in microseconds."""
@@ -105,10 +105,13 @@ class Link(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True
         least = min(inverse_cdf_table(self.of_kind(kind)).least for kind in range(len(KIND_NAMES)))
         # Two nodes from each region are enough to cover every pair of regions.
         count, size = min(nodes, 2 * max(1, len(self.regions))), max(1, len(self.regions))
-        own = {pair: inverse_cdf_table(one).least for pair, one in self.pairs().items()}
+        least_by_pair = {
+            pair: inverse_cdf_table(distribution).least
+            for pair, distribution in self.pairs().items()
+        }
         soonest = min(
             (
-                self.distance_us(a, b) + own.get((a % size, b % size), least)
+                self.distance_us(a, b) + least_by_pair.get((a % size, b % size), least)
                 for a in range(count)
                 for b in range(count)
                 if a != b
@@ -137,8 +140,12 @@ class Link(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True
             known = ends if size else "a value only if link.regions is set"
             checks.append(("between", name, _ends(name, names) is not None, known))
         drawn = {"latency": self.latency, **self.by_class}
-        drawn |= {f"between.{name}": one for name, one in self.between.items()}
-        unfit = [f"link.{name}: {said}" for name, one in drawn.items() for said in one.problems()]
+        drawn |= {f"between.{name}": distribution for name, distribution in self.between.items()}
+        unfit = [
+            f"link.{name}: {problem}"
+            for name, distribution in drawn.items()
+            for problem in distribution.problems()
+        ]
         return describe_failed_checks(checks, "link.") + unfit
 
 
@@ -149,9 +156,9 @@ def _ends(key: str, names: Sequence[str]) -> tuple[int, str, int] | None:
         **{name: at for at, name in enumerate(names)},
     }
     for at, sign in enumerate(key):
-        one, other = key[:at].strip(), key[at + 1 :].strip()
-        if sign in "->" and one in known and other in known:
-            return known[one], sign, known[other]
+        source, target = key[:at].strip(), key[at + 1 :].strip()
+        if sign in "->" and source in known and target in known:
+            return known[source], sign, known[target]
     return None
 
 
@@ -267,10 +274,10 @@ def inline_sample_files(raw: Any, field: str = "") -> Any:
         return raw
     if raw.get("shape") in ("empirical", "samples") and ("file" in raw or "values" in raw):
         try:
-            given = msgspec.convert(raw, Empirical | Samples)
+            distribution = msgspec.convert(raw, Empirical | Samples)
         except msgspec.ValidationError as error:
             raise InputError(f"{field}: {error}") from None
-        read = msgspec.to_builtins(load_files(given, field))
+        read = msgspec.to_builtins(load_files(distribution, field))
         return {name: value for name, value in read.items() if value}
     return {
         name: inline_sample_files(value, f"{field}.{name}".strip("."))

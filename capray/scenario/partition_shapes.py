@@ -72,8 +72,8 @@ class Shape(NamedTuple):
 
 
 # ---- Topologies that split the nodes into sides --------------------------------------------------
-def _sides(count: int, one: Iterable[int]) -> Groups:
-    chosen = set(one)
+def _sides(count: int, first_side: Iterable[int]) -> Groups:
+    chosen = set(first_side)
     return tuple(sorted(chosen)), tuple(node for node in range(count) if node not in chosen)
 
 
@@ -83,10 +83,10 @@ def complete_partition(groups: Groups) -> ResolvedPartition:
         groups,
         tuple(
             (a, b)
-            for one in groups
+            for group in groups
             for other in groups
-            if one is not other
-            for a in one
+            if group is not other
+            for a in group
             for b in other
         ),
     )
@@ -199,28 +199,30 @@ def _quorum_loss(count: int, leader: int, nodes: tuple[int, ...]) -> ResolvedPar
     """One follower, the hub, reaches all nodes, and all other links are blocked (Ng, Haridi and
     Carbone, "Omni-Paxos", EuroSys 2023)."""
     hub = (leader + 1) % count
-    return _but(count, [(hub, node) for node in range(count)])
+    return _block_all_except(count, [(hub, node) for node in range(count)])
 
 
 def _constrained_election(count: int, leader: int, nodes: tuple[int, ...]) -> ResolvedPartition:
     """This is `quorum-loss` with the leader fully isolated. The hub loses contact with the leader
     0.5 s before the other links are blocked, so the hub's log is out of date (Ng et al., 2023)."""
     hub = (leader + 1) % count
-    cut = _but(count, [(hub, node) for node in range(count) if node != leader])
+    cut = _block_all_except(count, [(hub, node) for node in range(count) if node != leader])
     return ResolvedPartition(cut.groups, cut.blocked, ((hub, leader), (leader, hub)))
 
 
 def _chain(count: int, leader: int, nodes: tuple[int, ...]) -> ResolvedPartition:
     """The nodes form a chain with the leader at one end, and each node reaches only its neighbours
     (Ng et al., 2023)."""
-    return _but(count, [((leader + i) % count, (leader + i + 1) % count) for i in range(count - 1)])
+    return _block_all_except(
+        count, [((leader + i) % count, (leader + i + 1) % count) for i in range(count - 1)]
+    )
 
 
 def _hanging_leader(count: int, leader: int, nodes: tuple[int, ...]) -> ResolvedPartition:
     """The leader reaches only one follower, another node is isolated, and the remaining followers
     reach each other (Howard and Abraham, 2020)."""
     core = [(leader + i) % count for i in range(1, count - 1)]
-    return _but(count, [(leader, core[0]), *((a, b) for a in core for b in core)])
+    return _block_all_except(count, [(leader, core[0]), *((a, b) for a in core for b in core)])
 
 
 def _hanging_followers(count: int, leader: int, nodes: tuple[int, ...]) -> ResolvedPartition:
@@ -229,10 +231,10 @@ def _hanging_followers(count: int, leader: int, nodes: tuple[int, ...]) -> Resol
     most = majority(count)
     core = [(leader + i) % count for i in range(most)]
     hanging = [((leader + most + i) % count, core[(1 - i) % most]) for i in range(count - most)]
-    return _but(count, [*hanging, *((a, b) for a in core for b in core)])
+    return _block_all_except(count, [*hanging, *((a, b) for a in core for b in core)])
 
 
-def _but(count: int, kept: Iterable[tuple[int, int]]) -> ResolvedPartition:
+def _block_all_except(count: int, kept: Iterable[tuple[int, int]]) -> ResolvedPartition:
     """Build the partition that blocks every link except those in `kept`, which work both ways."""
     stay = {pair for a, b in kept for pair in ((a, b), (b, a))}
     return partition_from_links(
@@ -313,10 +315,12 @@ def _groups(text: str, count: int, regions: tuple[str, ...], leader: int = 0) ->
     placed = sum(WHO_LEADS in words for words in written) == 1
     groups: list[tuple[int, ...]] = []
     for words in written:
-        found = [resolve_nodes(word, count, regions, leader) for word in words if words != [REST]]
-        if None in found:
+        resolved = [
+            resolve_nodes(word, count, regions, leader) for word in words if words != [REST]
+        ]
+        if None in resolved:
             return None
-        nodes = [node for one in found if one for node in one]
+        nodes = [node for members in resolved if members for node in members]
         if any(":" in word for word in words):
             nodes.sort()
         left = [node for node in nodes if node != leader] if placed else nodes
@@ -335,18 +339,18 @@ def _groups(text: str, count: int, regions: tuple[str, ...], leader: int = 0) ->
 
 def _links(text: str, count: int, regions: tuple[str, ...], leader: int = 0) -> Pairs | None:
     """Parse a text such as `0-3, 1>2` into directed links, or return None if it is invalid."""
-    found: list[tuple[int, int]] = []
+    links: list[tuple[int, int]] = []
     for link in text.split(","):
-        one, arrow, other = link.partition(">") if ">" in link else link.partition("-")
-        ends = [resolve_nodes(end, count, regions, leader) for end in (one, other)]
+        source, arrow, target = link.partition(">") if ">" in link else link.partition("-")
+        ends = [resolve_nodes(end, count, regions, leader) for end in (source, target)]
         if not arrow or ends[0] is None or ends[1] is None:
             return None
-        itself = WHO_LEADS in (one.strip(), other.strip())  # Skip the leader's link to itself.
+        itself = WHO_LEADS in (source.strip(), target.strip())  # Skip the leader's link to itself.
         pairs = [(a, b) for a in ends[0] for b in ends[1] if a != b or not itself]
-        found += pairs
+        links += pairs
         if arrow == "-":
-            found += [(b, a) for a, b in pairs]
-    return tuple(found)
+            links += [(b, a) for a, b in pairs]
+    return tuple(links)
 
 
 def resolve(
@@ -373,7 +377,7 @@ def links_to_shape(links: object, shape: object) -> str:
     """Join a fault's `links` into a shape. Raises InputError if the fault also has a `shape`."""
     if shape is not None:
         raise invalid_value("faults.shape", shape, "no value if the fault has links")
-    if not isinstance(links, list) or not links or not all(isinstance(one, str) for one in links):
+    if not isinstance(links, list) or not links or not all(isinstance(link, str) for link in links):
         raise invalid_value("faults.links", links, 'a list of links, such as ["0-3", "1>2"]')
     return ", ".join(links)
 

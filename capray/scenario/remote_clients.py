@@ -117,7 +117,7 @@ def build_client_hosts(
     scenario sets, by field name. A group starts from those that its library also has, such as
     Kafka's `acks`, and the group's own settings override them. Raises InputError.
     """
-    found = []
+    hosts = []
     for group in groups:
         library = library_of(group, policy)
         inherited = inherited_settings(library, scenario_settings or {})
@@ -126,8 +126,8 @@ def build_client_hosts(
         beside = SIDES[stands] if isinstance(stands, str) else stands
         servers = group.knows or members
         load = group.rate, group.read_share
-        found += [ClientHost(group.name, beside, servers, library, settings, *load)] * group.count
-    return tuple(found)
+        hosts += [ClientHost(group.name, beside, servers, library, settings, *load)] * group.count
+    return tuple(hosts)
 
 
 def blocked_links_with_clients(

@@ -148,10 +148,10 @@ class Scenario(
         scenario = msgspec.structs.replace(self, link=link, disk=disk, settings=settings)
         faults = [fault.numbered(self.nodes, scenario.regions) for fault in self.faults]
         scenario = msgspec.structs.replace(scenario, faults=tuple(faults))
-        for said in scenario._problems():
-            raise InputError(said)
-        for said in find_contradictions(scenario):
-            warn_input(said)
+        for message in scenario._problems():
+            raise InputError(message)
+        for message in find_contradictions(scenario):
+            warn_input(message)
         return scenario
 
     def _settings_to_keep(self) -> dict[str, Any]:
@@ -177,8 +177,8 @@ class Scenario(
 
     def _problems(self) -> Iterator[str]:
         """Yield an error message for each invalid field of the scenario."""
-        nodes, some = self.nodes, f"a whole number from 1 to {MAX_NODES}"
-        yield from describe_failed_checks([("nodes", nodes, 1 <= nodes <= MAX_NODES, some)])
+        nodes, accepted = self.nodes, f"a whole number from 1 to {MAX_NODES}"
+        yield from describe_failed_checks([("nodes", nodes, 1 <= nodes <= MAX_NODES, accepted)])
         yield from self._timing_problems()
         for group in self.clients:
             yield from group.problems(nodes)
@@ -200,9 +200,9 @@ class Scenario(
             f"a number from 0 to {nodes}",
         )
         yield from describe_failed_checks([members])
-        found = self.policy_settings.problems(nodes)
+        setting_problems = self.policy_settings.problems(nodes)
         # A user's policy may return a string.
-        yield from [found] if isinstance(found, str) else found
+        yield from [setting_problems] if isinstance(setting_problems, str) else setting_problems
         yield from transaction_problems(self)
         yield from self._request_problems()
         yield from self._load_problems()
@@ -283,12 +283,12 @@ class Scenario(
         known = (*self.answers, *([deletes] if deletes in ("delete", "remove") else ()))
         named = "read or write, because other operations need a remote client from `clients`"
         soon = f"a time up to {show_us(self.load_us)}, when clients stop sending requests"
-        for one in self.requests:
-            yield from one.problems(self.hosts, known, policy.levels(settings))
-            whose = one.node >= self.nodes or one.f not in FOR_THE_NAMED
+        for request in self.requests:
+            yield from request.problems(self.hosts, known, policy.levels(settings))
+            is_allowed = request.node >= self.nodes or request.f not in FOR_THE_NAMED
             checks = [
-                ("f", one.f, whose, named),
-                ("at", show_us(one.at_us), one.at_us <= self.load_us, soon),
+                ("f", request.f, is_allowed, named),
+                ("at", show_us(request.at_us), request.at_us <= self.load_us, soon),
             ]
             yield from describe_failed_checks(checks, "request.")
 
@@ -366,14 +366,14 @@ class Scenario(
         The nodes' own clients have the rate 0 if any remote client generates load.
         """
         load = self.workload.rate
-        theirs = [load if one.rate is None else one.rate for one in self.visitors]
-        return (*[0.0 if any(theirs) else load] * self.nodes, *theirs)
+        remote_rates = [load if client.rate is None else client.rate for client in self.visitors]
+        return (*[0.0 if any(remote_rates) else load] * self.nodes, *remote_rates)
 
     def workload_of(self, host: int) -> Workload:
         """Return the workload of the client on `host`, with its own rate and fraction of reads."""
         load = self.workload
-        own = self.visitors[host - self.nodes].read_share if host >= self.nodes else None
-        share = load.read_share if own is None else own
+        client_share = self.visitors[host - self.nodes].read_share if host >= self.nodes else None
+        share = load.read_share if client_share is None else client_share
         return msgspec.structs.replace(load, rate=self.rates[host], read_share=share)
 
     def replica_on(self, host: int, stream: Stream) -> Replica:
@@ -442,10 +442,10 @@ class Scenario(
     @cached_property
     def transport(self) -> str:
         """The transport that the trial uses, `tcp` or `datagram`."""
-        own, policy = self.link_used.transport, self.policy_class
-        if own == "datagram" and policy.datagrams is None:
+        requested, policy = self.link_used.transport, self.policy_class
+        if requested == "datagram" and policy.datagrams is None:
             return "tcp"
-        return policy.transport if own == "policy" else own
+        return policy.transport if requested == "policy" else requested
 
     @cached_property
     def effective_cut_mode(self) -> str:
@@ -497,13 +497,13 @@ class Scenario(
 
 def _set_fields(struct: msgspec.Struct) -> dict[str, Any]:
     """Return the fields of a struct that differ from their defaults."""
-    found = {}
+    changed = {}
     for name, field in fields_of(type(struct)).items():
-        made = field.default_factory
-        default = field.default if made is msgspec.NODEFAULT else made()
+        factory = field.default_factory
+        default = field.default if factory is msgspec.NODEFAULT else factory()
         if getattr(struct, name) != default:
-            found[name] = getattr(struct, name)
-    return found
+            changed[name] = getattr(struct, name)
+    return changed
 
 
 def _without_defaults(value: Any) -> Any:

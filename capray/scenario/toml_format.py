@@ -73,10 +73,10 @@ def convert_units(raw: Any, field: str = "") -> Any:
 
 def parse_bandwidth(value: object, field: str) -> int:
     """Convert `10Mbit`, `1MB` or a number of bytes to bytes per second. Raises InputError."""
-    found = _RATE.fullmatch(value) if isinstance(value, str) else None
-    if found:
-        scale = {"": 1, "k": 1_000, "M": 1_000_000, "G": 1_000_000_000}[found[2]]
-        return round(float(found[1]) * scale / (8 if found[3] == "bit" else 1))
+    match = _RATE.fullmatch(value) if isinstance(value, str) else None
+    if match:
+        scale = {"": 1, "k": 1_000, "M": 1_000_000, "G": 1_000_000_000}[match[2]]
+        return round(float(match[1]) * scale / (8 if match[3] == "bit" else 1))
     if not isinstance(value, int) or isinstance(value, bool):
         raise invalid_value(
             field, value, "bits or bytes per second, such as 10Mbit, 500kbit or 1MB"
@@ -121,8 +121,8 @@ def read_toml(path: str | Path) -> dict[str, Any]:
     _note_matrices(raw)
     if (folder := str(Path(path).resolve().parent)) not in sys.path:
         sys.path.append(folder)
-    found: dict[str, Any] = _beside(raw, Path(path).parent)
-    return found
+    resolved: dict[str, Any] = _resolve_file_paths(raw, Path(path).parent)
+    return resolved
 
 
 def _parsed(text: str, path: str | Path) -> dict[str, Any]:
@@ -132,11 +132,11 @@ def _parsed(text: str, path: str | Path) -> dict[str, Any]:
     try:
         return tomllib.loads(normalize_typography(text))
     except tomllib.TOMLDecodeError as error:
-        hint = _no_toml(normalize_typography(text), file_extension(path)) or str(error)
+        hint = _syntax_hint(normalize_typography(text), file_extension(path)) or str(error)
         raise invalid_value("file", str(path), f"TOML ({hint})") from None
 
 
-def _no_toml(text: str, kind: str) -> str:
+def _syntax_hint(text: str, kind: str) -> str:
     """Return a hint about why a text is not valid TOML, or "" if no common mistake matches."""
     if kind in (".edn", ".jsonl", ".csv") or _HISTORY.match(text):
         return "this looks like a history, which `capray check` reads"
@@ -151,25 +151,25 @@ def _no_toml(text: str, kind: str) -> str:
     return ""
 
 
-def _beside(raw: Any, folder: Path) -> Any:
+def _resolve_file_paths(raw: Any, folder: Path) -> Any:
     """Return `raw` with the name of each latency file that exists in `folder` replaced by its
     path.
     """
     if isinstance(raw, list):
-        return [_beside(item, folder) for item in raw]
+        return [_resolve_file_paths(item, folder) for item in raw]
     if not isinstance(raw, dict):
         return raw
-    found = {name: _beside(value, folder) for name, value in raw.items()}
-    if isinstance(found.get("regions"), str):
-        found["regions"] = _beside({"file": found["regions"]}, folder)
-    file = found.get("file")
+    resolved = {name: _resolve_file_paths(value, folder) for name, value in raw.items()}
+    if isinstance(resolved.get("regions"), str):
+        resolved["regions"] = _resolve_file_paths({"file": resolved["regions"]}, folder)
+    file = resolved.get("file")
     if (
-        ("shape" in found or found.keys() <= OPTIONS)
+        ("shape" in resolved or resolved.keys() <= OPTIONS)
         and isinstance(file, str)
         and (folder / file).is_file()
     ):
-        found["file"] = str(folder / file)
-    return found
+        resolved["file"] = str(folder / file)
+    return resolved
 
 
 def _note_matrices(raw: Any, field: str = "") -> None:

@@ -88,7 +88,7 @@ class BatchSampler:
 
     def _tails(
         self,
-        found: tuple[Integers, ...],
+        positions: tuple[Integers, ...],
         z: Integers,
         rows: list[list[int]],
         lanes: list[tuple[int, int]],
@@ -97,7 +97,7 @@ class BatchSampler:
         lane.
         """
         tails: list[list[int]] = [[] for _ in rows]
-        for row, draw in zip(found[0].tolist(), found[1].tolist()):
+        for row, draw in zip(positions[0].tolist(), positions[1].tolist()):
             tails[row].append(draw)
         return [
             self._tails_of(draws, z[i], rows[i], lanes[i][1]) if draws else z.shape[1]

@@ -30,8 +30,8 @@ def push(queue: list[Entry], entry: Entry) -> None:
     while at > 0:
         above: i64 = (at - 1) >> 1
         parent = queue[above]
-        its: i64 = parent[0]
-        if its < time or (its == time and parent < entry):
+        parent_time: i64 = parent[0]
+        if parent_time < time or (parent_time == time and parent < entry):
             break
         queue[at] = parent
         at = above
@@ -50,13 +50,13 @@ def pop(queue: list[Entry]) -> Entry:
     below: i64 = 1
     while below < end:
         child = queue[below]
-        its: i64 = child[0]
+        child_time: i64 = child[0]
         if below + 1 < end:
             other = queue[below + 1]
-            others: i64 = other[0]
-            if others < its or (others == its and other < child):
-                child, its, below = other, others, below + 1
-        if time < its or (time == its and last < child):
+            other_time: i64 = other[0]
+            if other_time < child_time or (other_time == child_time and other < child):
+                child, child_time, below = other, other_time, below + 1
+        if time < child_time or (time == child_time and last < child):
             break
         queue[at] = child
         at = below

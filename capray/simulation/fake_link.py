@@ -378,8 +378,8 @@ class FakeLink:
                 f"node {node} answers request {request} twice or never received it\n{self.transcript()}"
             )
         self.replies[request] = Reply(outcome, result, error, self.now)
-        said = ["" if result is None else f" {result!r}", "" if error is None else f" ({error})"]
-        self.note(f"{node} -> client #{request} {outcome}{''.join(said)}")
+        details = ["" if result is None else f" {result!r}", "" if error is None else f" ({error})"]
+        self.note(f"{node} -> client #{request} {outcome}{''.join(details)}")
 
     # ---- Internals -------------------------------------------------------------------------------
     def _named(self, node: int) -> int:
@@ -414,7 +414,7 @@ class FakeLink:
     def _handle(self, event: Entry) -> None:
         """Run a node's event, check its journal records, and update the transcript."""
         node = self.trial.nodes[event[1]]
-        ignored, written, said = node.ignored.copy(), len(node.disk.journal), len(node.members)
+        ignored, written, reported = node.ignored.copy(), len(node.disk.journal), len(node.members)
         if event[2] == DELIVERY:
             self._note_arrival(*event[1:7])
         try:
@@ -424,7 +424,7 @@ class FakeLink:
         _encoded(node.disk.journal[written:])
         for why, _ in node.ignored.items() - ignored.items():
             self.log[-1] = self.log[-1].replace(" -> ", " -x ", 1) + f" {why}"
-        for news in node.members[said:]:
+        for news in node.members[reported:]:
             members = [*news.voters, *news.learners]
             self.note(f"{node.id} members: {news.what} {members or news.size or news.why}")
 

@@ -130,5 +130,5 @@ class TrialBatch:
             left[node] = part
             if len(left) == trials[key].scenario.hosts:
                 del self.left[key]
-                over.append((trials.pop(key), [left[one] for one in sorted(left)]))
+                over.append((trials.pop(key), [left[number] for number in sorted(left)]))
         return over

@@ -141,24 +141,24 @@ class NodeHost:
         hosted = self.hosted
         reports: list[Entry] = []
         for slot, node, until, alone_until, arrivals in _orders(orders):
-            one = hosted[slot, node]
+            hosted_node = hosted[slot, node]
             try:
-                wake = one.run(until, alone_until, arrivals)
+                wake = hosted_node.run(until, alone_until, arrivals)
             except Exception as error:  # noqa: BLE001  # A policy's error ends only its own trial.
-                reports.append(_failed(slot, node, error))
+                reports.append(_failure_report(slot, node, error))
                 continue
-            wire = one.wire
+            wire = hosted_node.wire
             reports.append((slot, node, wake, wire.deeds))
             wire.deeds = []
         try:
             return encode(reports)
         except Exception:  # noqa: BLE001  # Encode the reports singly to find the bad one.
-            return encode([_if_it_travels(report) for report in reports])
+            return encode([_make_encodable(report) for report in reports])
 
     def finish(self, slot: int, node: int) -> bytes:
         """Remove a node whose trial has ended, and return its encoded part of the record."""
-        one = self.hosted.pop((slot, node)).node
-        return encode(node_record(one, one.scenario.end_us))
+        finished = self.hosted.pop((slot, node)).node
+        return encode(node_record(finished, finished.scenario.end_us))
 
     def leave(self, slot: int, node: int, end: int) -> bytes:
         """Return a node's encoded part of the record up to time `end`, and keep the node."""
@@ -172,10 +172,12 @@ class NodeHost:
         self, slot: int, node: int, at: int, f: str, key: str, value: Any
     ) -> tuple[int, bytes]:
         """Submit an interactive request, and return its id and the node's encoded report."""
-        one = self.hosted[slot, node]
-        request = one.node.call(at, f, key, value)
-        deeds, one.wire.deeds = one.wire.deeds, []
-        return request, encode([(slot, node, one.queue[0][0] if one.queue else NEVER_US, deeds)])
+        hosted_node = self.hosted[slot, node]
+        request = hosted_node.node.call(at, f, key, value)
+        deeds, hosted_node.wire.deeds = hosted_node.wire.deeds, []
+        return request, encode(
+            [(slot, node, hosted_node.queue[0][0] if hosted_node.queue else NEVER_US, deeds)]
+        )
 
     def finished(self, slot: int, node: int, request: int) -> Operation | None:
         """Return the operation of the latest interactive request, or None while it is pending."""
@@ -183,18 +185,18 @@ class NodeHost:
         return None if request in client.open else client.history[-1]
 
 
-def _failed(slot: int, node: int, error: Exception) -> Entry:
+def _failure_report(slot: int, node: int, error: Exception) -> Entry:
     """Build the report for a node whose policy raised an exception."""
     return slot, node, FAILED, [(0, 0, 0, 0, ANNOUNCED, 0, error_text(error))]
 
 
-def _if_it_travels(report: Entry) -> Entry:
+def _make_encodable(report: Entry) -> Entry:
     """Return `report` in a form that MessagePack can encode, or else a report of the failure."""
     try:
         report = (*report[:3], [(*deed[:6], pack_if_wide(deed[6])) for deed in report[3]])
         encode(report)
     except Exception as error:  # noqa: BLE001  # The policy sent data that cannot be encoded.
-        return _failed(report[0], report[1], error)
+        return _failure_report(report[0], report[1], error)
     return report
 
 
@@ -378,8 +380,8 @@ class WindowedTrial:
     def record(self, parts: list[bytes], end: int | None = None) -> Record:
         """Build the trial's record from the nodes' encoded parts, up to `end` if it is given."""
         end = self.scenario.end_us if end is None else end
-        left = [_node_record.decode(part) for part in parts]
-        return assemble_record(self.scenario, self.seed, self.network, left, end)
+        node_records = [_node_record.decode(part) for part in parts]
+        return assemble_record(self.scenario, self.seed, self.network, node_records, end)
 
 
 def simulate_in_windows(scenario: Scenario, seed: int, plain: bool = False) -> Record:

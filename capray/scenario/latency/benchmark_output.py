@@ -64,9 +64,9 @@ def parse_tool_output(text: str) -> SampleTable | None:
         if times := [(number, [echo[1].replace(",", ".")]) for number, echo in echoes if echo]:
             return SampleTable([ROUND_TRIP], times)
     for sign, pattern, name in ((" : [", _FPING, ROUND_TRIP), ('"Point"', _K6, "duration (ms)")):
-        if sign in text and (times := list(_found(pattern, text))):
+        if sign in text and (times := list(_numbered_matches(pattern, text))):
             return SampleTable([name], times)
-    shares = list(_found(_PERCENTILE, text)) if "%" in text else []
+    shares = list(_numbered_matches(_PERCENTILE, text)) if "%" in text else []
     if len(shares) < 2:
         return None
     # redis-benchmark prints two tables, and only the first is used.
@@ -84,7 +84,7 @@ def _falls(one: tuple[int, list[str]], other: tuple[int, list[str]]) -> bool:
     return float(other[1][0]) < float(one[1][0])
 
 
-def _found(pattern: re.Pattern[str], text: str) -> Iterator[tuple[int, list[str]]]:
+def _numbered_matches(pattern: re.Pattern[str], text: str) -> Iterator[tuple[int, list[str]]]:
     """Yield the line number and the groups of each match of `pattern`."""
     counted, line = 0, 1
     for match in pattern.finditer(text):

@@ -421,14 +421,14 @@ def _quantiles_of(
     scale = unit_us(unit, name, field, "us") / (2 if round_trip else 1)
     points, places = [], []
     for number, cells in lines.cells:
-        given = [cells[at] if at < len(cells) else "" for at in (share, time)]
-        if not all(map(is_number, given)):
+        pair = [cells[at] if at < len(cells) else "" for at in (share, time)]
+        if not all(map(is_number, pair)):
             between = ";" if any("," in cell for cell in cells) else ","
             raise InputError(
                 f"{field}: {path} line {number}: {between.join(cells)!r} is not accepted; it takes "
                 "two numbers, probability,time_us, where the header line gives the unit"
             )
-        points.append((float(given[0]), round(float(given[1]) * scale, 6)))
+        points.append((float(pair[0]), round(float(pair[1]) * scale, 6)))
         places.append(number)
     for (low, high), number in zip(pairwise(points), places[1:]):
         if low[0] > high[0] or low[1] > high[1]:
@@ -438,8 +438,8 @@ def _quantiles_of(
             )
     whole = 100 if max((share for share, _ in points), default=0) > 1 else 1
     points = pad_percentiles([(share / whole, at) for share, at in points], f"{field}: {path}")
-    found = Empirical(points=without_ties(points))
-    if problems := found.problems():
+    distribution = Empirical(points=without_ties(points))
+    if problems := distribution.problems():
         raise InputError(f"{field}: {path}: {problems[0]}")
     if not unit and not unit_in(name):
         warn_input(
@@ -447,7 +447,7 @@ def _quantiles_of(
             "header line probability,time_ms for milliseconds"
         )
     warn_round_trip_column(name, round_trip, field)
-    return found
+    return distribution
 
 
 def without_ties(points: Sequence[tuple[float, float]]) -> tuple[tuple[float, float], ...]:
@@ -458,18 +458,18 @@ def without_ties(points: Sequence[tuple[float, float]]) -> tuple[tuple[float, fl
     """
     if any(low[0] > high[0] or low[1] > high[1] for low, high in pairwise(points)):
         return tuple(points)
-    found: list[tuple[float, float]] = []
+    strict: list[tuple[float, float]] = []
     for share, at in reversed(points):
-        if found and (share, at) == points[-1]:
+        if strict and (share, at) == points[-1]:
             continue
-        if found:
-            after = found[-1]
+        if strict:
+            after = strict[-1]
             share = share if share < after[0] else after[0] - 1e-12
             at = at if at < after[1] else after[1] - 1e-6
         if share < 0 or at < 0:
             break
-        found.append((share, at))
-    return tuple(reversed(found))
+        strict.append((share, at))
+    return tuple(reversed(strict))
 
 
 def read_samples(given: Samples, field: str) -> Samples | Empirical:

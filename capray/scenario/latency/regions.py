@@ -102,33 +102,37 @@ def _pings(
     names = lines.names
     others = [at for at in range(len(names)) if at not in ends]
     if column:
-        some = [at for at in others if bare_column_name(names[at]) == bare_column_name(column)]
+        candidates = [
+            at for at in others if bare_column_name(names[at]) == bare_column_name(column)
+        ]
     else:
         timed = [at for at in others if unit_in(names[at]) or _ROUND_TRIP.search(names[at])]
-        some = timed or others
-    if len(some) != 1:
+        candidates = timed or others
+    if len(candidates) != 1:
         known = ", ".join(names[at] for at in others) or "none"
         raise invalid_value(
             f"{field}.column",
             column,
             f"the name of one column of times in {path}, which has {known}",
         )
-    rows, times = keep_measurement_rows(lines, some, path), Times()
-    for (number, cells), took in zip(rows, parse_time_column(rows, some[0], f"{field}: {path}")):
+    rows, times = keep_measurement_rows(lines, candidates, path), Times()
+    for (number, cells), took in zip(
+        rows, parse_time_column(rows, candidates[0], f"{field}: {path}")
+    ):
         if len(cells) <= max(ends):
             raise InputError(f"{field}: {path} line {number}: a region is missing")
         times.setdefault((cells[ends[0]], cells[ends[1]]), []).append(took)
     met = dict.fromkeys(cells[at] for _, cells in lines.cells for at in ends if at < len(cells))
     measured = {name for pair in times for name in pair}
-    return names[some[0]], [name for name in met if name in measured], times
+    return names[candidates[0]], [name for name in met if name in measured], times
 
 
 def _square(lines: SampleTable, path: str, field: str) -> tuple[str, list[str], Times]:
     """Parse a latency matrix into (label of its corner with the unit, regions, times by pair)."""
-    rows, own = [cells for _, cells in lines.cells], bool(lines.names)
+    rows, has_header = [cells for _, cells in lines.cells], bool(lines.names)
     columns, unit = split_common_unit(lines.names[1:])
     columns = columns or [str(at) for at in range(len(rows))]
-    named = [cells[0] if own else str(at) for at, cells in enumerate(rows)]
+    named = [cells[0] if has_header else str(at) for at, cells in enumerate(rows)]
     spelled = {name.casefold(): name for name in named}
     columns = [name if name in named else spelled.get(name.casefold(), name) for name in columns]
     if sorted(named) == sorted(columns) or named[1:] == columns[:-1]:
@@ -140,27 +144,27 @@ def _square(lines: SampleTable, path: str, field: str) -> tuple[str, list[str], 
         raise invalid_value(field, path, f"a square table, but {sides}")
     times: Times = {}
     for (number, cells), line in zip(lines.cells, named):
-        for at, column in enumerate(columns, own):
+        for at, column in enumerate(columns, has_header):
             if at < len(cells) and cells[at].lower() not in _NO_DISTANCE:
                 times[line, column] = [parse_time_cell(cells, at, f"{field}: {path} line {number}")]
-    return f"{lines.names[0] if own else ''} {unit}".strip(), names, times
+    return f"{lines.names[0] if has_header else ''} {unit}".strip(), names, times
 
 
 def _as_link(names: list[str], times: Times, scale: float, place: str) -> dict[str, Any]:
     regions, between = [], {}
-    for one in names:
+    for source in names:
         row = []
-        for other in names:
-            itself = [0.0] if one == other else []
-            found = times.get((one, other)) or times.get((other, one)) or itself
-            if not found:
-                raise InputError(f"{place}: nothing was measured between {one} and {other}")
-            least = min(found)
+        for target in names:
+            itself = [0.0] if source == target else []
+            measured = times.get((source, target)) or times.get((target, source)) or itself
+            if not measured:
+                raise InputError(f"{place}: nothing was measured between {source} and {target}")
+            least = min(measured)
             row.append(round(least * scale))
-            if len(found) > 1:
-                more = tuple((value - least) * scale for value in found)
+            if len(measured) > 1:
+                more = tuple((value - least) * scale for value in measured)
                 jitter = read_samples(Samples(values=more, unit="us"), place)
                 plain = msgspec.to_builtins(jitter)
-                between[f"{one}>{other}"] = {key: item for key, item in plain.items() if item}
+                between[f"{source}>{target}"] = {key: item for key, item in plain.items() if item}
         regions.append(row)
     return {"regions": regions, "names": names, **({"between": between} if between else {})}

@@ -94,17 +94,17 @@ def read_lines(path: str, field: str, is_data: Callable[[Sequence[str]], bool]) 
         return _in_one_unit(lines)
     if what := identify_summary_output(text):
         raise invalid_value(field, path, f"measured times or percentiles, but this is {what}")
-    found, remark = _cells(strip_table_borders(text))
-    while len(found) > 1 and is_title(found[0][1], found[1][1]):
-        del found[0]
-    is_open = len(found) > 2 and not text.endswith("\n")
-    if is_open and len(found[-1][1]) < min(len(cells) for _, cells in found[:-1]):
+    table_rows, remark = _cells(strip_table_borders(text))
+    while len(table_rows) > 1 and is_title(table_rows[0][1], table_rows[1][1]):
+        del table_rows[0]
+    is_open = len(table_rows) > 2 and not text.endswith("\n")
+    if is_open and len(table_rows[-1][1]) < min(len(cells) for _, cells in table_rows[:-1]):
         warn_input(f"{path}: the last line is incomplete and is skipped")
-        del found[-1]
-    first = found[0][1] if found else []
-    if not found or is_data([_bare(cell) if len(first) == 1 else cell for cell in first]):
-        return _in_one_unit(SampleTable(remark if len(remark) == len(first) else [], found))
-    names, rows = first, found[1:]
+        del table_rows[-1]
+    first = table_rows[0][1] if table_rows else []
+    if not table_rows or is_data([_bare(cell) if len(first) == 1 else cell for cell in first]):
+        return _in_one_unit(SampleTable(remark if len(remark) == len(first) else [], table_rows))
+    names, rows = first, table_rows[1:]
     units = rows[0][1] if rows else []
     if any(map(unit_in, units)) and not any(is_number(_bare(unit)) for unit in units):
         names = [f"{name} {unit}" for name, unit in zip_longest(names, units, fillvalue="")]
@@ -142,17 +142,17 @@ def _cells(text: str) -> tuple[Cells, list[str]]:
     if separator == "," and _BLANKS_BETWEEN.search(text):
         separator = " "
     split = _split if '"' in text or separator == " " else _split_plain
-    found = [(number, split(line, separator)) for number, line in data]
-    found = [one for one in found if any(one[1])]
-    width = max((len(cells) for _, cells in found), default=0)
-    empty = {at for at in range(width) if not any(any(cells[at : at + 1]) for _, cells in found)}
+    rows = [(number, split(line, separator)) for number, line in data]
+    rows = [one for one in rows if any(one[1])]
+    width = max((len(cells) for _, cells in rows), default=0)
+    empty = {at for at in range(width) if not any(any(cells[at : at + 1]) for _, cells in rows)}
     if empty:
-        found = [(n, [one for at, one in enumerate(row) if at not in empty]) for n, row in found]
+        rows = [(n, [one for at, one in enumerate(row) if at not in empty]) for n, row in rows]
     above = [line for _, line in lines[: lines.index(data[0])]]
     names = _split(above[-1].lstrip(" #"), separator) if above else []
     is_sentence = any(len(name.split()) > 2 for name in names)
     has_commas = "," in text and (separator != "," or '"' in text)
-    return _with_points(found) if has_commas else found, [] if is_sentence else names
+    return _with_points(rows) if has_commas else rows, [] if is_sentence else names
 
 
 def _split(line: str, separator: str) -> list[str]:
@@ -192,9 +192,9 @@ def _in_one_unit(lines: SampleTable) -> SampleTable:
             has_bare = any(is_number(cells[at]) for _, cells in rows if at < len(cells))
             if has_bare and len(units) > 1:
                 continue  # The column is ambiguous, so its cells are rejected later.
-            own = next(unit for _, _, unit in times if unit)
-            common = common or own
-            names[at] += f" ({own if has_bare else common})"
+            first_unit = next(unit for _, _, unit in times if unit)
+            common = common or first_unit
+            names[at] += f" ({first_unit if has_bare else common})"
         for cells, number, unit in times:
             if number is not None and unit:
                 cells[at] = repr(number * (UNITS[unit] / UNITS[unit_in(names[at])]))
@@ -207,7 +207,7 @@ def _with_points(lines: Cells) -> Cells:
     Cells such as `1,234` are ambiguous on their own, so they stay and are rejected later.
     """
     cells = [cell for _, row in lines for cell in row]
-    if not has_decimal_commas(cells) or any("." in one and is_number(one) for one in cells):
+    if not has_decimal_commas(cells) or any("." in text and is_number(text) for text in cells):
         return lines
     return [(number, list(map(replace_decimal_comma, row))) for number, row in lines]
 
@@ -217,11 +217,13 @@ def split_common_unit(names: Sequence[str]) -> tuple[list[str], str]:
 
     If the names have no unit or different units, they are returned unchanged with "".
     """
-    own = [unit_in(name) if name.endswith(")") else "" for name in names]
-    units = set(own) - {""}
+    column_units = [unit_in(name) if name.endswith(")") else "" for name in names]
+    units = set(column_units) - {""}
     if len(units) != 1:
         return list(names), ""
-    bare = [name.rpartition("(")[0].strip() if unit else name for name, unit in zip(names, own)]
+    bare = [
+        name.rpartition("(")[0].strip() if unit else name for name, unit in zip(names, column_units)
+    ]
     return bare, units.pop()
 
 
@@ -360,14 +362,14 @@ def parse_percentile_columns(lines: SampleTable) -> SampleTable | None:
         return None
     (number, cells), unit = rows[0], unit_in(lines.names[shares.index(max(shares))])
     times = {float(share) / 100: cell for share, cell in zip(shares, cells) if share}
-    told = [(number, [repr(share), times[share]]) for share in sorted(times)]
-    return SampleTable(["percentile", f"time ({unit})" if unit else "time"], told)
+    percentile_rows = [(number, [repr(share), times[share]]) for share in sorted(times)]
+    return SampleTable(["percentile", f"time ({unit})" if unit else "time"], percentile_rows)
 
 
 def _percent(cell: str) -> str:
     """Return the percentile that a label such as `p99`, `99%` or `max` means, or "" if none."""
-    found = _NAMED_SHARE.fullmatch(cell)
-    return found[1] or found[2] if found else _WORD_SHARES.get(cell.lower(), "")
+    match = _NAMED_SHARE.fullmatch(cell)
+    return match[1] or match[2] if match else _WORD_SHARES.get(cell.lower(), "")
 
 
 def _place(lines: SampleTable, column: str, field: str) -> int:
@@ -408,7 +410,7 @@ def _is_clock(lines: SampleTable, at: int) -> bool:
     if not all(map(is_number, cells)):
         return True  # The cells are dates.
     times = [float(cell) for cell in cells]
-    is_rising = len(times) > 1 and all(one < after for one, after in pairwise(times))
+    is_rising = len(times) > 1 and all(before < after for before, after in pairwise(times))
     return is_rising or min(times, default=0) > _SINCE_1970
 
 
@@ -441,7 +443,9 @@ def pad_percentiles(points: list[tuple[float, float]], place: str) -> list[tuple
             f"{place} has the percentiles from {100 * first:g} to {100 * last:g}, so no time"
             " outside that range is sampled"
         )
-    return [(0.0, least)] * (first > 0) + points + [(1.0, most)] * (last < 1)
+    start = [(0.0, least)] if first > 0 else []
+    end = [(1.0, most)] if last < 1 else []
+    return start + points + end
 
 
 def warn_round_trip_column(name: str, round_trip: bool, field: str) -> None:

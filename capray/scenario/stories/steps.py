@@ -155,24 +155,24 @@ def read_steps(text: str | Iterable[str]) -> tuple[Step, ...]:
     """Parse the steps in a text or a list of lines. Raises InputError, which quotes the line."""
     steps: list[Step] = []
     for line in text.splitlines() if isinstance(text, str) else text:
-        said = _without_remark(line).strip()
-        if said:
+        content = _without_remark(line).strip()
+        if content:
             now = steps[-1].at_us if steps else 0
-            steps.append(_with_log(read_step(said, now), steps, said))
+            steps.append(_with_log(read_step(content, now), steps, content))
             if steps[-1].at_us < now:
                 raise invalid_value(
-                    "step", said, f"a time at or after that of the previous step, {show_us(now)}"
+                    "step", content, f"a time at or after that of the previous step, {show_us(now)}"
                 )
     return tuple(steps)
 
 
-def _with_log(step: Step, earlier: Sequence[Step], said: str) -> Step:
+def _with_log(step: Step, earlier: Sequence[Step], line: str) -> Step:
     """Give a `poll` step without a key the log of the most recent `send` step."""
     if step.do != "poll" or step.key:
         return step
-    logs = [one.key for one in earlier if one.do == "send"]
+    logs = [previous.key for previous in earlier if previous.do == "send"]
     if not logs:
-        raise invalid_value("step", said, f"{FORMS['poll']}; KEY is optional only after a send")
+        raise invalid_value("step", line, f"{FORMS['poll']}; KEY is optional only after a send")
     return msgspec.structs.replace(step, key=logs[-1])
 
 
@@ -183,12 +183,12 @@ def _without_remark(line: str) -> str:
 
 def read_step(line: str, now_us: int = 0) -> Step:
     """Parse one line into a step. A time such as `+1s` counts from `now_us`. Raises InputError."""
-    found = _LINE.fullmatch(line)
-    if found is None:
+    match = _LINE.fullmatch(line)
+    if match is None:
         units = ", ".join(UNITS_US)
-        said = f"a time and an action, such as 3s write x = 1 at A (units: {units})"
-        raise invalid_value("step", line, said)
-    do, rest = found["do"], _CONDITION_LAST.sub(r"\1\3\2", found["rest"].strip())
+        accepted = f"a time and an action, such as 3s write x = 1 at A (units: {units})"
+        raise invalid_value("step", line, accepted)
+    do, rest = match["do"], _CONDITION_LAST.sub(r"\1\3\2", match["rest"].strip())
     verb = re.split("[ ,]", rest, maxsplit=1)[0]
     who, more = "", rest.removeprefix(verb)
     if do not in FORMS and verb in VERBS:
@@ -197,7 +197,7 @@ def read_step(line: str, now_us: int = 0) -> Step:
         raise invalid_value("step", line, "one of " + ", ".join(FORMS))
     if do == "remove" and re.fullmatch(_NODE, rest):
         do = "remove-member"
-    at_us = duration_us(found["at"], "step") + (now_us if found["later"] else 0)
+    at_us = duration_us(match["at"], "step") + (now_us if match["later"] else 0)
     expect = ""
     if do in ASKS:
         rest, _, expect = (part.strip() for part in rest.partition(", expect "))
@@ -218,16 +218,16 @@ def read_step(line: str, now_us: int = 0) -> Step:
         raise invalid_value(
             "step", line, "a named client for a write with a TTL, as in ann writes x = 2 for 10s"
         )
-    given: dict[str, Any] = {"expect": expect, "who": who, **named}
+    fields: dict[str, Any] = {"expect": expect, "who": who, **named}
     for name in ("value", "old"):
-        if name in given:
-            given[name] = read_value(given[name])
+        if name in fields:
+            fields[name] = read_value(fields[name])
     if do in TRANSACTIONS:
-        rows = re.split(", | and | to ", given["key"])
-        given["key"] = ",".join([who] * (do == "leave") + rows)
-    if "by" in given:
-        given["by"] = _amount(do, given["by"])
-    return Step(at_us=at_us, do=do, for_us=duration_us(lasting, "for") if lasting else 0, **given)
+        rows = re.split(", | and | to ", fields["key"])
+        fields["key"] = ",".join([who, *rows] if do == "leave" else rows)
+    if "by" in fields:
+        fields["by"] = _amount(do, fields["by"])
+    return Step(at_us=at_us, do=do, for_us=duration_us(lasting, "for") if lasting else 0, **fields)
 
 
 def _somewhere(words: str) -> str:
@@ -273,9 +273,9 @@ def show_value(value: object) -> str:
 
 def show_time(us: int) -> str:
     """Format a duration so that `duration_us` parses it to the exact microsecond."""
-    said = show_us(us)
-    if duration_us(said) == us:
-        return said
+    short = show_us(us)
+    if duration_us(short) == us:
+        return short
     return f"{us // 1000}.{us % 1000:03}".rstrip("0") + "ms"
 
 
@@ -288,7 +288,7 @@ def format_step_action(step: Step) -> str:
     lasts = f" for {show_time(step.for_us)}" if step.for_us else ""
     condition = lasts if step.old is None else f" if {show_value(step.old)}"
     rows = step.key.split(",")
-    said = {
+    action = {
         "pay": f"pay {step.value} from {' to '.join(rows)} at {step.on}",
         "leave": f"leave if {rows[-1]} stays at {step.on}",
         "check": f"check {' and '.join(rows)} at {step.on}",
@@ -298,20 +298,20 @@ def format_step_action(step: Step) -> str:
         "poll": f"poll {step.key}{_from(step)} at {step.on}".replace("  ", " "),
         "remove": f"remove {show_value(step.value)} from {step.key} at {step.on}",
         "slow": f"slow {step.on} by {step.by}",
-        "skew": f"skew {step.on} by {'-' * (step.by < 0)}{show_time(abs(step.by))}",
+        "skew": f"skew {step.on} by {'-' if step.by < 0 else ''}{show_time(abs(step.by))}",
         "remove-member": f"remove {step.on}",
         "replace": f"replace {step.on} by {step.newcomer}",
         "force-new-cluster": f"force-new-cluster at {step.on}",
         "expect": f"expect {step.expect}",
     }.get(step.do)
-    if said is None:
-        said = f"{step.do} {step.key} at {step.on}" if step.do in ASKS else f"{step.do} {step.on}"
+    if action is None:
+        action = f"{step.do} {step.key} at {step.on}" if step.do in ASKS else f"{step.do} {step.on}"
     if step.who:
-        said = said.removesuffix(f" at {ANY}")
-        verb, _, rest = said.partition(" ")
-        said = f"{step.who} {verb}s {rest}"
+        action = action.removesuffix(f" at {ANY}")
+        verb, _, rest = action.partition(" ")
+        action = f"{step.who} {verb}s {rest}"
     level = f" with {step.level}" if step.level else ""
-    return said.strip() + level + (lasts if step.do in FAULTS else "")
+    return action.strip() + level + (lasts if step.do in FAULTS else "")
 
 
 def format_step_line(step: Step) -> str:
@@ -333,9 +333,9 @@ def fault_end_time(steps: Sequence[Step], index: int) -> int | None:
 def validate_recovery_steps(steps: Sequence[Step]) -> None:
     """Raise InputError if a step such as `heal` has no earlier fault to end."""
     for index, step in enumerate(steps):
-        begun = [one for one in steps[:index] if one.do in ENDS.get(step.do, ())]
-        if step.do in ENDS and not any(step.on in ("", one.on) for one in begun):
-            known = ", ".join(dict.fromkeys(format_step_action(one) for one in begun))
+        begun = [earlier for earlier in steps[:index] if earlier.do in ENDS.get(step.do, ())]
+        if step.do in ENDS and not any(step.on in ("", earlier.on) for earlier in begun):
+            known = ", ".join(dict.fromkeys(format_step_action(earlier) for earlier in begun))
             raise InputError(
                 f"step: {format_step_line(step)!r} is not accepted; it takes "
                 "a fault that an earlier step began: "

@@ -246,14 +246,14 @@ def story_from_dict(raw: Mapping[str, Any]) -> Story:
     expect = raw.get("expect", ())
     if not isinstance(expect, str) and not _are_texts(expect):
         raise invalid_value("expect", expect, "a sentence, or a list of sentences")
-    own = {
+    story_fields = {
         name: raw[name]
         for name in ("names", "story", "source", "seed", "claim", "variants", "helps")
         if name in raw
     }
     try:
         typed = msgspec.convert(
-            {**own, "expect": [expect] if isinstance(expect, str) else expect}, Story
+            {**story_fields, "expect": [expect] if isinstance(expect, str) else expect}, Story
         )
     except msgspec.ValidationError as error:
         raise InputError(f"story: {error}") from None
@@ -267,7 +267,7 @@ def story_from_dict(raw: Mapping[str, Any]) -> Story:
 
 
 def _are_texts(value: object) -> bool:
-    return isinstance(value, (list, tuple)) and all(isinstance(one, str) for one in value)
+    return isinstance(value, (list, tuple)) and all(isinstance(item, str) for item in value)
 
 
 def _check_fields(setup: Mapping[str, Any]) -> None:
@@ -311,14 +311,16 @@ def _check_names(story: Story) -> None:
 
 def variants_of(raw: Mapping[str, Any]) -> dict[str, dict[str, Any]]:
     """Return a story's variants by name. Raises InputError if they are not tables of changes."""
-    found = raw.get("variants", {})
-    if isinstance(found, list):
+    variants = raw.get("variants", {})
+    if isinstance(variants, list):
         raise InputError(
             "file: a sweep specification is not accepted here; run it with `capray sweep`"
         )
-    if not isinstance(found, dict) or not all(isinstance(one, dict) for one in found.values()):
-        raise invalid_value("variants", found, "tables of the form [variants.NAME]")
-    return found
+    if not isinstance(variants, dict) or not all(
+        isinstance(changes, dict) for changes in variants.values()
+    ):
+        raise invalid_value("variants", variants, "tables of the form [variants.NAME]")
+    return variants
 
 
 def apply_variant(raw: Mapping[str, Any], variant: str) -> dict[str, Any]:
@@ -330,9 +332,9 @@ def apply_variant(raw: Mapping[str, Any], variant: str) -> dict[str, Any]:
     """
     known = raw.get("variants", {})
     if not isinstance(known, dict) or not isinstance(known.get(variant), dict):
-        there = ", ".join(known) if isinstance(known, dict) else ""
-        there = there or "no value, because this story has no [variants.NAME]"
-        raise invalid_value("variant", variant, there)
+        accepted = ", ".join(known) if isinstance(known, dict) else ""
+        accepted = accepted or "no value, because this story has no [variants.NAME]"
+        raise invalid_value("variant", variant, accepted)
     changes: dict[str, Any] = known[variant]
     out = {name: value for name, value in raw.items() if name != "variants"}
     if "policy" in changes:
@@ -357,12 +359,12 @@ def story_toml(story: Story, lines: Sequence[str] = ()) -> str:
     steps = "".join(f"{line}\n" for line in lines or map(format_step_line, story.steps))
     plain = {name: value for name, value in story.setup.items() if not isinstance(value, dict)}
     tables = {name: value for name, value in story.setup.items() if isinstance(value, dict)}
-    own = {"steps": steps, "expect": list(story.expect), "claim": story.claim}
+    script = {"steps": steps, "expect": list(story.expect), "claim": story.claim}
     first = {"source": story.source, "story": story.story}
-    order = {**first, **plain, "names": list(story.names), "seed": story.seed, **own, **tables}
+    order = {**first, **plain, "names": list(story.names), "seed": story.seed, **script, **tables}
     order["variants"] = story.variants
-    said = {name: value for name, value in order.items() if value or name in story.setup}
-    return tomli_w.dumps(said, multiline_strings=True)
+    fields = {name: value for name, value in order.items() if value or name in story.setup}
+    return tomli_w.dumps(fields, multiline_strings=True)
 
 
 def write_story(path: str | Path, story: Story) -> None:

@@ -70,7 +70,7 @@ class ActiveFault:
         self.leader = network.leader
         self.struck = fault.targets(self.leader, network.roles)
         # A custom fault's random stream is named after the number of earlier custom faults.
-        earlier = sum(":" in one.kind for one in network.windows[:index])
+        earlier = sum(":" in window.kind for window in network.windows[:index])
         self.stream = Stream(network.seed, "fault", earlier)
         self.now = 0
         self.cuts = False  # Whether the fault has blocked links.

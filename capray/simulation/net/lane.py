@@ -217,8 +217,12 @@ class PresampledLatencies:
         if lane.block or lane.name:
             self.drawer.draw([(lane.state, lane.floor)], LONG)
         else:
-            fresh = [one for one in self.out[lane.row] if one and one.spare == 1 and not one.block]
-            self.drawer.draw([(one.state, one.floor) for one in fresh])
+            fresh = [
+                sibling
+                for sibling in self.out[lane.row]
+                if sibling and sibling.spare == 1 and not sibling.block
+            ]
+            self.drawer.draw([(sibling.state, sibling.floor) for sibling in fresh])
         return self.drawer.drawn[lane.state, lane.floor]
 
 

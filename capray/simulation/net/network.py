@@ -104,7 +104,7 @@ class Network(Transport):
 
     def occur(self, t: int, node: int, event: str) -> None:
         """Schedule the faults that `event` triggers to begin one lookahead later."""
-        for armed in [one for one in self.armed if one.is_set_off(node, event)]:
+        for armed in [waiting for waiting in self.armed if waiting.is_set_off(node, event)]:
             self.armed.remove(armed)
             self.agenda.add(t + self.lookahead, "begin", armed.fault)
             self._listen()

@@ -118,13 +118,13 @@ class Sockets:
         connection.up[side] = False
         network, forth, back = self.network, connection.lanes[side], connection.lanes[1 - side]
         src, dst = forth.src, forth.dst
-        tells = not network.unreachable[src] >> dst & 1
+        reaches_peer = not network.unreachable[src] >> dst & 1
         self.let_go(t, forth)
-        if tells or not connection.up[1 - side]:  # Otherwise the peer keeps retransmitting.
+        if reaches_peer or not connection.up[1 - side]:  # Otherwise the peer keeps retransmitting.
             self.let_go(t, back)
         connection.dialing[side] = -1  # `let_go` may have restarted the connection attempt.
         if connection.up[1 - side]:
-            if tells:
+            if reaches_peer:
                 self._part(connection, 1 - side, t + forth.delay())
             elif self.cut_mode in ("tcp", "hold"):
                 # The peer considers the connection open until the FIN arrives after the heal.
@@ -244,7 +244,7 @@ class Sockets:
                 self.deliver_orphan(t, number)
             elif not network.unreachable[self.orphans[number].src] >> self.orphans[number].dst & 1:
                 self._send_again(t, number)
-        dialled = [key for key, one in self.known.items() if one.dialing != [-1, -1]]
+        dialled = [key for key, candidate in self.known.items() if candidate.dialing != [-1, -1]]
         for key in sorted(dialled):
             connection = self.known[key]
             for side in (0, 1):
@@ -438,11 +438,13 @@ class Sockets:
         connection.up = [True, True]
         connection.learns[side] = 0
         connection.dialing = [-1, -1]
-        told = connection.ready
-        told[other] = self._notify(connection, forth, arrives, CONNECTED)
+        notified_at = connection.ready
+        notified_at[other] = self._notify(connection, forth, arrives, CONNECTED)
         if was_up:  # Until then, the peer considers the old connection open.
-            connection.learns[other] = told[other]
-        told[side] = self._notify(connection, back, told[other] + back.delay(), CONNECTED, hung_up)
+            connection.learns[other] = notified_at[other]
+        notified_at[side] = self._notify(
+            connection, back, notified_at[other] + back.delay(), CONNECTED, hung_up
+        )
         if connection.pending[side]:
             self._send_pending(connection, side)
         if connection.pending[other]:

@@ -73,8 +73,8 @@ class Transport(Wire):
         ]
         self.usual = build_latency_tables(self.tables)
         self.pairs = {
-            pair: build_latency_tables([inverse_cdf_table(one)] * len(KINDS))
-            for pair, one in scenario.link_used.pairs().items()
+            pair: build_latency_tables([inverse_cdf_table(distribution)] * len(KINDS))
+            for pair, distribution in scenario.link_used.pairs().items()
         }
         self.tcp = scenario.transport == "tcp"
         self.rto_us = scenario.link_used.rto_us
@@ -143,14 +143,14 @@ class Transport(Wire):
         """
         times, (outside, src) = self.usual, divmod(row, self.n)
         if self.pairs:
-            one, other = self.scenario.places(src, dst)
+            src_place, dst_place = self.scenario.places(src, dst)
             count = len(self.scenario.link_used.regions)
-            times = self.pairs.get((one % count, other % count), times)
+            times = self.pairs.get((src_place % count, dst_place % count), times)
         floor = self.scenario.distance_us(src, dst)
         which = (src, dst, outside, connection_name_code(name)) if name else (src, dst, outside)
         state = Stream(self.seed, "link", *which).state
-        luck = Stream(self.seed, "loss", *which) if self.lossy else None
-        return Lane(row, src, dst, floor, state, times, luck, name)
+        loss_stream = Stream(self.seed, "loss", *which) if self.lossy else None
+        return Lane(row, src, dst, floor, state, times, loss_stream, name)
 
     def lane_for(self, row: int, dst: int, name: str) -> Lane:
         """Return the lane of the connection called `name`, creating it if needed."""

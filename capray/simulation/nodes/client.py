@@ -174,7 +174,7 @@ class Client:
 
     def unfinished(self, now: int) -> list[Operation]:
         """Return copies of the pending operations as timeouts, for a history that ends at `now`."""
-        return [_end(copy(one), now, "info", "timeout") for one in self.open.values()]
+        return [_end(copy(operation), now, "info", "timeout") for operation in self.open.values()]
 
     def lose(self, now: int, error: str) -> None:
         """End all pending operations with `error`, because the connection to the server was

@@ -175,7 +175,7 @@ class Machine:
         self.replica.now = self.clock(t)
         if self.disk.forgot:
             self.disk.forgot = False
-            self.replica.effects.append(_back(forgot=True))
+            self.replica.effects.append(_restart_marker(forgot=True))
         if self.fresh:
             wiped, self.fresh = self.fresh == "wipe", ""
             self.replica.on_join(wiped)
@@ -184,11 +184,11 @@ class Machine:
             effects = self.replica.effects
             if by_itself:  # No fault ends here, so the record needs a restart marker.
                 tells = any(effect[0] == VERSION for effect in effects)
-                effects.insert(0, _back(forgot=tells))
+                effects.insert(0, _restart_marker(forgot=tells))
         return True
 
 
-def _back(forgot: bool) -> tuple[Any, ...]:
+def _restart_marker(forgot: bool) -> tuple[Any, ...]:
     """Build the effect that marks a restart in the record.
 
     With `forgot`, only the versions that the replica reports from now on count as held.

@@ -120,16 +120,16 @@ class Node(Process):
 
     def hear(self, t: int, peer: int, kind: int, news: Notice) -> None:
         """Call `on_disconnected` and `on_connected` for the changes that a notice reports."""
-        ended, stands = self.peers.hear(peer, kind, news)
+        ended, opened = self.peers.hear(peer, kind, news)
         replica = self.replica
-        told: Any = replica  # The handlers may have an extra `name` parameter.
+        untyped: Any = replica  # The handlers may have an extra `name` parameter.
         if ended and self.ends_by_name:
-            told.on_disconnected(peer, news.name)
+            untyped.on_disconnected(peer, news.name)
         elif ended:
             replica.on_disconnected(peer)
-        if stands and self.opens_by_name:
-            told.on_connected(peer, news.name)
-        elif stands:
+        if opened and self.opens_by_name:
+            untyped.on_connected(peer, news.name)
+        elif opened:
             replica.on_connected(peer)
         if replica.effects:
             self.carry_out(t, replica.effects)
@@ -260,9 +260,16 @@ class Node(Process):
         """Pass a pending request to the replica's `on_request`."""
         client, replica = self.client, self.replica
         replica.now = t if self.true_clock else self.clock(t)
-        one = client.open[request]
-        key: Any = one.key
-        asked = Request(request, one.f, key, one.value, one.process, (one.deadline or 0) - t)
+        operation = client.open[request]
+        key: Any = operation.key
+        asked = Request(
+            request,
+            operation.f,
+            key,
+            operation.value,
+            operation.process,
+            (operation.deadline or 0) - t,
+        )
         if client.wishes and request in client.wishes:
             level, to, once = client.wishes.pop(request)
             asked = replace(asked, level=level, to=to, once=once)

@@ -67,12 +67,12 @@ class RemoteClient(Client):
             return False
         operation, library = self.history[-1], self.library
         if operation.f in TRANSACTS and isinstance(library, Application):
-            one = library.tries.pop(request)
+            attempt = library.tries.pop(request)
             library.forget(request)
-            if one.again is not None:
-                one.again.request = self.begin(now, operation.f, "", None)
-                library.tries[one.again.request] = one.again
-            self._describe(operation, one, now)
+            if attempt.again is not None:
+                attempt.again.request = self.begin(now, operation.f, "", None)
+                library.tries[attempt.again.request] = attempt.again
+            self._describe(operation, attempt, now)
             return True
         if operation.f == "update":  # Record an update as a cas or a write, with the value it read.
             operation.f = "cas" if self.library.checks else "write"
@@ -89,29 +89,29 @@ class RemoteClient(Client):
 
     def unfinished(self, now: int) -> list[Operation]:
         """Return the pending operations and lock notifications for a history that ends at `now`."""
-        found, library = super().unfinished(now), self.library
-        for request, operation in zip(self.open, found):
+        operations, library = super().unfinished(now), self.library
+        for request, operation in zip(self.open, operations):
             if operation.f in TRANSACTS and isinstance(library, Application):
                 # If the client is paused, its library has not seen the request yet.
-                one = library.tries.get(request) or TransactionAttempt(
+                attempt = library.tries.get(request) or TransactionAttempt(
                     request,
                     parse_transaction_request(operation.f, str(operation.key), operation.value, 0),
                     0,
                     -1,
                 )
-                self._describe(operation, one, now)
+                self._describe(operation, attempt, now)
             else:
                 self._name(operation, library.asked.get(request))
-        return found + [self._news(*news) for news in library.news]
+        return operations + [self._news(*news) for news in library.news]
 
-    def _describe(self, operation: Operation, one: TransactionAttempt, now: int) -> None:
+    def _describe(self, operation: Operation, attempt: TransactionAttempt, now: int) -> None:
         """Copy a transaction attempt into its operation. An attempt without a COMMIT has failed."""
-        if operation.type == "info" and not one.may_be_done:
+        if operation.type == "info" and not attempt.may_be_done:
             operation.type, operation.complete = "fail", now
         operation.f, operation.key = "txn", None
-        operation.value, operation.result = one.told(now), list(one.steps)
+        operation.value, operation.result = attempt.told(now), list(attempt.steps)
         operation.deadline = operation.invoke + self.deadline_us
-        self._name(operation, one.server)
+        self._name(operation, attempt.server)
 
     def _news(self, at: int, f: str, key: str, why: str) -> Operation:
         """Build the operation that records that a client has lost or regained a lock."""
