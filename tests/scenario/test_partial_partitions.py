@@ -62,7 +62,10 @@ def test_a_faults_links_are_its_shape_and_its_digest() -> None:
     [
         ({"links": []}, "faults.links: [] is not accepted; it takes a list of links"),
         ({"links": "0-3"}, "faults.links: '0-3' is not accepted; it takes a list of links"),
-        ({"links": ["0-3"], "shape": "ring"}, "faults.shape: 'ring' is not accepted; it takes not"),
+        (
+            {"links": ["0-3"], "shape": "ring"},
+            "faults.shape: 'ring' is not accepted; it takes no value",
+        ),
         ({"links": ["0-0"]}, "partition: '0-0' is not accepted; it takes links between distinct"),
         ({"links": ["0-5"]}, "partition: '0-5' is not accepted; it takes links between distinct"),
         ({"links": ["0=3"]}, "partition: '0=3' is not accepted; it takes one of majority, "),

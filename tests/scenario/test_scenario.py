@@ -145,7 +145,7 @@ def test_tcp_is_what_a_policy_speaks_unless_the_link_says_otherwise() -> None:
         ('nodes = "five"', "scenario.nodes: 'five' is not accepted; it takes a whole number"),
         (
             "clock_offset = 3",
-            "scenario.clock_offset: 3 is not accepted; it takes a list, a duration for each node",
+            "scenario.clock_offset: 3 is not accepted; it takes a list with a duration for each node",
         ),
         (
             '[[faults]]\nkind = "crash-host"\nnodes = 3',
@@ -203,7 +203,7 @@ def test_tcp_is_what_a_policy_speaks_unless_the_link_says_otherwise() -> None:
             "clock_offset_us: (1,) is not accepted; it takes one number for each of the 5 nodes",
         ),
         ("clock_drift_ppm = [0, 0, 0, 0, 900000]", "clock_drift_ppm"),
-        ('trace = ["1s"]', "trace_us: (1000000,) is not accepted; it takes two instants"),
+        ('trace = ["1s"]', "trace_us: (1000000,) is not accepted; it takes a start time"),
         ('trace = ["2s", "1s"]', "trace_us"),
         (
             "colour = 1",
@@ -219,7 +219,7 @@ def test_tcp_is_what_a_policy_speaks_unless_the_link_says_otherwise() -> None:
             "scenario.workload.arrivals: 'odd' is not accepted; it takes one of poisson, even",
         ),
         ('[workload]\ndeadline = "0s"', "workload.deadline: 0"),
-        ("[link]\nloss = 2.0", "link.loss: 2.0 is not accepted; it takes a share"),
+        ("[link]\nloss = 2.0", "link.loss: 2.0 is not accepted; it takes a fraction"),
         ('[link]\nfloor = "-1ms"', "link.floor: '-1ms'"),
         (
             '[link]\nlatency = { shape = "gauss" }',

@@ -94,7 +94,7 @@ def test_a_summary_is_named(tmp_path: Path, text: str, says: str) -> None:
 
 def test_times_for_which_there_is_no_room(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("capray.scenario.latency.sample_files.free_bytes", lambda: 1000)
-    with pytest.raises(InputError, match="fewer lines, such as every tenth: 50 take"):
+    with pytest.raises(InputError, match="fewer lines, such as every tenth, because 50 lines need"):
         samples(tmp_path, "1ms\n" * 50)
 
 

@@ -173,7 +173,7 @@ def test_a_region_and_the_leader_are_nodes_of_every_fault():
 @pytest.mark.parametrize(
     "fault, says",
     [
-        ({"loss": 1.0}, "fault.loss: 1.0 is not accepted; it takes a share"),
+        ({"loss": 1.0}, "fault.loss: 1.0 is not accepted; it takes a fraction"),
         ({"reordering": 0.5, "loss": 0.1}, "fault.reordering: 0.5 is not accepted; it takes a del"),
         ({}, "fault: 'link' is not accepted; it takes one or more of loss, delay"),
         ({"delay": "1ms", "shape": "ring"}, "fault.shape: 'ring' is not accepted; it takes links"),
